@@ -1,4 +1,4 @@
-//! Runs one program's scenarios, and records which fail and with which seed.
+//! Runs one program's scenarios, and records which ones fail and with which seed.
 //!
 //! Each scenario runs in its own process, one seed after the other, until one fails. If a program crashes or hangs, the
 //! run that caused it is therefore known, and the other scenarios continue.
@@ -8,10 +8,10 @@
 //! seeds takes several times as long. Rejected: stopping at the first failure, because the matrix would not show which
 //! scenarios find a bug.
 
-use crate::line::{Finding, Observation, Spared};
+use crate::json_lines::{Finding, Observation, SkippedRuns};
 use labs::error::CliError;
-use labs::run::{Suite, processors};
-use labs::targets::{Binary, Ended, Request, Seeds, Traces};
+use labs::run::{Suite, default_jobs};
+use labs::targets::{Binary, Request, Seeds, Termination, Traces};
 use scenario::line::{Listed, RunLine, RunVerdict};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -20,36 +20,36 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Wall-clock limit for one run. The reference's slowest run takes well under a second.
-    pub run: Duration,
+    pub per_run: Duration,
     /// Wall-clock limit for all runs of one program.
-    pub all: Duration,
+    pub total: Duration,
     /// Number of scenarios that run in parallel; at least 1.
-    pub scenarios: usize,
+    pub parallelism: usize,
 }
 
 impl Limits {
-    /// Returns ten times what the reference needs for this many seeds on a busy machine. `programs` is the number of
-    /// programs that run in parallel and share the processors.
-    pub fn of(seeds: u64, programs: usize) -> Limits {
+    /// Returns limits of ten times what the reference needs for this many seeds on a busy machine. `programs` is the
+    /// number of programs that run in parallel and share the processors.
+    pub fn new(seeds: u64, programs: usize) -> Limits {
         let all = 600_u64.saturating_add(seeds.saturating_mul(6));
-        let scenarios = (processors() / programs.max(1)).max(1);
-        Limits { run: Duration::from_secs(60), all: Duration::from_secs(all), scenarios }
+        let scenarios = (default_jobs() / programs.max(1)).max(1);
+        Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(all), parallelism: scenarios }
     }
 }
 
-/// What all scenarios found in one program.
+/// The combined results of running all scenarios on one program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempt {
-    /// The scenarios that did not pass, in their order.
+    /// The scenarios that did not pass, in scenario order.
     pub findings: Vec<Finding>,
     /// Number of runs with a verdict.
     pub runs: u64,
     /// What was skipped because the findings were sufficient.
-    pub spared: Option<Spared>,
+    pub skipped: Option<SkippedRuns>,
 }
 
 /// Seed counts that [`run_until`] tries first. The first seed finds most bugs.
-const FIRST: [u64; 2] = [1, 3];
+const INITIAL_SEED_COUNTS: [u64; 2] = [1, 3];
 
 /// Runs the fast scenarios with a few seeds. Unless `enough` accepts the result, runs all scenarios with all seeds
 /// afterwards.
@@ -59,35 +59,35 @@ pub fn run_until(
     limits: Limits,
     enough: impl Fn(&[Finding]) -> bool,
 ) -> Result<Attempt, CliError> {
-    for first in FIRST.into_iter().filter(|first| *first < seeds) {
-        let attempt = run_some(suites, first, limits, |one| !is_slow(one))?;
+    for first in INITIAL_SEED_COUNTS.into_iter().filter(|first| *first < seeds) {
+        let attempt = run_matching(suites, first, limits, |one| !is_slow(one))?;
         if enough(&attempt.findings) {
             let scenarios = suites.iter().flat_map(|suite| &suite.scenarios);
             let not_run = scenarios.filter(|one| is_slow(one)).map(|one| one.name.clone()).collect();
-            return Ok(Attempt { spared: Some(Spared { seeds: first, not_run }), ..attempt });
+            return Ok(Attempt { skipped: Some(SkippedRuns { seeds: first, not_run }), ..attempt });
         }
     }
     run(suites, seeds, limits)
 }
 
-/// Returns whether a scenario takes as long as a hundred runs of the others: an exploration or a memory measurement.
-/// These have neither seeds nor rules that they must exercise.
+/// Returns whether a scenario is an exploration or a memory measurement, which takes as long as a hundred ordinary
+/// runs. Such scenarios have neither seeds nor rules that they must exercise.
 pub(crate) fn is_slow(scenario: &Listed) -> bool {
     !scenario.seeded && scenario.rules.is_empty()
 }
 
 /// Runs every scenario with up to `seeds` seeds.
 pub fn run(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliError> {
-    run_some(suites, seeds, limits, |_| true)
+    run_matching(suites, seeds, limits, |_| true)
 }
 
-fn run_some(
+fn run_matching(
     suites: &[Suite],
     seeds: u64,
     limits: Limits,
     wanted: impl Fn(&Listed) -> bool,
 ) -> Result<Attempt, CliError> {
-    let ends = Instant::now() + limits.all;
+    let ends = Instant::now() + limits.total;
     let all = suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (&suite.binary, one)));
     let all: Vec<(&Binary, &Listed)> = all.filter(|(_, one)| wanted(one)).collect();
     let next = AtomicUsize::new(0);
@@ -98,23 +98,23 @@ fn run_some(
             let Some((binary, scenario)) = all.get(number) else { return Ok(results) };
             let left = ends.saturating_duration_since(Instant::now());
             let (finding, runs) = if left.is_zero() {
-                let sentence = format!("all runs together took more than {} s", limits.all.as_secs());
-                (Some(broken_off(scenario, 1, Observation::NotJudged(sentence))), 0)
+                let sentence = format!("all runs together took more than {} s", limits.total.as_secs());
+                (Some(aborted_finding(scenario, 1, Observation::NotJudged(sentence))), 0)
             } else {
-                run_one(binary, scenario, seeds, limits.run.min(left))?
+                run_one(binary, scenario, seeds, limits.per_run.min(left))?
             };
             results.push((number, finding, runs));
         }
     };
     let results: Result<Vec<_>, CliError> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..limits.scenarios.max(1)).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> = (0..limits.parallelism.max(1)).map(|_| scope.spawn(work)).collect();
         threads.into_iter().map(|thread| thread.join().expect("running a program does not panic")).collect()
     });
     let mut results = results?.concat();
     results.sort_by_key(|(number, ..)| *number);
     let runs = results.iter().map(|(.., runs)| runs).sum();
     let findings = results.into_iter().filter_map(|(_, finding, _)| finding).collect();
-    Ok(Attempt { findings, runs, spared: None })
+    Ok(Attempt { findings, runs, skipped: None })
 }
 
 /// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout` limits each run.
@@ -136,13 +136,13 @@ fn run_one(
         found = found.take().or_else(|| failure(line));
     })?;
     let seen = match ended {
-        Ended::All => return Ok((found, runs)),
-        Ended::Died(sentence) => Observation::Died(sentence),
-        Ended::Silent => Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs())),
+        Termination::Finished => return Ok((found, runs)),
+        Termination::Crashed(sentence) => Observation::Died(sentence),
+        Termination::Stopped => Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs())),
     };
     // The program may have crashed after its last run.
     let wanted = if scenario.seeded { seeds } else { 1 };
-    Ok((found.or_else(|| Some(broken_off(scenario, wanted.min(runs + 1), seen))), runs))
+    Ok((found.or_else(|| Some(aborted_finding(scenario, wanted.min(runs + 1), seen))), runs))
 }
 
 pub(crate) fn failure(line: RunLine) -> Option<Finding> {
@@ -155,7 +155,7 @@ pub(crate) fn failure(line: RunLine) -> Option<Finding> {
     })
 }
 
-fn broken_off(scenario: &Listed, seeds: u64, seen: Observation) -> Finding {
+fn aborted_finding(scenario: &Listed, seeds: u64, seen: Observation) -> Finding {
     Finding { scenario: scenario.name.clone(), seeds, seen, report: None }
 }
 
@@ -165,11 +165,11 @@ const REFERENCE_SEEDS: u64 = 30;
 /// Runs all scenarios of the reference's `programs`, `jobs` programs in parallel.
 ///
 /// # Errors
-/// Returns the first scenario that fails: if the reference fails, a mutant's failure proves nothing.
-pub fn reference_passes(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Result<(), CliError> {
+/// Returns an error for the first scenario that fails: if the reference fails, a mutant's failure proves nothing.
+pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Result<(), CliError> {
     let seeds = seeds.min(REFERENCE_SEEDS);
     for programs in programs.chunks(jobs.max(1)) {
-        let limits = Limits::of(seeds, programs.len());
+        let limits = Limits::new(seeds, programs.len());
         let attempts: Result<Vec<Attempt>, CliError> = std::thread::scope(|scope| {
             let threads: Vec<_> =
                 programs.iter().map(|suites| scope.spawn(move || run(suites, seeds, limits))).collect();

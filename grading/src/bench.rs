@@ -1,19 +1,19 @@
 //! Builds mutants and variants in a copy of the workspace.
 //!
-//! Invariant: if a [`Bench`] exists, the reference has passed all scenarios, so any later failure is caused by the
+//! Invariant: if a [`TestBench`] exists, the reference has passed all scenarios, so any later failure is caused by the
 //! edits.
 
 use crate::attempt::{self, Attempt};
-use crate::combined::{self, Combined};
+use crate::combined::{self, CombinedProgram};
 use crate::corpus::Mutant;
 use crate::edit::{self, Edit};
-use crate::line::Head;
+use crate::json_lines::Header;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::git::Git;
 use labs::run::{self, Suite};
 use labs::targets::Workspace;
-use mutants::tree::{Built, Tree, millis};
+use mutants::tree::{BuildOutcome, Tree, elapsed_ms};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -30,16 +30,16 @@ pub struct Course {
 
 impl Course {
     /// Finds the workspace that contains the current directory.
-    pub fn here() -> Result<Course, CliError> {
-        let workspace = Workspace::here()?;
-        let files = files::of_workspace(&workspace.root).map_err(CliError::failed)?;
+    pub fn discover() -> Result<Course, CliError> {
+        let workspace = Workspace::current()?;
+        let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
         Ok(Course { workspace, files })
     }
 }
 
 /// What to run, and how.
 #[derive(Debug)]
-pub struct Order<'a> {
+pub struct BenchConfig<'a> {
     /// The packages whose scenarios run, in order.
     pub packages: Vec<String>,
     /// The mutants to run; known in advance so that they can be built together.
@@ -52,68 +52,73 @@ pub struct Order<'a> {
 
 /// Returns the number of parallel jobs: the requested number, or one per processor.
 pub fn jobs(asked: Option<NonZeroUsize>, items: usize) -> usize {
-    asked.map_or_else(run::processors, NonZeroUsize::get).min(items).max(1)
+    asked.map_or_else(run::default_jobs, NonZeroUsize::get).min(items).max(1)
 }
 
 /// A copy of the workspace in which the reference was built and has passed its scenarios.
 #[derive(Debug)]
-pub struct Bench<'a> {
+pub struct TestBench<'a> {
     /// The reference's programs, by package.
     pub reference: BTreeMap<String, Vec<Suite>>,
-    combined: Vec<Combined>,
+    combined: Vec<CombinedProgram>,
     /// Only one job compiles at a time; the others run tests meanwhile. The compiler uses several processors on its
     /// own.
     tree: Mutex<Tree<'a>>,
 }
 
-impl<'a> Bench<'a> {
+impl<'a> TestBench<'a> {
     /// Builds the reference and, where possible, all mutants together; then runs the reference's scenarios.
-    pub fn set_up(course: &'a Course, order: Order<'_>) -> Result<Bench<'a>, CliError> {
-        let Order { packages, mutants, seeds, jobs } = order;
+    pub fn set_up(course: &'a Course, order: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
+        let BenchConfig { packages, mutants, seeds, jobs } = order;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
         let (mut reference, mut all, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
         for package in packages {
             let combined = combined::build(&mut tree, &course.files, &package, mutants)?;
-            // A program with many mutants behaves like the reference while the environment names none of them.
-            let mut programs: Vec<Vec<Suite>> = combined.iter().map(Combined::reference).collect();
+            // A combined program behaves like the reference as long as the environment selects no mutant.
+            let mut programs: Vec<Vec<Suite>> = combined.iter().map(CombinedProgram::reference).collect();
             if programs.is_empty() {
-                programs.push(tree.reference(&package)?);
+                programs.push(tree.build_reference(&package)?);
             }
             let suites = programs[0].clone();
             held.extend(programs);
             reference.insert(package, suites);
             all.extend(combined);
         }
-        attempt::reference_passes(&held, jobs, seeds)?;
-        Ok(Bench { reference, combined: all, tree: Mutex::new(tree) })
+        attempt::verify_reference(&held, jobs, seeds)?;
+        Ok(TestBench { reference, combined: all, tree: Mutex::new(tree) })
     }
 
-    /// Returns the mutant's program and the build time in real milliseconds.
-    pub fn mutant(&self, job: usize, mutant: &Mutant) -> Result<(Built, u64), CliError> {
+    /// Returns the mutant's program and the wall-clock build time in milliseconds.
+    pub fn build_mutant(&self, job: usize, mutant: &Mutant) -> Result<(BuildOutcome, u64), CliError> {
         match self.combined.iter().find_map(|program| program.mutant(&mutant.id)) {
-            Some((suites, build_ms)) => Ok((Built::Suites(suites), build_ms)),
-            None => self.edited(job, &mutant.package, &mutant.edits),
+            Some((suites, build_ms)) => Ok((BuildOutcome::Suites(suites), build_ms)),
+            None => self.build_edited(job, &mutant.package, &mutant.edits),
         }
     }
 
-    /// Returns the program of a package with these edits applied, and the build time in real milliseconds. The program
+    /// Returns a package's program with these edits applied, and the wall-clock build time in milliseconds. The program
     /// exists until the same job requests another.
-    pub fn edited(&self, job: usize, package: &str, edits: &[Edit]) -> Result<(Built, u64), CliError> {
+    pub fn build_edited(
+        &self,
+        job: usize,
+        package: &str,
+        edits: &[Edit],
+    ) -> Result<(BuildOutcome, u64), CliError> {
         let mut tree = self.tree.lock().expect("building does not panic");
-        // Only for information: no verdict depends on the build time.
+        // Informational only: no verdict depends on the build time.
         let began = Instant::now();
         let built = edit::build(&mut tree, edits, package, &format!("job-{job}"))?;
-        Ok((built, millis(began)))
+        Ok((built, elapsed_ms(began)))
     }
 
     /// Returns the header of each package's results, for this number of seeds.
-    pub fn heads(&self, course: &Course, seeds: u64) -> Vec<Head> {
+    pub fn headers(&self, course: &Course, seeds: u64) -> Vec<Header> {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let command = format!("cargo kit {}", arguments.join(" "));
-        let commit = Git::at(&course.workspace.root).commit().ok();
+        let commit = Git::at(&course.workspace.root).head_commit().ok();
         let head = |(package, suites): (&String, &Vec<Suite>)| {
             let once = suites.iter().flat_map(|suite| &suite.scenarios).filter(|one| !one.seeded);
-            Head {
+            Header {
                 package: package.clone(),
                 command: command.clone(),
                 commit: commit.clone(),
@@ -126,33 +131,33 @@ impl<'a> Bench<'a> {
     }
 }
 
-/// Returns the scenarios' names, in their order.
+/// Returns the scenario names, in order.
 fn names(suites: &[Suite]) -> Vec<String> {
     suites.iter().flat_map(|suite| &suite.scenarios).map(|one| one.name.clone()).collect()
 }
 
 /// The result of one mutant or variant.
 #[derive(Debug)]
-pub struct Tried {
+pub struct TrialResult {
     /// What its scenarios found; empty if it does not compile.
     pub attempt: Attempt,
     /// The compiler's output, if it does not compile.
     pub compiler: Option<String>,
-    /// Build time in real milliseconds.
+    /// Wall-clock build time in milliseconds.
     pub build_ms: u64,
-    /// Run time in real milliseconds.
+    /// Wall-clock run time in milliseconds.
     pub run_ms: u64,
 }
 
 /// Runs the built program and measures how long it takes.
 pub fn attempt(
-    (built, build_ms): (Built, u64),
+    (built, build_ms): (BuildOutcome, u64),
     run: impl FnOnce(&[Suite]) -> Result<Attempt, CliError>,
-) -> Result<Tried, CliError> {
+) -> Result<TrialResult, CliError> {
     let began = Instant::now();
     let (attempt, compiler) = match built {
-        Built::Suites(suites) => (run(&suites)?, None),
-        Built::Refused(said) => (Attempt::default(), Some(said)),
+        BuildOutcome::Suites(suites) => (run(&suites)?, None),
+        BuildOutcome::CompileError(said) => (Attempt::default(), Some(said)),
     };
-    Ok(Tried { attempt, compiler, build_ms, run_ms: millis(began) })
+    Ok(TrialResult { attempt, compiler, build_ms, run_ms: elapsed_ms(began) })
 }

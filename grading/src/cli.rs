@@ -34,7 +34,7 @@ pub enum Command {
         after_help = "Examples:\n  cargo kit generated --only lab2a\n  cargo kit generated --only Core::on_vote --format json"
     )]
     Generated(GeneratedArguments),
-    /// Run all scenarios against each correct variant in grading/variants, and report any that fails.
+    /// Run all scenarios against each correct variant in grading/variants, and report any that fail.
     #[command(
         after_help = "Example:\n  cargo kit variants --seeds 100\n\nExit codes: 0 every variant passed; 1 \
             some did not; 2 the command could not run."
@@ -71,7 +71,7 @@ pub enum Command {
                       --matrix target/mutants.jsonl\n  cargo kit page --check"
     )]
     Page(PageArguments),
-    /// Show on real servers how an unsafe membership change loses data.
+    /// Demonstrate on real servers how an unsafe membership change loses data.
     #[command(disable_help_flag = true, after_help = "`cargo kit lesson --help` lists the lessons.")]
     Lesson(ForwardedArguments),
 }
@@ -83,7 +83,7 @@ pub struct MutantsArguments {
     #[arg(long, value_name = "ID")]
     pub only: Vec<String>,
     /// Run seeds 0 to N−1 of each scenario, until one fails.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, default_value = "10")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
     /// Run every scenario with all seeds, even after a mutant has been killed as expected.
     #[arg(long)]
@@ -92,7 +92,7 @@ pub struct MutantsArguments {
     #[arg(long, conflicts_with_all = ["full", "format"])]
     pub check: bool,
     /// Number of mutants to run in parallel; they are built one after the other [default: one per processor].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Human)]
@@ -107,13 +107,13 @@ pub struct GeneratedArguments {
     #[arg(long, value_name = "NAME")]
     pub only: Vec<String>,
     /// Run seeds 0 to N−1 of each scenario, until one fails.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, default_value = "10")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
     /// Run every scenario with all seeds, even on mutants whose first three runs match the reference's.
     #[arg(long)]
     pub full: bool,
     /// Number of mutants to run in parallel [default: one per processor].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Human)]
@@ -129,7 +129,7 @@ pub struct BookArguments {
     /// Update only the tables of tests, points and rules, which need no build.
     #[arg(long)]
     pub tables: bool,
-    /// Follow the page on extending the course, step by step, in a copy of the project.
+    /// Execute the tutorial on extending the course, step by step, in a copy of the project.
     #[arg(long, conflicts_with_all = ["check", "tables"])]
     pub follow: bool,
 }
@@ -147,10 +147,10 @@ pub struct VariantsArguments {
     #[arg(long, value_name = "NAME")]
     pub scenario: Vec<String>,
     /// Run seeds 0 to N−1 of each scenario, until one fails.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, default_value = "1000")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "1000")]
     pub seeds: NonZeroU64,
     /// Number of variants to run in parallel; they are built one after the other [default: one per processor].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Human)]
@@ -171,18 +171,18 @@ pub struct ShrinkArguments {
     /// Shrink only this mutant, given by number or full name. Can be repeated.
     #[arg(long, value_name = "ID")]
     pub only: Vec<String>,
-    /// Only mutants that this package's scenarios run.
+    /// Shrink only mutants that are tested by this package's scenarios.
     #[arg(long, value_name = "PACKAGE")]
     pub package: Option<String>,
-    /// Shrink the expected failure with the most events instead of the first one, because students can meet any of
+    /// Shrink the expected failure with the most events instead of the first one, because students may encounter any of
     /// them.
     #[arg(long)]
     pub largest: bool,
     /// Look for a failure among seeds 0 to N−1 of each scenario.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, default_value = "10")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
     /// Number of mutants to shrink in parallel; they are built one after the other [default: one per processor].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Human)]
@@ -214,7 +214,7 @@ pub struct ReportsArguments {
     #[arg(long)]
     pub check: bool,
     /// Number of mutants to run in parallel; they are built one after the other [default: one per processor].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
 }
 
@@ -244,17 +244,17 @@ pub struct PageArguments {
     #[arg(long, conflicts_with_all = ["matrix", "variants", "soak", "generated"])]
     pub check: bool,
     /// Ignored; the command runs nothing.
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs, hide = true)]
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs, hide = true)]
     pub jobs: Option<NonZeroUsize>,
 }
 
-fn seeds(text: &str) -> Result<NonZeroU64, String> {
+fn parse_seeds(text: &str) -> Result<NonZeroU64, String> {
     text.parse().map_err(|_| {
         "the number of seeds must be a whole number of at least 1, for example --seeds 10".to_owned()
     })
 }
 
-fn jobs(text: &str) -> Result<NonZeroUsize, String> {
+fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
     text.parse().map_err(|_| {
         "the number of jobs must be a whole number of at least 1, for example --jobs 2".to_owned()
     })

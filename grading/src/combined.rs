@@ -1,46 +1,47 @@
 //! Combines several mutants in one program, in which an environment variable selects the active one.
 //!
 //! Choice: a function that several mutants edit is compiled in all its versions, and a variable selects one. Reason:
-//! building two hundred mutants one by one took three fifths of the matrix's time; this way there are eight builds.
+//! building two hundred mutants one by one took 60% of the matrix's running time; this approach needs only eight
+//! builds.
 //! Rejected: combining edits outside function bodies, whose versions cannot coexist; such a mutant is built alone.
 //!
-//! Source positions reported by a combined program are wrong, because its lines are different.
+//! Source positions reported by a combined program are wrong, because its line numbers are shifted.
 
 use crate::corpus::Mutant;
 use crate::edit::{Edit, Sources};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
-use mutants::program::{self, MUTANT, Program, Version};
-use mutants::tree::{Built, Tree, millis, spinner};
+use mutants::program::{self, MUTANT_VAR, Program, Version};
+use mutants::tree::{BuildOutcome, Tree, elapsed_ms, spinner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Instant;
 
 /// A program that contains several mutants.
 #[derive(Debug)]
-pub struct Combined {
+pub struct CombinedProgram {
     suites: Vec<Suite>,
     ids: Vec<String>,
-    /// Build time in real milliseconds.
+    /// Wall-clock build time in milliseconds.
     build_ms: u64,
 }
 
-impl Combined {
+impl CombinedProgram {
     /// Returns the program with no mutant selected.
     pub fn reference(&self) -> Vec<Suite> {
-        self.version(0)
+        self.with_mutant(0)
     }
 
     /// Returns the program with this mutant selected, if it is included, and its share of the build time in
     /// milliseconds.
     pub fn mutant(&self, id: &str) -> Option<(Vec<Suite>, u64)> {
         let place = self.ids.iter().position(|one| one == id)?;
-        Some((self.version(place + 1), self.build_ms / self.ids.len() as u64))
+        Some((self.with_mutant(place + 1), self.build_ms / self.ids.len() as u64))
     }
 
-    fn version(&self, number: usize) -> Vec<Suite> {
-        self.suites.iter().map(|suite| suite.with_variable(MUTANT, &number.to_string())).collect()
+    fn with_mutant(&self, number: usize) -> Vec<Suite> {
+        self.suites.iter().map(|suite| suite.with_variable(MUTANT_VAR, &number.to_string())).collect()
     }
 }
 
@@ -51,11 +52,11 @@ pub fn build(
     files: &Files,
     package: &str,
     mutants: &[Mutant],
-) -> Result<Vec<Combined>, CliError> {
-    let sources = Sources::of(files).map_err(CliError::usage)?;
+) -> Result<Vec<CombinedProgram>, CliError> {
+    let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut all = Vec::new();
     for mutant in mutants.iter().filter(|mutant| mutant.package == package) {
-        if let Some(bodies) = changed_by(&mutant.edits, &sources, files)? {
+        if let Some(bodies) = edited_bodies(&mutant.edits, &sources, files)? {
             all.push((mutant.id.as_str(), bodies));
         }
     }
@@ -70,16 +71,16 @@ pub fn build(
         }
         let began = Instant::now();
         let texts = combine(group, files).into_iter().map(|(path, program)| (path, program.text)).collect();
-        match tree.with(&texts, package, &format!("combined-{}", programs.len() + 1))? {
-            Built::Suites(suites) => {
+        match tree.build_with(&texts, package, &format!("combined-{}", programs.len() + 1))? {
+            BuildOutcome::Suites(suites) => {
                 let ids = group.iter().map(|(id, _)| (*id).to_owned()).collect();
-                programs.push(Combined { suites, ids, build_ms: millis(began) });
+                programs.push(CombinedProgram { suites, ids, build_ms: elapsed_ms(began) });
             }
-            // Halving the group repeatedly isolates the mutant that does not compile.
-            Built::Refused(_) => {
+            // Bisect the group to isolate the mutant that does not compile.
+            BuildOutcome::CompileError(_) => {
                 // The reference itself may fail to compile.
                 if group.len() == all.len() {
-                    tree.reference(package)?;
+                    tree.build_reference(package)?;
                 }
                 groups.extend(<[_; 2]>::from(group.split_at(group.len() / 2)));
             }
@@ -93,30 +94,30 @@ pub fn build(
 pub type Change<'a> = (&'a str, &'a str, &'a [Edit]);
 
 /// Returns the changes that the compiler rejects, with its output.
-pub fn refused(
+pub fn compile_errors(
     tree: &mut Tree<'_>,
     files: &Files,
     changes: &[Change<'_>],
 ) -> Result<Vec<(String, String)>, CliError> {
-    let sources = Sources::of(files).map_err(CliError::usage)?;
+    let sources = Sources::parse(files).map_err(CliError::usage)?;
     let (mut together, mut alone) = (Vec::new(), Vec::new());
     for (id, package, edits) in changes {
-        match changed_by(edits, &sources, files)? {
+        match edited_bodies(edits, &sources, files)? {
             Some(bodies) => together.push((*id, bodies)),
             None => alone.push((*id, *package, *edits)),
         }
     }
     let packages: BTreeSet<String> = changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
     let mut refused = Vec::new();
-    // The compiler checks borrows only once all types are correct, so each round can reveal more errors.
+    // The borrow checker runs only after type checking succeeds, so each round can reveal more errors.
     loop {
         let programs = combine(&together, files);
         let texts = programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect();
-        let errors = tree.checked(&texts, &packages)?;
+        let errors = tree.errors(&texts, &packages)?;
         let Some(first) = errors.first() else { break };
         let before = refused.len();
         for error in &errors {
-            let place = error.places.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
+            let place = error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
             if let Some((id, _)) = place.and_then(|number| together.get(number - 1))
                 && !refused.iter().any(|(one, _)| one == id)
             {
@@ -130,7 +131,7 @@ pub fn refused(
     }
     for (id, package, edits) in alone {
         let texts = sources.apply(edits).map_err(CliError::usage)?;
-        if let Some(error) = tree.checked(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next() {
+        if let Some(error) = tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next() {
             refused.push((id.to_owned(), error.text));
         }
     }
@@ -141,10 +142,10 @@ pub fn refused(
 type Bodies = BTreeMap<(String, usize), String>;
 
 /// Returns the function bodies that these edits change, or `None` if they change anything else.
-fn changed_by(edits: &[Edit], sources: &Sources<'_>, files: &Files) -> Result<Option<Bodies>, CliError> {
+fn edited_bodies(edits: &[Edit], sources: &Sources<'_>, files: &Files) -> Result<Option<Bodies>, CliError> {
     let mut all = Bodies::new();
     for (path, text) in sources.apply(edits).map_err(CliError::usage)? {
-        let Some(bodies) = changed(&source(files, &path), &text) else { return Ok(None) };
+        let Some(bodies) = changed_bodies(&source(files, &path), &text) else { return Ok(None) };
         all.extend(bodies.into_iter().map(|(number, body)| ((path.clone(), number), body.to_owned())));
     }
     Ok(Some(all))
@@ -156,9 +157,9 @@ fn source(files: &Files, path: &str) -> String {
 
 /// Returns the function bodies of `text` that differ from those of `original`, by position, or `None` if anything else
 /// differs.
-pub fn changed<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &'a str)>> {
+pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &'a str)>> {
     let (before, after) = (bodies(original)?, bodies(text)?);
-    if around(original, &before) != around(text, &after) {
+    if outside_bodies(original, &before) != outside_bodies(text, &after) {
         return None;
     }
     let pairs = before.into_iter().zip(after).enumerate();
@@ -171,7 +172,7 @@ fn bodies(text: &str) -> Option<Vec<Range<usize>>> {
 }
 
 /// Returns the text before, between and after the bodies.
-fn around<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a str> {
+fn outside_bodies<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a str> {
     let starts = std::iter::once(0).chain(bodies.iter().map(|body| body.end));
     let ends = bodies.iter().map(|body| body.start).chain([text.len()]);
     starts.zip(ends).map(|(start, end)| &text[start..end]).collect()

@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const MUTANTS: &str = "grading/mutants";
 /// Directory of the correct variants.
 pub const VARIANTS: &str = "grading/variants";
-/// The package whose scenarios run mutants and variants that name none. Only this package can be explored, and it plays
-/// the demos.
-pub const DEFAULT: &str = "raft";
+/// The package used for mutants and variants that do not specify one. It is the only package that supports exploration,
+/// and it also plays the demos.
+pub const DEFAULT_PACKAGE: &str = "raft";
 
 /// A bug planted in the reference.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -34,7 +34,7 @@ pub struct Mutant {
     pub sentence: String,
     /// The passage of the paper that the bug violates, for example `§5.2`.
     pub paper: String,
-    /// Rules and scenarios of which at least one must find it. Empty only if it is `equivalent`.
+    /// The rules and scenarios expected to find it; at least one of them must. Empty only if it is `equivalent`.
     #[serde(default)]
     pub expect: Vec<String>,
     /// For an equivalent mutant: why no run can distinguish it from the reference. Every scenario must then pass.
@@ -64,7 +64,7 @@ pub struct Variant {
     pub sentence: String,
     /// Why it is correct, with the passage of the paper that permits it.
     pub allows: String,
-    /// Why the labs that build on raft cannot run it, if they cannot.
+    /// If set, the reason why the labs that build on raft cannot run it.
     pub only_raft: Option<String>,
     /// Its edits.
     #[serde(rename = "edit", default)]
@@ -72,10 +72,10 @@ pub struct Variant {
 }
 
 fn default_package() -> String {
-    DEFAULT.to_owned()
+    DEFAULT_PACKAGE.to_owned()
 }
 
-/// Reads the mutants among these files of the workspace, ordered by number.
+/// Reads the mutants from these workspace files, ordered by number.
 ///
 /// # Errors
 /// Returns an error that names the file of the first invalid mutant.
@@ -83,7 +83,7 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let list = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let list = StudentFiles::parse(&list).map_err(CliError::usage)?;
     let students = list.files();
-    let sources = Sources::of(files).map_err(CliError::usage)?;
+    let sources = Sources::parse(files).map_err(CliError::usage)?;
     let scenarios = fingerprint::packages(files).into_iter().map(|package| {
         let names = scenarios(files, &package).into_iter().collect();
         (package, names)
@@ -91,46 +91,43 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let scenarios: Scenarios = scenarios.collect();
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
     for (id, mutant) in read::<Mutant>(files, MUTANTS)? {
-        let wrong = |what: &str| wrong(MUTANTS, &id, what);
+        let wrong = |what: &str| invalid_file_error(MUTANTS, &id, what);
         let number = number(&id).ok_or_else(|| {
-            wrong(
-                "the file name must have at least two digits, then words, for example \
-                01-votes-twice",
-            )
+            wrong("the file name must be at least two digits followed by words, for example 01-votes-twice")
         })?;
         check(&mutant, &scenarios).map_err(|what| wrong(&what))?;
-        let edited = edited(&mutant.edits, &sources).map_err(|what| wrong(&what))?;
+        let edited = edited_files(&mutant.edits, &sources).map_err(|what| wrong(&what))?;
         let kit = edited.iter().any(|file| !students.contains(&file.as_str()));
         if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, ..mutant }) {
-            return Err(wrong(&format!("{} has the same number; use another one", other.id)));
+            return Err(wrong(&format!("{} has the same number; choose a different one", other.id)));
         }
     }
     Ok(mutants.into_values().collect())
 }
 
-/// Reads the variants among these files of the workspace.
+/// Reads the variants from these workspace files.
 ///
 /// # Errors
 /// Returns an error that names the file of the first invalid variant.
 pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
-    let sources = Sources::of(files).map_err(CliError::usage)?;
+    let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut variants = Vec::new();
     for (id, variant) in read::<Variant>(files, VARIANTS)? {
-        let wrong = |what: String| wrong(VARIANTS, &id, &what);
-        known_package(&variant.package, &fingerprint::packages(files)).map_err(wrong)?;
-        if variant.only_raft.is_some() && variant.package != DEFAULT {
+        let wrong = |what: String| invalid_file_error(VARIANTS, &id, &what);
+        check_package(&variant.package, &fingerprint::packages(files)).map_err(wrong)?;
+        if variant.only_raft.is_some() && variant.package != DEFAULT_PACKAGE {
             let package = &variant.package;
             return Err(wrong(format!(
                 "`only_raft` conflicts with the package {package}; remove one of them"
             )));
         }
-        edited(&variant.edits, &sources).map_err(wrong)?;
+        edited_files(&variant.edits, &sources).map_err(wrong)?;
         variants.push(Variant { id, ..variant });
     }
     Ok(variants)
 }
 
-fn wrong(folder: &str, id: &str, what: &str) -> CliError {
+fn invalid_file_error(folder: &str, id: &str, what: &str) -> CliError {
     CliError::usage(format!("{folder}/{id}.toml: {what}"))
 }
 
@@ -142,7 +139,7 @@ fn read<T: DeserializeOwned>(files: &Files, folder: &str) -> Result<BTreeMap<Str
     for (id, bytes) in files.iter().filter_map(|(path, bytes)| Some((id(path)?, bytes))) {
         let read = toml_edit::de::from_slice(bytes);
         let read = read.map_err(|why| {
-            wrong(folder, &id, &format!("cannot read the file: {}", why.to_string().trim_end()))
+            invalid_file_error(folder, &id, &format!("cannot read the file: {}", why.to_string().trim_end()))
         })?;
         all.insert(id, read);
     }
@@ -164,8 +161,8 @@ type Scenarios = BTreeMap<String, Vec<String>>;
 
 /// Rejects a mutant whose fields contradict each other or refer to something that does not exist.
 fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
-    known_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
-    mutant.expect.iter().try_for_each(|name| known(name, &scenarios[&mutant.package]))?;
+    check_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
+    mutant.expect.iter().try_for_each(|name| check_expected(name, &scenarios[&mutant.package]))?;
     let wrong = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
         (None, [], _) => "`expect` is missing; name the rule or scenario that must find the mutant",
         (Some(_), [_, ..], _) => {
@@ -176,13 +173,15 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
             "`equivalent` requires `explore`: specify the bounds within which the \
             behaviour is the same"
         }
-        (.., Some(_)) if mutant.package != DEFAULT => "`explore` is only supported for raft; remove it",
+        (.., Some(_)) if mutant.package != DEFAULT_PACKAGE => {
+            "`explore` is only supported for raft; remove it"
+        }
         _ => return Ok(()),
     };
     Err(wrong.to_owned())
 }
 
-fn known_package(package: &String, there: &[String]) -> Result<(), String> {
+fn check_package(package: &String, there: &[String]) -> Result<(), String> {
     if there.contains(package) {
         return Ok(());
     }
@@ -193,23 +192,22 @@ fn known_package(package: &String, there: &[String]) -> Result<(), String> {
 }
 
 /// Rejects a name that is neither a rule nor one of these scenarios.
-fn known(expected: &str, scenarios: &[String]) -> Result<(), String> {
+fn check_expected(expected: &str, scenarios: &[String]) -> Result<(), String> {
     let rules = tracecheck::rules().iter().map(|rule| rule.id);
     if rules.clone().any(|rule| rule == expected) || scenarios.iter().any(|name| name == expected) {
         return Ok(());
     }
     if expected.starts_with("lab") {
-        return Err(format!("in `expect`: {}", suggest::unknown_whole(expected, scenarios)));
+        return Err(format!("in `expect`: {}", suggest::unknown_test(expected, scenarios)));
     }
     Err(format!(
-        "unknown rule or scenario `{expected}` in `expect`; the rules are {}, and the names of scenarios \
-         start with lab",
-        labs::table::compress(rules)
+        "unknown rule or scenario `{expected}` in `expect`; the rules are {}, and scenario names start with lab",
+        labs::table::abbreviate_rules(rules)
     ))
 }
 
 /// Returns the files that these edits change.
-fn edited(edits: &[Edit], sources: &Sources<'_>) -> Result<Vec<String>, String> {
+fn edited_files(edits: &[Edit], sources: &Sources<'_>) -> Result<Vec<String>, String> {
     if edits.is_empty() {
         return Err("at least one [[edit]] is required; without it, the code is the reference".to_owned());
     }
@@ -236,8 +234,8 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
 /// Returns the items that `--only` selects by id or number, or all of them if it is not given.
 ///
 /// # Errors
-/// Returns an error for an unknown name, with the closest ones.
-pub fn only<T>(
+/// Returns an error for an unknown name. The message suggests the closest matches.
+pub fn select<T>(
     all: Vec<T>,
     id: impl Fn(&T) -> &str,
     asked: &[String],
@@ -254,7 +252,7 @@ pub fn only<T>(
             let ids: Vec<String> = all.iter().map(|one| id(one).to_owned()).collect();
             let near = suggest::nearest(asked, &ids);
             let hint = match &near[..] {
-                [] => format!("they range from {} to {}", ids[0], ids[ids.len() - 1]),
+                [] => format!("valid names range from {} to {}", ids[0], ids[ids.len() - 1]),
                 near => format!("did you mean {}?", near.join(" or ")),
             };
             return Err(CliError::usage(format!("unknown {what} `{asked}`; {hint}")));

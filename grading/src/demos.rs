@@ -3,13 +3,13 @@
 
 use crate::bench::Course;
 use crate::cli::DemosArguments;
-use crate::corpus::{self, DEFAULT};
+use crate::corpus::{self, DEFAULT_PACKAGE};
 use crate::edit;
-use crate::written;
-use labs::demo::{By, STORIES, Story};
+use crate::update_status;
+use labs::demo::{BugSource, STORIES, Story};
 use labs::error::CliError;
 use labs::run::Suite;
-use mutants::tree::{Built, Tree};
+use mutants::tree::{BuildOutcome, Tree};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -18,11 +18,11 @@ const DEMOS: &str = "labs/demos";
 
 /// Runs the command.
 pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     let root = &course.workspace.root;
     let all = corpus::mutants(&course.files)?;
     let mut tree = Tree::open(root, &course.files)?;
-    let reference = tree.reference(DEFAULT)?;
+    let reference = tree.build_reference(DEFAULT_PACKAGE)?;
     let folder = tempfile::tempdir().map_err(|why| {
         CliError::failed(format!(
             "cannot create a temporary directory: \
@@ -47,9 +47,9 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
         };
         record(&reference, &script, "right")?;
         let story = Story::parse(files.script).map_err(CliError::failed)?;
-        let id = match &story.by {
-            By::Mutant(id) => id,
-            By::Mode(mode) => {
+        let id = match &story.bug_source {
+            BugSource::Mutant(id) => id,
+            BugSource::Mode(mode) => {
                 let unsafely = folder.path().join(format!("{}.script", files.name));
                 let text = files.script.replace("\nmode safe\n", &format!("\nmode {mode}\n"));
                 std::fs::write(&unsafely, text)
@@ -61,15 +61,16 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
         let mutant = all.iter().find(|mutant| mutant.id == *id).ok_or_else(|| {
             CliError::usage(format!("the demo {} names the mutant {id}, which does not exist", files.name))
         })?;
-        let Built::Suites(wrong) = edit::build(&mut tree, &mutant.edits, DEFAULT, "wrong")? else {
+        let BuildOutcome::Suites(wrong) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
+        else {
             return Err(CliError::failed(format!("{} does not compile, so nothing was recorded", mutant.id)));
         };
         record(&wrong, &script, "wrong")?;
     }
-    Ok(written::finish(&changed, arguments.check, "cargo kit demos"))
+    Ok(update_status::finish(&changed, arguments.check, "cargo kit demos"))
 }
 
-/// Returns the trace of the script when played by these suites' program.
+/// Plays the script with these suites' program, and returns the trace.
 fn recording(suites: &[Suite], script: &Path, trace: &Path) -> Result<Vec<u8>, CliError> {
     for suite in suites {
         if suite.binary.presets()?.is_empty() {

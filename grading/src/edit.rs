@@ -9,7 +9,7 @@
 use labs::error::CliError;
 use labs::files::Files;
 use labs::suggest;
-use mutants::tree::{Built, Tree};
+use mutants::tree::{BuildOutcome, Tree};
 use proc_macro2::{LexError, TokenStream, TokenTree};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,14 +34,19 @@ pub struct Edit {
 /// Returns the complete edited files by path. Edits are applied in order.
 ///
 /// # Errors
-/// Returns the first edit that does not apply; the message starts with its number.
+/// Returns an error for the first edit that does not apply; the message starts with its number.
 pub fn apply(edits: &[Edit], files: &Files) -> Result<BTreeMap<String, String>, String> {
-    Sources::of(files)?.apply(edits)
+    Sources::parse(files)?.apply(edits)
 }
 
 /// Builds the scenarios of a package with these edits. The programs exist until the next build with the same `name`.
-pub fn build(tree: &mut Tree<'_>, edits: &[Edit], package: &str, name: &str) -> Result<Built, CliError> {
-    tree.with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
+pub fn build(
+    tree: &mut Tree<'_>,
+    edits: &[Edit],
+    package: &str,
+    name: &str,
+) -> Result<BuildOutcome, CliError> {
+    tree.build_with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
 }
 
 /// The sources that edits may change, with their items. Callers that apply many edits parse the sources only once.
@@ -52,11 +57,11 @@ pub struct Sources<'a>(BTreeMap<&'a str, (&'a str, Items)>);
 type Items = Vec<(String, Range<usize>)>;
 
 impl<'a> Sources<'a> {
-    /// Parses the sources among these files of a workspace.
+    /// Parses the source files among these workspace files.
     ///
     /// # Errors
     /// Returns an error if a source file is not valid Rust.
-    pub fn of(files: &'a Files) -> Result<Sources<'a>, String> {
+    pub fn parse(files: &'a Files) -> Result<Sources<'a>, String> {
         let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
         let read = sources.map(|(path, bytes)| {
             let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
@@ -65,23 +70,24 @@ impl<'a> Sources<'a> {
         read.collect::<Result<_, String>>().map(Sources)
     }
 
-    /// Works like the function [`apply`], on the parsed sources.
+    /// Like the [`apply`] function, but uses the already parsed sources.
     ///
     /// # Errors
-    /// Returns the first edit that does not apply.
+    /// Returns an error for the first edit that does not apply.
     pub fn apply(&self, edits: &[Edit]) -> Result<BTreeMap<String, String>, String> {
         let mut edited = BTreeMap::new();
         for (number, edit) in (1..).zip(edits) {
             let (path, text) = self
-                .replaced(edit, &edited)
+                .apply_one(edit, &edited)
                 .map_err(|why| format!("edit {number}, in `{}`: {why}", edit.item))?;
             edited.insert(path, text);
         }
         Ok(edited)
     }
 
-    /// Returns the path and new text of the file that this edit changes, given the files `edited` before.
-    fn replaced(
+    /// Returns the path and new text of the file that this edit changes, taking into account the files already
+    /// `edited`.
+    fn apply_one(
         &self,
         Edit { item, old, new }: &Edit,
         edited: &BTreeMap<String, String>,
@@ -96,7 +102,7 @@ impl<'a> Sources<'a> {
         };
         let (fragment, instead) = (parsed("old", old)?, parsed("new", new)?);
         if fragment.tokens.is_empty() {
-            return Err("`old` is empty; copy the code to replace into it".to_owned());
+            return Err("`old` is empty; set it to the code to be replaced".to_owned());
         }
         if fragment == instead {
             return Err("`new` equals `old`; change it".to_owned());
@@ -117,8 +123,8 @@ impl<'a> Sources<'a> {
             [(path, text, range)] => {
                 Ok(((*path).to_owned(), [&text[..range.start], new, &text[range.end..]].concat()))
             }
-            [] if homes.is_empty() => Err(self.unknown(item)),
-            [] => Err(format!("`{old}` does not occur there; copy `old` again from {homes}")),
+            [] if homes.is_empty() => Err(self.unknown_item_message(item)),
+            [] => Err(format!("`{old}` does not occur in this item; copy `old` again from {homes}")),
             several => Err(format!(
                 "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, from \
                  {homes}",
@@ -128,7 +134,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Returns the error message for an unknown item.
-    fn unknown(&self, item: &str) -> String {
+    fn unknown_item_message(&self, item: &str) -> String {
         let names: BTreeSet<&String> =
             self.0.values().flat_map(|(_, items)| items).map(|(name, _)| name).collect();
         let near = suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
@@ -193,7 +199,7 @@ struct Fragment {
 struct Token {
     text: String,
     bytes: Range<usize>,
-    /// Where the comma between this token and a closing bracket ends, if there is one.
+    /// The end offset of the comma between this token and a closing bracket, if there is one.
     comma: Option<usize>,
 }
 

@@ -5,21 +5,21 @@
 
 use crate::bench::Course;
 use crate::cli::ExploreArguments;
-use crate::corpus::{self, DEFAULT, Mutant};
+use crate::corpus::{self, DEFAULT_PACKAGE, Mutant};
 use crate::edit;
 use indicatif::HumanCount;
 use labs::error::CliError;
 use labs::run::Suite;
-use mutants::tree::{Built, Tree, spinner};
+use mutants::tree::{BuildOutcome, Tree, spinner};
 use scenario::line::{ExploredLine, Line};
 use std::process::ExitCode;
 use std::time::Instant;
 
 /// Runs the command.
 pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     let all = corpus::mutants(&course.files)?;
-    let asked = corpus::only(all, |one| &one.id, &arguments.only, "mutant")?;
+    let asked = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
     let mutants: Vec<Mutant> = asked.into_iter().filter(|mutant| mutant.explore.is_some()).collect();
     if mutants.is_empty() {
         return Err(CliError::usage(
@@ -27,10 +27,11 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         ));
     }
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
-    let reference = tree.reference(DEFAULT)?;
+    let reference = tree.build_reference(DEFAULT_PACKAGE)?;
     let mut fine = true;
     for mutant in &mutants {
-        let Built::Suites(suites) = edit::build(&mut tree, &mutant.edits, DEFAULT, "job-0")? else {
+        let BuildOutcome::Suites(suites) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "job-0")?
+        else {
             return Err(CliError::failed(format!(
                 "{} does not compile, so it cannot be explored",
                 mutant.id
@@ -52,7 +53,7 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     Ok(if fine { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Returns whether exploration observed what it should, and an explanation. `reference` is set for an equivalent
+/// Returns whether exploration produced the expected result, and an explanation. `reference` is set for an equivalent
 /// mutant.
 fn verdict(seen: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
     match (reference, &seen.broken, &seen.unfinished) {
@@ -80,7 +81,7 @@ fn verdict(seen: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, Stri
     }
 }
 
-/// Explores the program among these suites that supports it, within the mutant's bounds.
+/// Runs the exploration within the mutant's bounds, using whichever of these suites supports it.
 fn explore(suites: &[Suite], mutant: &Mutant) -> Result<ExploredLine, CliError> {
     let mut binary = None;
     for suite in suites {

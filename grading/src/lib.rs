@@ -4,9 +4,9 @@
 //! the reference. The results are in `grading/results`, and `grading/POWER.md` summarizes them. `cargo kit generated`
 //! also tries every small change to the solution that the crate `mutants` can make.
 //!
-//! Invariants: the reference passes before anything is compared with it; only the scenarios judge; a run without a
-//! verdict counts neither as found nor as passed. No command changes files of the workspace, except those it is meant
-//! to write, and no verdict depends on a clock.
+//! Invariants: the reference passes before anything is compared with it; only the scenarios determine verdicts; a run
+//! without a verdict counts as neither found nor passed. No command changes workspace files other than those it is
+//! meant to write, and no verdict depends on a clock.
 
 pub mod attempt;
 pub mod bench;
@@ -18,7 +18,7 @@ pub mod demos;
 pub mod edit;
 pub mod explore;
 pub mod generated;
-pub mod line;
+pub mod json_lines;
 pub mod matrix;
 pub mod mutants;
 pub mod page;
@@ -26,5 +26,5 @@ pub mod parallel;
 pub mod reports;
 pub mod results;
 pub mod shrink;
+pub mod update_status;
 pub mod variants;
-pub mod written;

@@ -2,30 +2,30 @@
 //! mutant, and a paragraph for each unexpected result.
 
 use crate::corpus::Mutant;
-use crate::line::{Finding, Head, MutantLine, MutantVerdict, Spared};
+use crate::json_lines::{Finding, Header, MutantLine, MutantVerdict, SkippedRuns};
 use std::fmt::Write;
 
 /// Maximum width of the text.
 const WIDTH: usize = 80;
 /// Width of the column with a mutant's number and name.
-const LABEL: usize = 19;
+const LABEL_WIDTH: usize = 19;
 
 /// Returns the complete text, one package after the other.
-pub fn human(heads: &[Head], mutants: &[Mutant], lines: &[MutantLine]) -> String {
-    let of_package = |head: &Head| {
+pub fn render_text(heads: &[Header], mutants: &[Mutant], lines: &[MutantLine]) -> String {
+    let of_package = |head: &Header| {
         let wanted = mutants.iter().zip(lines).filter(|(_, line)| line.package == head.package);
         let (mutants, lines): (Vec<_>, Vec<_>) =
             wanted.map(|(one, line)| (one.clone(), line.clone())).unzip();
-        one_package(head, &mutants, &lines)
+        render_package(head, &mutants, &lines)
     };
     let texts: Vec<String> = heads.iter().map(of_package).collect();
     texts.join("\n")
 }
 
-fn one_package(head: &Head, mutants: &[Mutant], lines: &[MutantLine]) -> String {
+fn render_package(head: &Header, mutants: &[Mutant], lines: &[MutantLine]) -> String {
     let mut out = matrix(head, lines);
     let _ = write!(out, "\n{}\n\n{}", legend(lines), table(lines));
-    out.push_str(&complaints(mutants, lines));
+    out.push_str(&unexpected_results(mutants, lines));
     let wall: u64 = lines.iter().map(|line| line.build_ms + line.run_ms).sum();
     let build: u64 = lines.iter().map(|line| line.build_ms).sum();
     let time = format!("{} s of work, {} s of it building.", wall / 1000, build / 1000);
@@ -54,14 +54,14 @@ fn legend(lines: &[MutantLine]) -> String {
 }
 
 /// Returns the matrix, split into blocks of complete parts if it is too wide.
-pub fn matrix(head: &Head, lines: &[MutantLine]) -> String {
+pub fn matrix(head: &Header, lines: &[MutantLine]) -> String {
     let parts = head.scenarios.chunk_by(|one, next| split(one).0 == split(next).0);
     let mut blocks: Vec<Vec<&[String]>> = Vec::new();
     let mut used = WIDTH;
     for part in parts {
         if used + 1 + part.len() > WIDTH {
             blocks.push(Vec::new());
-            used = LABEL;
+            used = LABEL_WIDTH;
         }
         used += 1 + part.len();
         blocks.last_mut().expect("the lines above start a block if there is none").push(part);
@@ -83,21 +83,21 @@ fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
             let cells: String = part.iter().enumerate().map(|(place, name)| cell(place, name)).collect();
             format!(" {cells}")
         });
-        format!("{label:<LABEL$}{}", cells.collect::<String>()).trim_end().to_owned() + "\n"
+        format!("{label:<LABEL_WIDTH$}{}", cells.collect::<String>()).trim_end().to_owned() + "\n"
     };
     let letter = |text: &str, place: usize| text.chars().nth(place).unwrap_or(' ');
     let mut out = row("", &|place, name| letter(split(name).0, place));
     out.push_str(&row("", &|_, name| letter(split(name).1, 0)));
     out.push_str(&row("", &|_, name| letter(split(name).1, 1)));
     for line in lines {
-        let label: String = line.id.replacen('-', " ", 1).chars().take(LABEL).collect();
+        let label: String = line.id.replacen('-', " ", 1).chars().take(LABEL_WIDTH).collect();
         out.push_str(&row(&label, &|_, name| cell(line, name)));
     }
     out
 }
 
 fn cell(line: &MutantLine, scenario: &str) -> char {
-    let not_run = |spared: &Spared| spared.not_run.iter().any(|one| one == scenario);
+    let not_run = |spared: &SkippedRuns| spared.not_run.iter().any(|one| one == scenario);
     match line.findings.iter().find(|finding| finding.scenario == scenario) {
         None if line.spared.as_ref().is_some_and(not_run) => '-',
         None if line.verdict == MutantVerdict::NotBuilt => '?',
@@ -126,7 +126,7 @@ fn table(lines: &[MutantLine]) -> String {
 
 fn verdict(line: &MutantLine) -> String {
     let named: Vec<String> =
-        line.named_by().into_iter().map(|(label, count)| format!("{label} ({count})")).collect();
+        line.detected_by().into_iter().map(|(label, count)| format!("{label} ({count})")).collect();
     let named = named.join(", ");
     match line.verdict {
         MutantVerdict::Survived if line.equivalent => "equivalent, and survived".to_owned(),
@@ -142,9 +142,9 @@ fn verdict(line: &MutantLine) -> String {
 }
 
 /// Returns a paragraph for each mutant with an unexpected result.
-fn complaints(mutants: &[Mutant], lines: &[MutantLine]) -> String {
+fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
     let mut out = String::new();
-    for (mutant, line) in mutants.iter().zip(lines).filter(|(_, line)| !line.is_fine()) {
+    for (mutant, line) in mutants.iter().zip(lines).filter(|(_, line)| !line.is_ok()) {
         let expected = line.expect.join(" or ");
         let what = match line.verdict {
             MutantVerdict::Survived => format!("No scenario finds it. {expected} should."),
@@ -175,8 +175,8 @@ fn complaints(mutants: &[Mutant], lines: &[MutantLine]) -> String {
     out
 }
 
-/// Returns how many were killed, and after how many seeds, as one paragraph.
-pub fn totals(head: &Head, lines: &[MutantLine]) -> String {
+/// Returns a paragraph that says how many mutants were killed, and after how many seeds.
+pub fn totals(head: &Header, lines: &[MutantLine]) -> String {
     let equivalent = lines.iter().filter(|line| line.equivalent).count();
     let real: Vec<&MutantLine> = lines.iter().filter(|line| !line.equivalent).collect();
     let count = |wanted: fn(&MutantLine) -> bool| real.iter().filter(|line| wanted(line)).count();

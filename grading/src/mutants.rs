@@ -1,11 +1,11 @@
 //! `cargo kit mutants`: which scenarios find each mutant.
 
 use crate::attempt::{self, Attempt, Limits};
-use crate::bench::{self, Bench, Course, Order, Tried};
+use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
 use crate::cli::MutantsArguments;
 use crate::combined::{self, Change};
 use crate::corpus::{self, Mutant};
-use crate::line::{Finding, Line, MutantLine, MutantVerdict};
+use crate::json_lines::{Finding, Line, MutantLine, MutantVerdict};
 use crate::{matrix, parallel};
 use labs::cli::Format;
 use labs::error::CliError;
@@ -15,32 +15,32 @@ use std::process::ExitCode;
 
 /// Runs the command.
 pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     let all = corpus::mutants(&course.files)?;
-    let mutants = corpus::only(all, |one| &one.id, &arguments.only, "mutant")?;
+    let mutants = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
     if arguments.check {
         return check(&course, &mutants);
     }
     let seeds = arguments.seeds.get();
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
-    let bench = Bench::set_up(&course, Order { packages, mutants: &mutants, seeds, jobs })?;
+    let bench = TestBench::set_up(&course, BenchConfig { packages, mutants: &mutants, seeds, jobs })?;
 
     let json = arguments.format == Format::Json;
-    let heads = bench.heads(&course, seeds);
+    let heads = bench.headers(&course, seeds);
     if json {
         heads.iter().for_each(|head| println!("{}", Line::Matrix(head.clone()).to_json()));
     }
-    let limits = Limits::of(seeds, jobs);
+    let limits = Limits::new(seeds, jobs);
     let work = |job: usize, mutant: &Mutant| {
         let run = |suites: &[Suite]| match arguments.full {
             true => attempt::run(suites, seeds, limits),
             false => attempt::run_until(suites, seeds, limits, |findings| as_expected(mutant, findings)),
         };
-        bench::attempt(bench.mutant(job, mutant)?, run).map(|tried| line(mutant, tried))
+        bench::attempt(bench.build_mutant(job, mutant)?, run).map(|tried| result_line(mutant, tried))
     };
     let mut lines = Vec::new();
-    parallel::for_each(jobs, &mutants, &parallel::bar(mutants.len(), "mutants"), work, |line| {
+    parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "mutants"), work, |line| {
         if json {
             println!("{}", Line::Mutant(line.clone()).to_json());
         }
@@ -49,9 +49,9 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
-        print!("{}", matrix::human(&heads, &mutants, &lines));
+        print!("{}", matrix::render_text(&heads, &mutants, &lines));
     }
-    let fine = lines.iter().all(MutantLine::is_fine);
+    let fine = lines.iter().all(MutantLine::is_ok);
     Ok(if fine { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
@@ -65,7 +65,7 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
         .collect();
     let spinner = spinner(format!("checking {} mutants and variants", changes.len()));
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
-    let refused = combined::refused(&mut tree, &course.files, &changes)?;
+    let refused = combined::compile_errors(&mut tree, &course.files, &changes)?;
     spinner.finish_and_clear();
     refused.iter().for_each(|(id, said)| println!("{id} does not compile:\n{said}"));
     println!("{} of {} mutants and variants compile", changes.len() - refused.len(), changes.len());
@@ -74,12 +74,13 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
 
 /// Returns whether one of the expected rules or scenarios found the mutant.
 fn as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
-    mutant.expect.iter().any(|expected| findings.iter().any(|finding| finding.is(expected)))
+    mutant.expect.iter().any(|expected| findings.iter().any(|finding| finding.matches(expected)))
 }
 
 /// Combines the findings into a result.
-pub fn line(mutant: &Mutant, tried: Tried) -> MutantLine {
-    let Tried { attempt: Attempt { mut findings, spared, .. }, compiler, build_ms, run_ms } = tried;
+pub fn result_line(mutant: &Mutant, tried: TrialResult) -> MutantLine {
+    let TrialResult { attempt: Attempt { mut findings, skipped: spared, .. }, compiler, build_ms, run_ms } =
+        tried;
     let seeds = findings.iter().filter(|finding| finding.kills()).map(|finding| finding.seeds).min();
     let verdict = match (&compiler, seeds, &findings[..]) {
         (Some(_), ..) => MutantVerdict::NotBuilt,
@@ -91,7 +92,7 @@ pub fn line(mutant: &Mutant, tried: Tried) -> MutantLine {
         Some(_) => verdict == MutantVerdict::Survived,
         None => as_expected(mutant, &findings),
     };
-    // `cargo kit reports --sentences` reads the messages of scenarios.
+    // `cargo kit reports --sentences` needs the scenarios' own messages.
     let by_rule = findings.iter_mut().filter(|finding| finding.label() != "scenario");
     by_rule.for_each(|finding| finding.report = None);
     MutantLine {

@@ -4,10 +4,10 @@
 
 use crate::bench::Course;
 use crate::cli::PageArguments;
-use crate::corpus::DEFAULT;
+use crate::corpus::DEFAULT_PACKAGE;
 use crate::generated::summary::Summary;
-use crate::line::{MutantVerdict, VariantVerdict};
-use crate::results::{self, All, Batch, MutantResult, Results, VariantResult};
+use crate::json_lines::{MutantVerdict, VariantVerdict};
+use crate::results::{self, Batch, MutantResult, Results, ResultsByPackage, VariantResult};
 use indicatif::HumanCount;
 use labs::error::CliError;
 use std::collections::BTreeMap;
@@ -22,21 +22,21 @@ const WIDTH: usize = 130;
 
 /// Runs the command.
 pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     let root = &course.workspace.root;
     let mut all = results::load(&course.files)?;
     let generated = match &arguments.generated {
-        Some(file) => Summary::take(root, file)?,
+        Some(file) => Summary::import(root, file)?,
         None => Summary::load(&course.files)?,
     };
     if arguments.check {
         return check(&render(&all, &generated), arguments.out.as_deref().unwrap_or(&root.join(PAGE)));
     }
     for file in arguments.matrix.iter().chain(&arguments.variants) {
-        results::take::lines(&course, file, &mut all)?;
+        results::import::lines(&course, file, &mut all)?;
     }
     if let Some(file) = &arguments.soak {
-        results::take::soak(&course, file, &mut all)?;
+        results::import::soak(&course, file, &mut all)?;
     }
     let new = arguments.matrix.is_some() || arguments.variants.is_some() || arguments.soak.is_some();
     if new || arguments.package.is_none() {
@@ -112,20 +112,21 @@ that forbids or permits it. `cargo tracecheck explain E3` explains a rule and sh
 ";
 
 /// Returns the whole page.
-pub fn render(all: &All, generated: &Summary) -> String {
-    let first = all.get_key_value(DEFAULT).into_iter();
-    let packages: Vec<_> = first.chain(all.iter().filter(|(package, _)| *package != DEFAULT)).collect();
+pub fn render(all: &ResultsByPackage, generated: &Summary) -> String {
+    let first = all.get_key_value(DEFAULT_PACKAGE).into_iter();
+    let packages: Vec<_> =
+        first.chain(all.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
     let mut page = INTRODUCTION.to_owned();
     page.push_str(
         "| scenarios of | bugs found | alternatives accepted | failed runs of the reference \
         |\n|---|---:|---:|---:|\n",
     );
     for (package, results) in &packages {
-        let (found, mistakes) = found(results);
-        let variants = each(&results.variants);
+        let (found, mistakes) = count_found(results);
+        let variants = flatten_batches(&results.variants);
         let accepted = variants.iter().filter(|one| one.verdict == VariantVerdict::Passed).count();
-        let runs: u64 = each(&results.soak).iter().map(|one| one.totals.runs).sum();
-        let failed: u64 = each(&results.soak).iter().map(|one| one.totals.failed).sum();
+        let runs: u64 = flatten_batches(&results.soak).iter().map(|one| one.totals.runs).sum();
+        let failed: u64 = flatten_batches(&results.soak).iter().map(|one| one.totals.failed).sum();
         let (all, labs, runs) = (variants.len(), labs(results), HumanCount(runs));
         let _ = writeln!(
             page,
@@ -144,19 +145,19 @@ pub fn render(all: &All, generated: &Summary) -> String {
 pub fn section(package: &str, results: &Results) -> String {
     format!(
         "## The scenarios of `{package}`\n\n{}\n{}\n{}\n{}",
-        mistakes(results),
+        bugs_section(results),
         survivors(results),
-        alternatives(results),
-        soak(results)
+        variants_section(results),
+        soak_section(results)
     )
 }
 
 /// Returns the results of all batches.
-fn each<T>(batches: &[Batch<T>]) -> Vec<&T> {
+fn flatten_batches<T>(batches: &[Batch<T>]) -> Vec<&T> {
     batches.iter().flat_map(|batch| &batch.results).collect()
 }
 
-/// Returns the commits of the results, each once.
+/// Returns the distinct commits that the results come from.
 fn commits<T>(batches: &[Batch<T>]) -> String {
     let commit = |Batch { origin, .. }: &Batch<T>| match &origin.date {
         Some(date) => format!("{} of {date}", origin.commit),
@@ -170,7 +171,8 @@ fn commits<T>(batches: &[Batch<T>]) -> String {
 
 /// Returns the parts of the course that the scenarios belong to.
 fn labs(results: &Results) -> String {
-    let mut labs: Vec<&str> = each(&results.soak).iter().map(|one| part(&one.totals.name)).collect();
+    let mut labs: Vec<&str> =
+        flatten_batches(&results.soak).iter().map(|one| part(&one.totals.name)).collect();
     labs.sort_unstable();
     labs.dedup();
     labs.join(", ")
@@ -181,17 +183,17 @@ fn part(scenario: &str) -> &str {
 }
 
 /// Returns how many bugs were found, and how many there are.
-fn found(results: &Results) -> (usize, usize) {
-    let mutants = each(&results.mutants);
+fn count_found(results: &Results) -> (usize, usize) {
+    let mutants = flatten_batches(&results.mutants);
     let real = mutants.iter().filter(|one| one.equivalent.is_none());
     let killed = real.clone().filter(|one| one.verdict == MutantVerdict::Killed);
     (killed.count(), real.count())
 }
 
-/// Returns the bugs grouped by what notices them, with an example of each kind.
-fn mistakes(results: &Results) -> String {
-    let (found, all) = found(results);
-    let mut mutants = each(&results.mutants);
+/// Returns the bugs grouped by what detects them, with an example of each kind.
+fn bugs_section(results: &Results) -> String {
+    let (found, all) = count_found(results);
+    let mut mutants = flatten_batches(&results.mutants);
     // Sorted by number rather than by run order, so that the examples stay the same.
     mutants.sort_by_key(|one| one.id.split('-').next().and_then(|number| number.parse::<u32>().ok()));
     let at_once = mutants.iter().filter(|one| one.seeds == Some(1)).count();
@@ -202,7 +204,7 @@ fn mistakes(results: &Results) -> String {
     );
     let mut kinds: BTreeMap<(usize, String), Vec<&MutantResult>> = BTreeMap::new();
     for mutant in mutants {
-        if let Some(kind) = noticed_by(mutant) {
+        if let Some(kind) = main_detector(mutant) {
             kinds.entry(kind).or_default().push(mutant);
         }
     }
@@ -213,8 +215,9 @@ fn mistakes(results: &Results) -> String {
     out
 }
 
-/// Returns what notices a bug in most scenarios, with its sort position: the judge's rules come first, in their order.
-fn noticed_by(mutant: &MutantResult) -> Option<(usize, String)> {
+/// Returns whatever detects a bug in the most scenarios, along with its sort position: the judge's rules come first, in
+/// catalogue order.
+fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
     let (who, _) = mutant.named.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
     let rules = tracecheck::rules();
     if let Some(place) = rules.iter().position(|rule| rule.id == who) {
@@ -222,9 +225,11 @@ fn noticed_by(mutant: &MutantResult) -> Option<(usize, String)> {
     }
     let part = mutant.scenarios.first().map_or("", |scenario| part(scenario));
     let who = match who.as_str() {
-        "scenario" => format!("an expectation of a scenario of {part}"),
+        "scenario" => format!("an expectation in a {part} scenario"),
         "panic" => "a panic in the code itself".to_owned(),
-        "stuck" | "livelock" | "deadlock" | "time up" => "the simulation: the run does not end".to_owned(),
+        "stuck" | "livelock" | "deadlock" | "time up" => {
+            "the simulation: the run does not terminate".to_owned()
+        }
         other => match other.strip_suffix(" missed") {
             Some(rule) => format!("rule {rule}, which the run never exercised"),
             None => format!("the simulation: {other}"),
@@ -237,7 +242,7 @@ fn noticed_by(mutant: &MutantResult) -> Option<(usize, String)> {
 fn survivors(results: &Results) -> String {
     let mut out = "### What survives\n\n".to_owned();
     let before = out.len();
-    for mutant in each(&results.mutants) {
+    for mutant in flatten_batches(&results.mutants) {
         let why = match (mutant.verdict, &mutant.equivalent) {
             (MutantVerdict::Survived, Some(why)) => format!(
                 "No run can distinguish it from the reference. \
@@ -261,9 +266,9 @@ fn survivors(results: &Results) -> String {
 }
 
 /// Returns which correct solutions pass.
-fn alternatives(results: &Results) -> String {
+fn variants_section(results: &Results) -> String {
     let (passed, failed): (Vec<&VariantResult>, Vec<_>) =
-        each(&results.variants).into_iter().partition(|one| one.verdict == VariantVerdict::Passed);
+        flatten_batches(&results.variants).into_iter().partition(|one| one.verdict == VariantVerdict::Passed);
     let mut seeds: BTreeMap<u64, usize> = BTreeMap::new();
     passed.iter().for_each(|one| *seeds.entry(one.seeds).or_default() += 1);
     let seeds = seeds.iter().rev().map(|(seeds, count)| format!("{count} with {} seeds", HumanCount(*seeds)));
@@ -285,15 +290,15 @@ fn alternatives(results: &Results) -> String {
     let mut names: Vec<String> = own.map(|one| format!("`{}`", one.id)).collect();
     names.sort_unstable();
     let below: usize = below.iter().map(|batch| batch.results.len()).sum();
-    names.extend((below > 0).then(|| format!("and {below} variants of `{DEFAULT}`")));
+    names.extend((below > 0).then(|| format!("and {below} variants of `{DEFAULT_PACKAGE}`")));
     let options = textwrap::Options::new(WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
     let options = options.word_separator(textwrap::WordSeparator::AsciiSpace);
     out + &textwrap::fill(&names.join(", "), options) + "\n"
 }
 
-/// Returns how often the reference ran, and how often it failed.
-fn soak(results: &Results) -> String {
-    let scenarios = each(&results.soak);
+/// Returns how many times the reference ran, and how many runs failed.
+fn soak_section(results: &Results) -> String {
+    let scenarios = flatten_batches(&results.soak);
     let sum = |of: fn(&results::SoakResult) -> u64| scenarios.iter().map(|one| of(one)).sum::<u64>();
     let days = sum(|one| one.totals.virtual_ns / 1_000_000) as f64 / 86_400_000.0;
     let mut out = format!(

@@ -11,7 +11,7 @@ use std::sync::mpsc;
 /// receives the number of its thread, starting at 0.
 ///
 /// # Errors
-/// Returns the first error of `work`. Items in progress are finished, but no further ones are started.
+/// Returns the first error from `work`. Items in progress are finished, but no new ones are started.
 pub fn for_each<T: Sync, R: Send>(
     jobs: usize,
     items: &[T],
@@ -25,13 +25,16 @@ pub fn for_each<T: Sync, R: Send>(
         for job in 0..jobs.min(items.len()) {
             let (sender, next, failed, work) = (sender.clone(), &next, &failed, &work);
             scope.spawn(move || {
-                while let Some((number, item)) = take(next, items) {
+                while let Some((number, item)) = claim_next(next, items) {
                     match work(job, item) {
                         // The receiver outlives every sender.
                         Ok(result) => drop(sender.send((number, result))),
                         Err(error) => {
                             next.store(items.len(), Ordering::Relaxed);
-                            failed.lock().expect("no thread panics while holding it").get_or_insert(error);
+                            failed
+                                .lock()
+                                .expect("no thread panics while holding the lock")
+                                .get_or_insert(error);
                         }
                     }
                 }
@@ -49,17 +52,17 @@ pub fn for_each<T: Sync, R: Send>(
         }
     });
     bar.finish_and_clear();
-    failed.into_inner().expect("no thread panicked while holding it").map_or(Ok(()), Err)
+    failed.into_inner().expect("no thread panicked while holding the lock").map_or(Ok(()), Err)
 }
 
 /// Returns the next unclaimed item and its index.
-fn take<'a, T>(next: &AtomicUsize, items: &'a [T]) -> Option<(usize, &'a T)> {
+fn claim_next<'a, T>(next: &AtomicUsize, items: &'a [T]) -> Option<(usize, &'a T)> {
     let number = next.fetch_add(1, Ordering::Relaxed);
     Some((number, items.get(number)?))
 }
 
 /// Creates a progress bar for `count` items.
-pub fn bar(count: usize, what: &str) -> ProgressBar {
+pub fn progress_bar(count: usize, what: &str) -> ProgressBar {
     let template = format!("{{bar:30}} {{pos}}/{{len}} {what}  {{elapsed}} elapsed, {{eta}} left");
     let style = ProgressStyle::with_template(&template);
     ProgressBar::new(count as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))

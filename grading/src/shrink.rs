@@ -4,17 +4,17 @@
 //! `cargo labs shrink` removes faults, losses and clients from a failing run. If the reference then fails as well,
 //! removing them broke the scenario itself, and the shrunk run proves nothing about the bug.
 
-use crate::bench::{self, Bench, Course, Order};
+use crate::bench::{self, BenchConfig, Course, TestBench};
 use crate::cli::ShrinkArguments;
 use crate::corpus::{self, Mutant};
-use crate::line::{Finding, Observation};
+use crate::json_lines::{Finding, Observation};
 use crate::parallel;
 use labs::cli::Format;
 use labs::error::CliError;
 use labs::run::Suite;
 use labs::shrink::Schedule;
 use labs::targets::{Request, Seeds, Traces};
-use mutants::tree::{Built, millis};
+use mutants::tree::{BuildOutcome, elapsed_ms};
 use scenario::line::{CauseKind, RunVerdict, ShrunkLine};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
@@ -25,7 +25,7 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The result for one mutant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     /// Its id.
     pub id: String,
     /// The shrunk run, if there is one.
@@ -36,57 +36,62 @@ pub struct Shrunk {
     pub why_not: Option<String>,
     /// Whether the reference passes with the same plan.
     pub sound: bool,
-    /// Real milliseconds that shrinking took.
+    /// Wall-clock time spent shrinking, in milliseconds.
     pub ms: u64,
 }
 
 /// Runs the command.
 pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     let all = corpus::mutants(&course.files)?;
     let wanted = |mutant: &Mutant| {
         mutant.equivalent.is_none()
             && arguments.package.as_ref().is_none_or(|package| *package == mutant.package)
     };
     let mutants: Vec<Mutant> =
-        corpus::only(all, |one| &one.id, &arguments.only, "mutant")?.into_iter().filter(wanted).collect();
+        corpus::select(all, |one| &one.id, &arguments.only, "mutant")?.into_iter().filter(wanted).collect();
     if mutants.is_empty() {
         return Err(CliError::usage("no mutants selected; choose others with --only or --package"));
     }
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     // Each mutant is built alone: a panic is identified by its line number, which other mutants would shift.
-    let bench = Bench::set_up(&course, Order { packages, mutants: &[], seeds: 1, jobs })?;
+    let bench = TestBench::set_up(&course, BenchConfig { packages, mutants: &[], seeds: 1, jobs })?;
     let json = arguments.format == Format::Json;
-    let bar = parallel::bar(mutants.len(), "mutants");
-    let work = |job: usize, mutant: &Mutant| shrunk(&bench, job, mutant, arguments);
+    let bar = parallel::progress_bar(mutants.len(), "mutants");
+    let work = |job: usize, mutant: &Mutant| shrink_mutant(&bench, job, mutant, arguments);
     let mut results = Vec::new();
-    parallel::for_each(jobs, &mutants, &bar, work, |result: Shrunk| {
+    parallel::for_each(jobs, &mutants, &bar, work, |result: ShrinkResult| {
         if json {
             println!("{}", serde_json::to_string(&result).expect("strings and numbers serialize"));
         }
         results.push(result);
     })?;
     if !json {
-        print!("{}", human(&results));
+        print!("{}", render_text(&results));
     }
     Ok(if results.iter().all(|result| result.sound) { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Builds the mutant, finds a failing run, and shrinks it.
-fn shrunk(
-    bench: &Bench<'_>,
+fn shrink_mutant(
+    bench: &TestBench<'_>,
     job: usize,
     mutant: &Mutant,
     arguments: &ShrinkArguments,
-) -> Result<Shrunk, CliError> {
-    let nothing =
-        |why: String| Shrunk { id: mutant.id.clone(), shrunk: None, why_not: Some(why), sound: true, ms: 0 };
-    let suites = match bench.edited(job, &mutant.package, &mutant.edits)?.0 {
-        Built::Suites(suites) => suites,
-        Built::Refused(_) => return Ok(nothing("it does not compile".to_owned())),
+) -> Result<ShrinkResult, CliError> {
+    let nothing = |why: String| ShrinkResult {
+        id: mutant.id.clone(),
+        shrunk: None,
+        why_not: Some(why),
+        sound: true,
+        ms: 0,
     };
-    let Some((suite, scenario, seed)) = failing(&suites, mutant, arguments)? else {
+    let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.0 {
+        BuildOutcome::Suites(suites) => suites,
+        BuildOutcome::CompileError(_) => return Ok(nothing("it does not compile".to_owned())),
+    };
+    let Some((suite, scenario, seed)) = find_failing_run(&suites, mutant, arguments)? else {
         let seeds = arguments.seeds;
         return Ok(nothing(format!("no seeded scenario fails as expected with {seeds} seeds")));
     };
@@ -95,21 +100,21 @@ fn shrunk(
         Ok(shrunk) => shrunk,
         Err(error) => return Ok(nothing(error.sentence)),
     };
-    let ms = millis(began);
-    let plan = Schedule::of(&shrunk, None).plan;
+    let ms = elapsed_ms(began);
+    let plan = Schedule::from_shrunk(&shrunk, None).plan;
     let mut sound = false;
     for Suite { binary, scenarios } in &bench.reference[&mutant.package] {
         if scenarios.iter().any(|listed| listed.name == scenario) {
-            let key = binary.planned((&scenario, seed), &plan, "nothing", None)?.key;
+            let key = binary.run_with_plan((&scenario, seed), &plan, "nothing", None)?.key;
             sound = key.as_ref() != Some(&shrunk.key);
         }
     }
-    Ok(Shrunk { id: mutant.id.clone(), shrunk: Some(shrunk), why_not: None, sound, ms })
+    Ok(ShrinkResult { id: mutant.id.clone(), shrunk: Some(shrunk), why_not: None, sound, ms })
 }
 
 /// Returns the suite, scenario and seed of a run that fails as expected: the first one or, with `--largest`, the one
 /// with the most events.
-fn failing<'a>(
+fn find_failing_run<'a>(
     suites: &'a [Suite],
     mutant: &Mutant,
     arguments: &ShrinkArguments,
@@ -135,7 +140,7 @@ fn failing<'a>(
                     found = Some((finding, line.events));
                 }
             })?;
-            let expected = |finding: &Finding| mutant.expect.iter().any(|expected| finding.is(expected));
+            let expected = |finding: &Finding| mutant.expect.iter().any(|expected| finding.matches(expected));
             let Some((finding, events)) = found.filter(|(finding, _)| expected(finding)) else { continue };
             let run = (suite, finding.scenario, finding.seeds - 1);
             if !arguments.largest {
@@ -149,8 +154,8 @@ fn failing<'a>(
     Ok(largest.map(|(_, run)| run))
 }
 
-/// Returns a row for each mutant, and the medians. At most 100 columns wide.
-pub fn human(results: &[Shrunk]) -> String {
+/// Returns a row for each mutant, followed by the medians. The text is at most 100 columns wide.
+pub fn render_text(results: &[ShrinkResult]) -> String {
     let mut out = String::new();
     for result in results {
         let Some(shrunk) = &result.shrunk else {
@@ -176,7 +181,7 @@ pub fn human(results: &[Shrunk]) -> String {
 }
 
 /// Returns how much smaller the runs became, and how many prove nothing.
-fn medians(results: &[Shrunk]) -> String {
+fn medians(results: &[ShrinkResult]) -> String {
     let median = |of: &dyn Fn(&ShrunkLine, u64) -> u64| {
         let values = results.iter().filter_map(|result| Some(of(result.shrunk.as_ref()?, result.ms)));
         let mut values: Vec<u64> = values.collect();

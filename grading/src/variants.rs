@@ -1,10 +1,10 @@
 //! `cargo kit variants`: checks that every scenario passes with every correct variant.
 
 use crate::attempt::{self, Attempt, Limits};
-use crate::bench::{self, Bench, Course, Order, Tried};
+use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
 use crate::cli::VariantsArguments;
 use crate::corpus::{self, Variant};
-use crate::line::{Finding, Head, Line, VariantLine, VariantVerdict};
+use crate::json_lines::{Finding, Header, Line, VariantLine, VariantVerdict};
 use crate::parallel;
 use labs::cli::Format;
 use labs::error::CliError;
@@ -20,15 +20,15 @@ const WIDTH: usize = 80;
 
 /// Runs the command.
 pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
-    let variants = chosen(arguments, &course)?;
+    let course = Course::discover()?;
+    let variants = selected_variants(arguments, &course)?;
     let seeds = arguments.seeds.get();
     let packages = corpus::packages(variants.iter().map(|variant| &variant.package));
     let jobs = bench::jobs(arguments.jobs, variants.len());
-    let bench = Bench::set_up(&course, Order { packages, mutants: &[], seeds, jobs })?;
+    let bench = TestBench::set_up(&course, BenchConfig { packages, mutants: &[], seeds, jobs })?;
 
     let json = arguments.format == Format::Json;
-    let mut heads = bench.heads(&course, seeds);
+    let mut heads = bench.headers(&course, seeds);
     for head in &mut heads {
         head.scenarios.retain(|name| is_wanted(name, &arguments.scenario));
         head.once.retain(|name| is_wanted(name, &arguments.scenario));
@@ -36,7 +36,7 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     if json {
         heads.iter().for_each(|head| println!("{}", Line::Variants(head.clone()).to_json()));
     }
-    let limits = Limits::of(seeds, jobs);
+    let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {
         let run = |suites: &[Suite]| {
             let mut suites = suites.to_vec();
@@ -44,11 +44,11 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
             suites.iter_mut().for_each(|suite| suite.scenarios.retain(wanted));
             attempt::run(&suites, seeds, limits)
         };
-        let built = bench.edited(job, &variant.package, &variant.edits)?;
-        bench::attempt(built, run).map(|tried| line(variant, seeds, tried))
+        let built = bench.build_edited(job, &variant.package, &variant.edits)?;
+        bench::attempt(built, run).map(|tried| result_line(variant, seeds, tried))
     };
     let mut lines = Vec::new();
-    parallel::for_each(jobs, &variants, &parallel::bar(variants.len(), "variants"), work, |line| {
+    parallel::for_each(jobs, &variants, &parallel::progress_bar(variants.len(), "variants"), work, |line| {
         if json {
             println!("{}", Line::Variant(line.clone()).to_json());
         }
@@ -57,7 +57,7 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
-        print!("{}", human(&heads, &variants, &lines));
+        print!("{}", render_text(&heads, &variants, &lines));
     }
     let passed = lines.iter().all(|line| line.verdict == VariantVerdict::Passed);
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(1) })
@@ -67,18 +67,18 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if there are none, or if `--scenario` matches no scenario that they run.
-fn chosen(arguments: &VariantsArguments, course: &Course) -> Result<Vec<Variant>, CliError> {
+fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<Vec<Variant>, CliError> {
     let all = corpus::variants(&course.files)?;
-    let mut variants = corpus::only(all, |one| &one.id, &arguments.only, "variant")?;
+    let mut variants = corpus::select(all, |one| &one.id, &arguments.only, "variant")?;
     if let Some(package) = &arguments.under {
-        variants = under(variants, package)?;
+        variants = variants_for_package(variants, package)?;
     }
     let packages = corpus::packages(variants.iter().map(|variant| &variant.package));
     let of = |package: &String| corpus::scenarios(&course.files, package);
     let names: Vec<String> = packages.iter().flat_map(of).collect();
     let unknown = |begin: &&String| !names.iter().any(|name| name.starts_with(*begin));
     if let Some(begin) = arguments.scenario.iter().find(unknown) {
-        return Err(CliError::usage(suggest::unknown(begin, &names)));
+        return Err(CliError::usage(suggest::unknown_prefix(begin, &names)));
     }
     variants.retain(|variant| of(&variant.package).iter().any(|name| is_wanted(name, &arguments.scenario)));
     Ok(variants)
@@ -89,15 +89,15 @@ fn is_wanted(name: &str, asked: &[String]) -> bool {
     asked.is_empty() || asked.iter().any(|begin| name.starts_with(begin.as_str()))
 }
 
-/// Returns the variants of raft on which the scenarios of `package`, which builds on raft, can also run.
-fn under(variants: Vec<Variant>, package: &str) -> Result<Vec<Variant>, CliError> {
-    let stands_on_raft = fingerprint::tested(package).iter().any(|folder| folder == "raft/src/");
-    if package == corpus::DEFAULT || !stands_on_raft {
+/// Returns the raft variants that can also run the scenarios of `package`, which builds on raft.
+fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Variant>, CliError> {
+    let stands_on_raft = fingerprint::tested_dirs(package).iter().any(|folder| folder == "raft/src/");
+    if package == corpus::DEFAULT_PACKAGE || !stands_on_raft {
         return Err(CliError::usage(format!(
             "`{package}` has no scenarios that build on raft; --under accepts `kvserver`"
         )));
     }
-    let able = |variant: &Variant| variant.package == corpus::DEFAULT && variant.only_raft.is_none();
+    let able = |variant: &Variant| variant.package == corpus::DEFAULT_PACKAGE && variant.only_raft.is_none();
     let below = variants.into_iter().filter(able);
     let variants: Vec<Variant> =
         below.map(|variant| Variant { package: package.to_owned(), ..variant }).collect();
@@ -110,8 +110,8 @@ fn under(variants: Vec<Variant>, package: &str) -> Result<Vec<Variant>, CliError
 }
 
 /// Combines the findings into a result.
-pub fn line(variant: &Variant, seeds: u64, tried: Tried) -> VariantLine {
-    let Tried { attempt: Attempt { findings, runs, .. }, compiler, build_ms, run_ms } = tried;
+pub fn result_line(variant: &Variant, seeds: u64, tried: TrialResult) -> VariantLine {
+    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler, build_ms, run_ms } = tried;
     let verdict = match (&compiler, &findings[..]) {
         (Some(_), _) => VariantVerdict::NotBuilt,
         (None, []) => VariantVerdict::Passed,
@@ -132,7 +132,7 @@ pub fn line(variant: &Variant, seeds: u64, tried: Tried) -> VariantLine {
 }
 
 /// Returns the text output: a line for each variant, then the failures, each with its first report.
-pub fn human(heads: &[Head], variants: &[Variant], lines: &[VariantLine]) -> String {
+pub fn render_text(heads: &[Header], variants: &[Variant], lines: &[VariantLine]) -> String {
     let mut out = format!("{:<34} {:>7}  {:>6}  verdict\n", "variant", "runs", "wall");
     for line in lines {
         let wall = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
@@ -173,7 +173,8 @@ fn verdict(line: &VariantLine) -> String {
     }
 }
 
-/// Returns how many variants passed every scenario, with how many seeds each, in how many runs.
+/// Returns a summary: how many variants passed every scenario, the number of seeds for each, and the total number of
+/// runs.
 pub fn totals(lines: &[VariantLine]) -> String {
     let mut passed = BTreeMap::<u64, usize>::new();
     for line in lines.iter().filter(|line| line.verdict == VariantVerdict::Passed) {

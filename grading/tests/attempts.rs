@@ -2,7 +2,7 @@
 //! the grader's runner starts it, that program.
 
 use grading::attempt::{self, Attempt, Limits};
-use grading::line::{Finding, Observation, Spared};
+use grading::json_lines::{Finding, Observation, SkippedRuns};
 use labs::run::Suite;
 use labs::targets::Binary;
 use scenario::{Ending, Expectation, Run, Scenario};
@@ -11,7 +11,7 @@ use std::time::Duration;
 use tracecheck_schema::{Durability, Header, RunId, SCHEMA, Server};
 
 fn main() -> ExitCode {
-    let tests: Vec<scenario::Other> = vec![
+    let tests: Vec<scenario::ExtraTest> = vec![
         test(
             "a_crash_or_hang_does_not_affect_other_scenarios",
             a_crash_or_hang_does_not_affect_other_scenarios,
@@ -23,7 +23,7 @@ fn main() -> ExitCode {
     scenario::main(&if program { scenarios() } else { vec![] }, tests)
 }
 
-fn test(name: &str, run: fn() -> Result<(), String>) -> scenario::Other {
+fn test(name: &str, run: fn() -> Result<(), String>) -> scenario::ExtraTest {
     (name.to_owned(), Box::new(run))
 }
 
@@ -91,14 +91,14 @@ fn suite() -> Suite {
     Suite { binary, scenarios }
 }
 
-fn attempted(limits: Limits) -> Attempt {
+fn run_attempt(limits: Limits) -> Attempt {
     attempt::run(&[suite()], 5, limits).expect("the program can be started")
 }
 
 /// A scenario that crashes or hangs does not affect the others, and is reported with its name and seed.
 fn a_crash_or_hang_does_not_affect_other_scenarios() -> Result<(), String> {
-    let limits = Limits { run: Duration::from_secs(3), all: Duration::from_secs(600), scenarios: 2 };
-    let Attempt { findings, runs, spared } = attempted(limits);
+    let limits = Limits { per_run: Duration::from_secs(3), total: Duration::from_secs(600), parallelism: 2 };
+    let Attempt { findings, runs, skipped: spared } = run_attempt(limits);
     let short =
         |finding: &Finding| (finding.scenario.clone(), finding.seeds, finding.label(), finding.kills());
     let expected = [
@@ -119,7 +119,7 @@ fn a_crash_or_hang_does_not_affect_other_scenarios() -> Result<(), String> {
 
 fn the_total_time_limit_applies() -> Result<(), String> {
     let Attempt { findings, runs, .. } =
-        attempted(Limits { run: Duration::from_secs(60), all: Duration::ZERO, scenarios: 2 });
+        run_attempt(Limits { per_run: Duration::from_secs(60), total: Duration::ZERO, parallelism: 2 });
     assert_eq!((findings.len(), runs), (6, 0));
     assert!(findings.iter().all(|finding| finding.label() == "not judged" && !finding.kills()));
     Ok(())
@@ -127,7 +127,7 @@ fn the_total_time_limit_applies() -> Result<(), String> {
 
 /// After a few seeds, the remaining runs are skipped only if the findings are sufficient.
 fn sufficient_findings_skip_the_remaining_runs() -> Result<(), String> {
-    let limits = Limits { run: Duration::from_secs(60), all: Duration::from_secs(600), scenarios: 2 };
+    let limits = Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(600), parallelism: 2 };
     let mut suite = suite();
     suite.scenarios.retain(|one| !one.name.ends_with("hangs"));
     let suites = [suite];
@@ -136,16 +136,16 @@ fn sufficient_findings_skip_the_remaining_runs() -> Result<(), String> {
         attempt::run_until(&suites, 5, limits, enough).expect("the program can be started")
     };
 
-    let Attempt { findings, runs, spared } = until("lab2a_02_dies");
+    let Attempt { findings, runs, skipped: spared } = until("lab2a_02_dies");
     let names: Vec<&str> = findings.iter().map(|finding| finding.scenario.as_str()).collect();
     assert_eq!(
         (names, runs),
         (vec!["lab2a_02_dies"], 3 + 2 + 3 + 3),
         "three seeds each, because it crashes with the third"
     );
-    assert_eq!(spared, Some(Spared { seeds: 3, not_run: vec!["lab2a_05_script".to_owned()] }));
+    assert_eq!(spared, Some(SkippedRuns { seeds: 3, not_run: vec!["lab2a_05_script".to_owned()] }));
 
-    let Attempt { runs, spared, .. } =
+    let Attempt { runs, skipped: spared, .. } =
         attempt::run_until(&suites, 5, limits, |_| true).expect("the program can be started");
     assert_eq!((runs, spared.map(|spared| spared.seeds)), (4, Some(1)), "one seed can be enough");
 

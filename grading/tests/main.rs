@@ -1,4 +1,4 @@
-//! Tests `cargo kit` from the outside, without building mutants.
+//! Black-box tests of `cargo kit` that do not build mutants.
 
 mod book;
 mod cli;
@@ -14,7 +14,7 @@ mod reports;
 
 use grading::corpus::Mutant;
 use grading::edit::Edit;
-use grading::line::{Finding, Head, MutantLine, MutantVerdict, Observation};
+use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observation};
 use labs::files::{self, Files};
 use scenario::line::{Cause, CauseKind};
 use std::path::Path;
@@ -25,7 +25,7 @@ fn root() -> &'static Path {
 
 /// Returns the files of the workspace.
 fn files() -> Files {
-    files::of_workspace(root()).expect("the workspace is readable")
+    files::read_workspace(root()).expect("the workspace is readable")
 }
 
 fn edit() -> Edit {
@@ -46,9 +46,9 @@ fn mutant(id: &str, expect: &[&str]) -> Mutant {
     }
 }
 
-fn head() -> Head {
+fn head() -> Header {
     let names = ["lab2a_01_first_leader", "lab2a_02_votes_once", "lab2b_01_agree", "lab2b_05_figure8"];
-    Head {
+    Header {
         package: "raft".to_owned(),
         command: "cargo kit mutants".to_owned(),
         commit: Some("c0ffee1".to_owned()),
@@ -58,13 +58,13 @@ fn head() -> Head {
     }
 }
 
-fn rule(scenario: &str, seeds: u64, rule: &str) -> Finding {
+fn rule_finding(scenario: &str, seeds: u64, rule: &str) -> Finding {
     let sentence = format!("{rule} was broken.");
     let cause = Cause { kind: CauseKind::Rule, rule: Some(rule.to_owned()), sentence, loses_data: false };
     Finding { scenario: scenario.to_owned(), seeds, seen: Observation::Failed(cause), report: None }
 }
 
-fn expectation(scenario: &str, seeds: u64) -> Finding {
+fn expectation_finding(scenario: &str, seeds: u64) -> Finding {
     let sentence = "No leader was elected for 5 s.".to_owned();
     let cause = Cause { kind: CauseKind::Expectation, rule: None, sentence, loses_data: false };
     Finding { scenario: scenario.to_owned(), seeds, seen: Observation::Failed(cause), report: None }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Maximum number of lines in a file; longer ones cover several topics.
+/// Maximum number of lines in a file. A longer file tends to cover several topics.
 const MAX_FILE_LINES: usize = 450;
 /// Maximum number of lines of code in the files with `unsafe`, so that they can be reviewed completely.
 const MAX_UNSAFE_LINES: usize = 300;
@@ -14,8 +14,8 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace").to_owned()
 }
 
-/// Returns every file of the project with its path relative to the root: what git would commit or, outside a checkout,
-/// everything except build output.
+/// Returns every project file with its path relative to the root: the files that git would commit or, outside a
+/// checkout, everything except build artifacts.
 fn files() -> Vec<(String, PathBuf)> {
     let listed = Command::new("git")
         .args(["ls-files", "--cached", "--others", "--exclude-standard"])
@@ -49,20 +49,20 @@ fn walk(folder: &Path, root: &Path) -> Vec<String> {
     names
 }
 
-fn texts(suffix: &str) -> Vec<(String, String)> {
+fn read_files(suffix: &str) -> Vec<(String, String)> {
     let wanted = files().into_iter().filter(|(name, _)| name.ends_with(suffix));
     wanted.map(|(name, path)| (name, fs::read_to_string(path).expect("sources are UTF-8"))).collect()
 }
 
-/// Fails with all complaints at once.
-fn none(complaints: Vec<String>) {
+/// Fails if there are any problems, and lists all of them.
+fn assert_no_problems(complaints: Vec<String>) {
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
 
 #[test]
 fn source_files_are_short_and_have_a_header() {
     let mut complaints = Vec::new();
-    for (name, text) in texts(".rs") {
+    for (name, text) in read_files(".rs") {
         if !text.trim_start().starts_with("//!") {
             complaints.push(format!("{name} does not start with a //! line that describes it"));
         }
@@ -70,12 +70,12 @@ fn source_files_are_short_and_have_a_header() {
             complaints.push(format!("{name} has more than {MAX_FILE_LINES} lines"));
         }
     }
-    none(complaints);
+    assert_no_problems(complaints);
 }
 
 #[test]
 fn sources_contain_no_leftovers_or_machine_names() {
-    // Assembled here, so that this file does not match itself.
+    // Built from fragments, so that this file does not match its own patterns.
     let banned = [
         ["todo", "!("],
         ["unimplemented", "!("],
@@ -95,7 +95,7 @@ fn sources_contain_no_leftovers_or_machine_names() {
             }
         }
     }
-    none(complaints);
+    assert_no_problems(complaints);
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn core_and_simulated_code_are_deterministic() {
             }
         }
     };
-    let sources = texts(".rs");
+    let sources = read_files(".rs");
     assert!(sources.iter().any(|(name, _)| name == "raft/src/core/election.rs"));
     for (name, text) in &sources {
         if name.starts_with("raft/src/core/") {
@@ -134,7 +134,7 @@ fn core_and_simulated_code_are_deterministic() {
             ban(name, text, &["HashMap", "HashSet", "Instant::now", "SystemTime"]);
         }
     }
-    none(complaints);
+    assert_no_problems(complaints);
 }
 
 /// The allowed dependencies between crates, not counting tests.
@@ -260,11 +260,11 @@ fn crate_dependencies_follow_the_architecture() {
             }
         }
     }
-    none(complaints);
+    assert_no_problems(complaints);
 }
 
 /// Returns the dependencies of the selected packages, with their features.
-fn tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
+fn cargo_tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
     let tree = Command::new(env!("CARGO"))
         .args(["tree", "--offline", "--prefix", "none", "--edges", edges, "--format", "{p} with {f}"])
         .args(selection)
@@ -276,39 +276,45 @@ fn tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
     lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
-/// Code that makes simulated runs repeatable must not be part of the production servers.
+/// Code that makes simulated runs deterministic must not be part of the production servers.
 #[test]
 fn production_servers_do_not_contain_the_simulation() {
     let is_simulation =
         |line: &String| line.starts_with("labrpc-interpose ") || line.starts_with("labrpc-sim ");
     for package in ["raftlab-kvserver", "raftlab-kv", "raft"] {
-        none(tree("normal", &["--package", package]).into_iter().filter(is_simulation).collect());
+        assert_no_problems(
+            cargo_tree("normal", &["--package", package]).into_iter().filter(is_simulation).collect(),
+        );
     }
-    assert!(tree("normal", &["--package", "scenario"]).iter().any(is_simulation), "the names are up to date");
+    assert!(
+        cargo_tree("normal", &["--package", "scenario"]).iter().any(is_simulation),
+        "the names are up to date"
+    );
 }
 
 /// With different features, a dependency and everything that depends on it would be built once for `cargo test -p raft`
 /// and again for `cargo labs`. If this test fails, add the feature to the workspace's list of dependencies.
 #[test]
 fn all_commands_share_dependency_builds() {
-    let all = tree("normal,build,dev", &[]);
+    let all = cargo_tree("normal,build,dev", &[]);
     let of = |package: &&str| {
-        tree("normal,build,dev", &["--package", package]).into_iter().filter(|one| !all.contains(one))
+        cargo_tree("normal,build,dev", &["--package", package]).into_iter().filter(|one| !all.contains(one))
     };
-    none(["raft", "kvserver", "scenario", "labs"].iter().flat_map(of).collect());
+    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(of).collect());
 }
 
 #[test]
 fn lints_are_inherited_and_unsafe_code_is_confined() {
     let mut complaints = Vec::new();
-    for (name, text) in texts("Cargo.toml") {
+    for (name, text) in read_files("Cargo.toml") {
         let own = name == "labrpc/interpose/Cargo.toml" && text.contains("unsafe_code = \"deny\"");
         if text.contains("[package]") && !text.contains("[lints]\nworkspace = true") && !own {
             complaints.push(format!("{name} does not inherit the workspace's lints"));
         }
     }
     let mut lines = 0;
-    for (name, text) in texts(".rs").into_iter().filter(|(name, _)| name.starts_with("labrpc/interpose/src/"))
+    for (name, text) in
+        read_files(".rs").into_iter().filter(|(name, _)| name.starts_with("labrpc/interpose/src/"))
     {
         let code = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with("//");
         let allowed = ["linux.rs", "allocator.rs"].iter().any(|file| name.ends_with(file));
@@ -327,7 +333,7 @@ fn lints_are_inherited_and_unsafe_code_is_confined() {
     }
     let workspace = fs::read_to_string(root().join("Cargo.toml")).expect("the workspace has a manifest");
     assert!(workspace.contains("unsafe_code = \"forbid\""));
-    none(complaints);
+    assert_no_problems(complaints);
 }
 
 #[test]
@@ -338,7 +344,8 @@ fn documents_refer_to_existing_files_and_aliases() {
     );
     let mut complaints = Vec::new();
     // The page on extending the course creates what it refers to; `cargo kit book --follow` checks it.
-    for (name, text) in texts(".md").into_iter().filter(|(name, _)| !name.ends_with("instructors/extend.md"))
+    for (name, text) in
+        read_files(".md").into_iter().filter(|(name, _)| !name.ends_with("instructors/extend.md"))
     {
         for (number, line) in text.lines().enumerate() {
             for alias in ["labs", "tracecheck", "grade", "kit", "kvserver", "kv"] {
@@ -354,7 +361,7 @@ fn documents_refer_to_existing_files_and_aliases() {
             }
         }
     }
-    none(complaints);
+    assert_no_problems(complaints);
 }
 
 #[test]

@@ -33,8 +33,8 @@ impl KvClient {
         KvClient::start_after(host, client_id, 0, servers, patience)
     }
 
-    /// Starts a client that numbers its operations after `last_op`. This allows a `client_id` to be reused if its
-    /// earlier client has stopped and used no higher number.
+    /// Starts a client whose operation numbers continue after `last_op`. This allows a `client_id` to be reused,
+    /// provided that its previous client has stopped and never used a higher number.
     pub fn start_after(
         host: Rc<dyn Host>,
         client_id: u32,
@@ -57,7 +57,7 @@ impl KvClient {
         let call = KvCall::Get { key: key.to_owned() };
         match self.operate(call.clone()).await? {
             KvOutcome::Value { value } => Ok(value),
-            other => Err(nonsense(&call, &other)),
+            other => Err(unexpected_outcome(&call, &other)),
         }
     }
 
@@ -93,12 +93,12 @@ impl KvClient {
         let call = KvCall::Cas { key: key.to_owned(), from: from.to_owned(), to: to.to_owned() };
         match self.operate(call.clone()).await? {
             KvOutcome::Swapped { swapped } => Ok(swapped),
-            other => Err(nonsense(&call, &other)),
+            other => Err(unexpected_outcome(&call, &other)),
         }
     }
 
-    /// Returns the ID of the last operation. Before the first one, its number is 0, or the number after which the
-    /// client started.
+    /// Returns the ID of the last operation. Before the first operation, the number is 0, or the `last_op` that the
+    /// client was started with.
     pub fn last(&self) -> Op {
         Op { client_id: self.client_id, op_id: self.last_op }
     }
@@ -111,7 +111,7 @@ impl KvClient {
     async fn write(&mut self, call: KvCall) -> Result<(), KvError> {
         match self.operate(call.clone()).await? {
             KvOutcome::Done {} => Ok(()),
-            other => Err(nonsense(&call, &other)),
+            other => Err(unexpected_outcome(&call, &other)),
         }
     }
 
@@ -141,6 +141,6 @@ impl KvClient {
     }
 }
 
-fn nonsense(call: &KvCall, got: &KvOutcome) -> KvError {
+fn unexpected_outcome(call: &KvCall, got: &KvOutcome) -> KvError {
     KvError::Nonsense { call: call.to_string(), got: got.to_string() }
 }

@@ -17,6 +17,7 @@ extern crate labrpc;
 
 mod clerk;
 mod client;
+mod deprecated;
 mod patience;
 pub mod protocol;
 pub mod remote;

@@ -10,7 +10,7 @@ pub struct Patience {
     pub attempt: Duration,
     /// Timeout for an operation, including all attempts.
     pub operation: Duration,
-    /// Delay between two attempts; unavailable servers are polled at ten times this interval.
+    /// Delay between attempts. Unavailable servers are polled at ten times this interval.
     pub pause: Duration,
 }
 
@@ -35,7 +35,7 @@ pub enum KvError {
         /// How long the client tried.
         within: Duration,
     },
-    /// A server may have accepted the operation, and none confirmed the result.
+    /// A server may have accepted the operation, but no server confirmed the result.
     #[error("no response within {within:?}, so the outcome of the operation is unknown")]
     Unknown {
         /// How long the client tried.

@@ -1,4 +1,4 @@
-//! The requests between clients and servers and among servers, and the responses.
+//! The requests and responses exchanged between clients and servers, and among servers.
 //!
 //! # Decisions
 //!
@@ -15,6 +15,10 @@ use serde::{Deserialize, Serialize};
 pub use kv_words::{KvCall, KvOutcome, Op};
 pub use raft_words::{Server, Term};
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::MOST_BYTES;
+
 /// The service name for these calls.
 pub const SERVICE: &str = "kv";
 
@@ -30,12 +34,14 @@ pub struct Request {
     pub call: KvCall,
 }
 
-/// Maximum size of keys and values in one request. Every message that carries a request allows for more.
-pub const MOST_BYTES: usize = 1 << 20;
+/// Maximum total size of the keys and values in one request. Every message that carries a request has a higher limit.
+pub const MAX_OPERATION_BYTES: usize = 1 << 20;
 
 /// A request exceeds the size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the operation has {bytes} bytes of keys and values, but the limit is {MOST_BYTES}. Split the value")]
+#[error(
+    "the operation has {bytes} bytes of keys and values, but the limit is {MAX_OPERATION_BYTES}. Split the value"
+)]
 pub struct TooLarge {
     /// The size of the request.
     pub bytes: usize,
@@ -45,7 +51,7 @@ impl Request {
     /// Checks that the request is within the size limit.
     ///
     /// # Errors
-    /// Returns an error if it exceeds [`MOST_BYTES`].
+    /// Returns an error if it exceeds [`MAX_OPERATION_BYTES`].
     pub fn check_size(&self) -> Result<(), TooLarge> {
         let values = match &self.call {
             KvCall::Get { .. } | KvCall::Delete { .. } => 0,
@@ -53,7 +59,7 @@ impl Request {
             KvCall::Cas { from, to, .. } => from.len() + to.len(),
         };
         let bytes = self.call.key().len() + values;
-        if bytes > MOST_BYTES { Err(TooLarge { bytes }) } else { Ok(()) }
+        if bytes > MAX_OPERATION_BYTES { Err(TooLarge { bytes }) } else { Ok(()) }
     }
 }
 
@@ -85,8 +91,7 @@ pub enum Refusal {
 /// The status of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// Whether the server has joined: since its start, it has reached the commit index that a coordinator reported to
-    /// it.
+    /// Whether the server has joined: since it started, it has caught up to a commit index reported by a coordinator.
     pub joined: bool,
     /// The term of the current coordinator, if the server knows it.
     pub coord_term: Option<Term>,
@@ -99,7 +104,7 @@ impl Status {
     }
 }
 
-/// The calls that servers of the key/value service answer.
+/// The RPCs that servers of the key/value service provide.
 #[tarpc::service]
 pub trait KvRpc {
     /// Handles a client's request. Clients may use any server.

@@ -18,7 +18,11 @@ use std::rc::Rc;
 use std::time::Duration;
 use tarpc::context::Context;
 
-/// Returns the output of `future`, or none if it is not ready at `at`.
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::Recorded;
+
+/// Returns the output of `future`, or `None` if it is not ready by the deadline `at`.
 pub async fn until<T>(host: &dyn Host, at: Duration, future: impl Future<Output = T>) -> Option<T> {
     match select(pin!(future), host.sleep_until(at)).await {
         Either::Left((value, _)) => Some(value),
@@ -45,8 +49,8 @@ impl Remote {
         self.to
     }
 
-    /// Sends a client's request and waits for the response until `at`. None means that no response arrived, so the
-    /// outcome is unknown.
+    /// Sends a client's request and waits for the response until the deadline `at`. `None` means that no response
+    /// arrived, so the outcome is unknown.
     pub async fn request(&self, request: &Request, at: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Request { request: request.clone() };
         match self.recorded(request.op, KvKind::Request, KvKind::Reply, rpc, at).await? {
@@ -55,7 +59,7 @@ impl Remote {
         }
     }
 
-    /// Forwards a client's request and waits for the response until `at`.
+    /// Forwards a client's request and waits for the response until the deadline `at`.
     pub async fn forward(&self, request: &Request, at: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Forward { request: request.clone() };
         match self.recorded(request.op, KvKind::Forward, KvKind::ForwardReply, rpc, at).await? {
@@ -122,10 +126,6 @@ pub struct KvService<H> {
     host: Rc<dyn Host>,
     handlers: H,
 }
-
-/// The original name of [`KvService`], which external programs import.
-#[doc(hidden)]
-pub use self::KvService as Recorded;
 
 impl<H: Handlers> KvService<H> {
     /// Serves these handlers on the node of `host`.

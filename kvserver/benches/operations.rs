@@ -1,9 +1,9 @@
-//! Measures the throughput of a simulated cluster of three in operations per second of real time. Clients send their
-//! requests to a server that is not the coordinator. Each workload runs twice: with every event recorded and every rule
-//! checked, including linearizability, and with recording off.
+//! Measures the throughput of a simulated three-server cluster in operations per second of wall-clock time. Clients
+//! send their requests to a server that is not the coordinator. Each workload runs twice: with every event recorded and
+//! every rule checked, including linearizability, and with recording off.
 //!
-//! Run it with `cargo bench -p kvserver`. For comparison, MadRaft reports that its 19 scenarios of the service over 100
-//! seeds take 38 s on two cores (73 CPU-s), without linearizability.
+//! Run it with `cargo bench -p kvserver`. For comparison, MadRaft reports that its 19 key/value scenarios take 38 s for
+//! 100 seeds on two cores (73 CPU-s), without linearizability checks.
 
 #![allow(dead_code, unused_imports, reason = "the benchmark uses only parts of the labs' test program")]
 
@@ -18,7 +18,7 @@ use scenario::{Ending, Run};
 use setup::Setup;
 use std::time::Instant;
 
-/// The number of operations of each client.
+/// The number of operations per client.
 const OPERATIONS: u32 = 1_000;
 const RUNS: u64 = 5;
 
@@ -51,7 +51,7 @@ fn measure(what: &str, clients: u32, record: bool) {
 fn run(seed: u64, clients: u32, record: bool) -> Run {
     let setup = Setup { options: Options { record, ..Options::default() }, ..Setup::new("bench", 3) };
     simulate(seed, setup, async move |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let through = cluster.others(&[coordinator])[0];
         let working = (0..clients).map(|n| {

@@ -1,8 +1,8 @@
-//! Lab 3A: how the coordinator handles a request. It commits writes through the log, and has its leadership confirmed
-//! before it reads.
+//! Lab 3A: how the coordinator handles a request. It commits writes through the log, and confirms its leadership before
+//! it reads.
 //!
 //! Invariant: every result it returns was executed from the committed log, or was read from the state machine after a
-//! quorum confirmed that this server still leads. If it has lost the leadership, it reports that the outcome is
+//! quorum confirmed that this server is still the leader. If it has lost leadership, it reports that the outcome is
 //! unknown.
 
 use crate::start::{KvServer, unless};
@@ -14,7 +14,7 @@ use std::time::Duration;
 impl KvServer {
     /// Executes a request as the coordinator. Returns by `end`, with an unknown outcome if the request is still in
     /// progress.
-    // region lab3a: read for a get, propose anything else, and give up at `end`: the outcome of a write is unknown then (§8)
+    // region lab3a: read for a get, propose anything else, and give up at `end`, in which case the outcome of a write is unknown (§8)
     pub(crate) async fn coordinate(&self, request: &Request, end: Duration) -> Response {
         let done = async {
             if request.call.is_get() { self.read(request).await } else { self.write(request).await }
@@ -24,7 +24,7 @@ impl KvServer {
     }
 
     /// Executes a read, without a log entry.
-    // region lab3a: let Raft confirm that you still lead, then read the applied state (rule K4, thesis §6.4)
+    // region lab3a: have Raft confirm that you are still the leader, then read the applied state (rule K4, thesis §6.4)
     async fn read(&self, request: &Request) -> Response {
         match self.raft().read().await {
             // Raft has delivered all committed entries by now.
@@ -34,7 +34,7 @@ impl KvServer {
     }
 
     /// Proposes a write and returns its outcome once it has been executed.
-    // region lab3a: start waiting for the operation before you propose it, and give up when you no longer lead this term: its outcome is unknown then (rules K4, K5)
+    // region lab3a: start waiting for the operation before you propose it, and give up with an unknown outcome once you are no longer the leader of this term (rules K4, K5)
     async fn write(&self, request: &Request) -> Response {
         let executed = self.service.borrow_mut().await_execution(request.op);
         let Ok((_, term)) = self.raft().propose(encode(request)).await else {

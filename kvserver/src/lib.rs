@@ -5,7 +5,8 @@
 //!
 //! Invariants
 //! - An operation takes effect at most once, however often it is sent, proposed and delivered.
-//! - A write is answered only after it was committed, a read only after a quorum has confirmed the coordinator.
+//! - A write is answered only after it has been committed, and a read only after a quorum has confirmed the
+//!   coordinator.
 //! - A forwarded request is never forwarded again.
 //!
 //! Elections, replication and persistence are left to Raft.
@@ -20,6 +21,7 @@ extern crate labrpc;
 
 mod alone;
 mod coordinator;
+mod deprecated;
 mod limits;
 mod machine;
 mod replica;
@@ -33,10 +35,11 @@ pub use limits::Limits;
 pub use machine::Machine;
 pub use replica::{Replica, load, replay, save};
 pub use service::MachineHooks;
-// The former name, which external programs still import.
-#[doc(hidden)]
-pub use service::MachineHooks as Surroundings;
 pub use start::{KvServer, PeerEnds, StartError};
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use deprecated::Surroundings;
 
 /// The library has no unit tests; its tests are in `tests/labs`.
 #[cfg(test)]

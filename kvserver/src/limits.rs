@@ -2,18 +2,18 @@
 //!
 //! Decision: a snapshot is due when the log exceeds its limit and the previous snapshot is durable, so only one is in
 //! progress at a time. The log may also grow to the size of the last snapshot, so that a server that is being sent this
-//! snapshot receives all of it before the next one replaces it. Rejected: waiting until the log has become short in
-//! between; uncommitted commands alone may exceed the limit, and then no further snapshot would ever be taken.
+//! snapshot receives all of it before the next one replaces it. Rejected: waiting for the log to drop below the limit
+//! between snapshots; uncommitted commands alone may exceed the limit, and then no further snapshot would ever be
+//! taken.
 
 use std::time::Duration;
 
 /// The limits of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How long a request waits for a coordinator with a quorum before it is refused. Must be longer than an election
-    /// takes.
+    /// How long a request waits for a coordinator with a quorum before it is refused. Must be longer than an election.
     pub no_quorum: Duration,
-    /// The delay between two attempts to find a coordinator.
+    /// The delay between attempts to find a coordinator.
     pub pause: Duration,
     /// The maximum number of requests waiting at one server. Further requests are refused immediately.
     pub waiting: usize,

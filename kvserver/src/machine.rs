@@ -29,7 +29,7 @@ pub struct Machine {
 struct Session {
     /// The ID of the client's last executed write. Never decreases.
     op_id: u64,
-    /// The outcome of that write. Small, because only writes are remembered.
+    /// The outcome of that write. It is small, because only writes are remembered.
     outcome: KvOutcome,
 }
 
@@ -42,7 +42,7 @@ impl Machine {
         }
         match self.sessions.get(&op.client_id) {
             Some(session) if session.op_id == op.op_id => return session.outcome.clone(),
-            // A late retry. The client has moved on to its next operation and no longer waits for a response.
+            // A late retry. The client has moved on to its next operation and is no longer waiting for a response.
             Some(session) if session.op_id > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }

@@ -1,5 +1,5 @@
-//! The Raft server below the service. Snapshots pass through here on their way to Raft, so that the judge can compare
-//! their content with their index.
+//! The Raft server underneath the service. Snapshots pass through here on their way to Raft, so that the judge can
+//! check their content against their index.
 //!
 //! Decision: the kit decodes the state from the snapshot's bytes. Rejected: recording the machine's current state,
 //! which may be newer than a snapshot that was encoded earlier; checking at the next restart, which may never happen.
@@ -21,10 +21,10 @@ pub struct Replica {
 
 impl Replica {
     /// Passes Raft the service's state as of `index`, which must have been delivered. Raft then deletes the log up to
-    /// there.
+    /// that index.
     pub fn snapshot(&self, index: Index, data: Vec<u8>) {
         // Without a trace, decoding the snapshot would be wasted work.
-        if self.host.recorder().keeps() {
+        if self.host.recorder().is_enabled() {
             let digest = state_digest(Machine::restore(&data).keys());
             self.host.recorder().record(Event::StateSaved { index, digest }, None, None);
         }
@@ -42,7 +42,7 @@ pub fn load(bytes: &[u8]) -> Machine {
     Machine::restore(bytes)
 }
 
-/// Executes a command of the log on a machine that does not belong to a running server.
+/// Executes a log command on a machine that does not belong to a running server.
 pub fn replay(machine: &mut Machine, command: &[u8]) {
     if let Ok(Request { op, call }) = decode::<Request>(command) {
         machine.execute(op, &call);

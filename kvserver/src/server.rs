@@ -1,8 +1,8 @@
 //! Lab 3A: how a server handles a request, whether or not it is the coordinator.
 //!
 //! Invariants
-//! - A client's request waits here until a coordinator has answered it, however often the coordinator changes
-//!   meanwhile. It waits no longer than `limits.no_quorum`, and at most `limits.waiting` requests wait at a time.
+//! - A client's request waits here until a coordinator has answered it, however often the coordinator changes in the
+//!   meantime. It waits no longer than `limits.no_quorum`, and at most `limits.waiting` requests wait at a time.
 //! - A request from another server is never forwarded again.
 
 use crate::start::{KvServer, unless};
@@ -49,7 +49,7 @@ impl KvServer {
     }
 
     /// Forwards a request to the coordinator. Waits for the response while that server remains the coordinator.
-    // region lab3a: record that you forward the request, forward it, and give up once you know a different coordinator, or none (rule K3)
+    // region lab3a: record that you are forwarding the request, forward it, and give up once the coordinator changes or becomes unknown (rule K3)
     async fn pass_on(&self, request: &Request, coordinator: Server, end: Duration) -> Response {
         let lost = Response::Refused { why: Refusal::NoQuorum, taken: true };
         let Some(remote) = self.peers.get(&coordinator) else { return lost };
@@ -74,14 +74,14 @@ impl KvServer {
         self.answers(&request, response)
     }
 
-    /// Handles the announcement of a server that has just started.
-    // region lab3a: if you are the coordinator, let Raft bring the server up to date immediately (required by lab3a_15, not by the paper)
+    /// Handles the announcement from a server that has just started.
+    // region lab3a: if you are the coordinator, have Raft bring the server up to date immediately (required by lab3a_15, not by the paper)
     pub(crate) fn on_join(&self, server: Server) {
         self.raft().joined(server);
     }
 
     /// Announces to the other servers that this one has just started.
-    // region lab3a: announce yourself to every other server until each has received it, or until you know a coordinator (required by lab3a_15, not by the paper)
+    // region lab3a: announce yourself to every other server until each has received the announcement, or until you know a coordinator (required by lab3a_15, not by the paper)
     pub(crate) async fn announce(&self) {
         let mut deaf: Vec<Server> = self.peers.keys().copied().collect();
         while !deaf.is_empty() && self.coordinator().is_none() {

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the machine's state is the result of the log up to `applied`.
 //!
-//! Decision: a request waits for its operation's ID, not for a log index, and starts waiting before it is proposed. So
+//! Decision: a request waits for its operation's ID, not for a log index, and starts waiting before it is proposed, so
 //! any entry that executes the operation here answers the request. Rejected: waiting for the index that the proposal
 //! returns, because the entry may already have been executed by then.
 
@@ -27,7 +27,7 @@ pub trait MachineHooks {
     /// Restores the machine from a snapshot.
     fn restore(&self, snap: &Snap) -> Machine;
 
-    /// Executes the request at this index of the log on the machine.
+    /// Executes the request at this log index on the machine.
     fn execute(&self, machine: &mut Machine, _index: Index, request: &Request) -> KvOutcome {
         machine.execute(request.op, &request.call)
     }
@@ -50,12 +50,12 @@ pub(crate) struct Service {
     pub(crate) term: Term,
     /// The requests waiting for each operation.
     waiting: BTreeMap<Op, Vec<oneshot::Sender<KvOutcome>>>,
-    /// The number of waiting operations at which abandoned requests are removed.
+    /// Abandoned requests are removed when the number of waiting operations reaches this threshold.
     tidy_at: usize,
     hooks: Box<dyn MachineHooks>,
 }
 
-/// The smallest number of waiting operations at which abandoned requests are removed.
+/// The lowest value of the threshold for removing abandoned requests.
 const MIN_CLEANUP: usize = 64;
 
 impl Service {
@@ -64,7 +64,7 @@ impl Service {
         Service { machine, applied, term, waiting, tidy_at: MIN_CLEANUP, hooks }
     }
 
-    /// Processes a delivery. Returns true if it was a command, because then the log has grown.
+    /// Processes a delivery. Returns true if it was a command, which means that the log has grown.
     pub(crate) fn deliver(&mut self, delivery: Delivery, recorder: &Recorder) -> bool {
         match delivery {
             Delivery::Command { index, term, command } => {
@@ -77,7 +77,7 @@ impl Service {
             Delivery::Snapshot(snap) => {
                 self.machine = self.hooks.restore(&snap);
                 (self.applied, self.term) = (snap.index, snap.term);
-                if recorder.keeps() {
+                if recorder.is_enabled() {
                     let digest = state_digest(self.machine.keys());
                     recorder.record(Event::StateRestored { index: snap.index, digest }, None, None);
                 }
@@ -90,12 +90,12 @@ impl Service {
         let outcome = self.hooks.execute(&mut self.machine, index, &request);
         let Request { op, call } = request;
         self.applied = index;
-        if recorder.keeps() {
+        if recorder.is_enabled() {
             let (operation, call, told) = (xxh3_64(command), Box::new(call), outcome.clone());
             recorder.record(Event::Executed { index, operation, op, call, outcome: told }, None, None);
         }
         for waiter in self.waiting.remove(&op).unwrap_or_default() {
-            // Sending fails if the request was abandoned; it needs no response then.
+            // Sending fails if the request was abandoned, in which case it needs no response.
             let _ = waiter.send(outcome.clone());
         }
     }

@@ -17,13 +17,13 @@ impl Machine {
     /// Decodes a machine from a snapshot.
     // region lab3b: decode the machine from the bytes that `snapshot` returned (§7)
     pub(crate) fn restore(bytes: &[u8]) -> Machine {
-        decode(bytes).expect("a snapshot is what `snapshot` made, and Raft keeps it whole")
+        decode(bytes).expect("Raft delivers the bytes from `snapshot` unchanged")
     }
 }
 
 impl KvServer {
     /// Takes a snapshot if the log has become too long. Called after each executed command.
-    // region lab3b: pass Raft a snapshot as of the last executed index when the log is larger than log_bytes and than the last snapshot, one snapshot at a time (§7)
+    // region lab3b: pass Raft a snapshot as of the last executed index when the log is larger than both log_bytes and the last snapshot, one snapshot at a time (§7)
     pub(crate) fn trim_log(&self) {
         let Some(most) = self.limits.log_bytes else { return };
         let Some(raft) = self.raft.get() else { return };

@@ -1,4 +1,4 @@
-//! A replicated server: its parts, its start, and the kit's functions for students.
+//! A replicated server: its components, its startup, and the helper functions that the kit provides for students.
 
 use crate::limits::Limits;
 use crate::machine::Machine;
@@ -37,7 +37,7 @@ pub struct PeerEnds {
 #[derive(Clone)]
 pub struct KvServer(Rc<Shared>);
 
-/// The parts of a server.
+/// The components of a server.
 pub struct Shared {
     pub(crate) me: Server,
     pub(crate) host: Rc<dyn Host>,
@@ -73,7 +73,7 @@ impl KvServer {
         config: Config,
         limits: Limits,
     ) -> Result<KvServer, StartError> {
-        KvServer::start_where(host.clone(), me, peers, limits, Box::new(NoHooks), |ends, deliver| {
+        KvServer::start_with_raft(host.clone(), me, peers, limits, Box::new(NoHooks), |ends, deliver| {
             Raft::start(host, me, ends, config, deliver)
         })
     }
@@ -92,12 +92,12 @@ impl KvServer {
         store: Box<dyn Store>,
         hooks: Box<dyn MachineHooks>,
     ) -> Result<KvServer, StartError> {
-        KvServer::start_where(host.clone(), me, peers, limits, hooks, |ends, deliver| {
+        KvServer::start_with_raft(host.clone(), me, peers, limits, hooks, |ends, deliver| {
             Raft::start_from(host, me, ends, config, store, deliver)
         })
     }
 
-    fn start_where(
+    fn start_with_raft(
         host: Rc<dyn Host>,
         me: Server,
         peers: Vec<PeerEnds>,
@@ -132,7 +132,7 @@ impl KvServer {
     }
 
     /// Calls `look` with the machine and the index and term of the last executed entry.
-    pub fn look<T>(&self, look: impl FnOnce(&Machine, (Index, Term)) -> T) -> T {
+    pub fn with_machine<T>(&self, look: impl FnOnce(&Machine, (Index, Term)) -> T) -> T {
         let service = self.service.borrow();
         look(&service.machine, (service.applied, service.term))
     }
@@ -156,7 +156,7 @@ impl KvServer {
         self.answers(request, Response::Refused { why, taken: false })
     }
 
-    /// Returns the size in bytes that a snapshot taken now would have.
+    /// Returns the size in bytes of a snapshot taken now.
     pub fn snapshot_bytes(&self) -> usize {
         self.service.borrow().machine.snapshot().len()
     }
@@ -181,7 +181,7 @@ impl KvServer {
         self.record(if get { Event::GetFwdRecvd { op, from } } else { Event::PutFwdRecvd { op, from } });
     }
 
-    /// Records that a request is forwarded to another server.
+    /// Records that a request is being forwarded to another server.
     pub(crate) fn forwards(&self, request: &Request, to: Server) {
         let op = request.op;
         self.record(if request.call.is_get() { Event::GetFwd { op, to } } else { Event::PutFwd { op, to } });

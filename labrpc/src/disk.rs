@@ -5,8 +5,8 @@ use std::io;
 
 /// A node's disk. Records are opaque, and numbered 1, 2, 3 … across all incarnations.
 ///
-/// Of the records that are not covered by a completed sync, a crash preserves some prefix. The last record of it may be
-/// incomplete; then neither this record nor any later one is read again.
+/// A crash preserves some prefix of the records that no completed sync covers. The last record in that prefix may be
+/// incomplete, in which case neither it nor any later record is read back.
 pub trait Disk {
     /// Appends a record and returns its number. The record is not durable yet.
     fn write(&self, record: &[u8]) -> u64;

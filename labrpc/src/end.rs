@@ -14,7 +14,7 @@ use tarpc::context::Context;
 use tarpc::{RequestName, ServerError};
 use tracecheck_schema::{Node, Stamp};
 
-/// A network that carries serialized calls, implemented by the simulation.
+/// A network that carries serialized calls. The simulation implements this trait.
 pub trait Wire {
     /// Carries a request to its server, and the response back. The error does not reveal which of them was lost.
     fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>;
@@ -39,12 +39,13 @@ where
     Req: Serialize + RequestName + 'static,
     Resp: DeserializeOwned + 'static,
 {
-    /// Creates an end for `me` on a network that carries bytes. `last` returns the stamp of the sender's last record.
+    /// Creates an endpoint for `me` on a network that carries bytes. `last` returns the stamp of the sender's last
+    /// record.
     pub fn over_wire(me: Node, last: Rc<dyn Fn() -> Option<Stamp>>, wire: Rc<dyn Wire>) -> Self {
         End { me, last, link: Link::Wire(wire, PhantomData) }
     }
 
-    /// Creates an end for `me` on a TCP connection.
+    /// Creates an endpoint for `me` on a TCP connection.
     pub fn over_tcp(
         me: Node,
         last: Rc<dyn Fn() -> Option<Stamp>>,
@@ -53,7 +54,7 @@ where
         End { me, last, link: Link::Tcp(connection) }
     }
 
-    /// Calls with a stamp chosen by the caller, and returns the response's stamp as well.
+    /// Makes a call with a stamp chosen by the caller, and returns the response together with its stamp.
     pub async fn call_stamped(
         &self,
         stamp: Option<Stamp>,

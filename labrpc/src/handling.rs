@@ -3,16 +3,16 @@
 use std::cell::Cell;
 use std::fmt::Display;
 
-/// Returns a short description. It is only called after a panic.
-type Words<'a> = &'a dyn Fn() -> String;
+/// A callback that returns a short description. It is called only after a panic.
+type Describe<'a> = &'a dyn Fn() -> String;
 
 thread_local! {
     static HANDLING: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-struct Told<'a>(Words<'a>);
+struct PanicContextGuard<'a>(Describe<'a>);
 
-impl Drop for Told<'_> {
+impl Drop for PanicContextGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             HANDLING.set(Some((self.0)()));
@@ -20,15 +20,15 @@ impl Drop for Told<'_> {
     }
 }
 
-/// Runs `act`. If it panics, [`with_handled`] includes the description by `words`.
+/// Runs `act`. If it panics, [`with_handled`] appends the description that `words` returns.
 pub fn handling<T>(words: impl Fn() -> String, act: impl FnOnce() -> T) -> T {
-    let told = Told(&words);
+    let told = PanicContextGuard(&words);
     let done = act();
     std::mem::forget(told);
     done
 }
 
-/// Returns the message of the panic that has just ended, including what was being handled.
+/// Returns the message of the panic that was just caught, together with what was being handled.
 pub fn with_handled(message: impl Display) -> String {
     match HANDLING.take() {
         Some(handled) => format!("{message}, while handling {handled}"),

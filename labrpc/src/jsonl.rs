@@ -1,7 +1,7 @@
-//! Trace files: writes typed records as JSON lines through `tracing`, without loss.
+//! Trace files: writes typed records as JSON lines through `tracing`, without dropping any.
 //!
 //! `tracing` can only carry typed values as `&dyn Error`, so records are passed as such. Nothing is queued or dropped:
-//! [`emit`] returns after the line was written, and [`JsonLines::finish`] reports the first failed write.
+//! [`emit`] returns once the line has been written, and [`JsonLines::finish`] reports the first failed write.
 
 use std::error::Error;
 use std::fmt;
@@ -65,7 +65,7 @@ impl<W: Write + Send + 'static> JsonLines<W> {
     /// Runs `f` and writes the records that it [`emit`]s on this thread. All other events go to the previous
     /// subscriber, such as the program's log.
     pub fn listen<T>(&self, f: impl FnOnce() -> T) -> T {
-        let before = Before(dispatcher::get_default(Dispatch::clone));
+        let before = PreviousSubscriber(dispatcher::get_default(Dispatch::clone));
         let before = before.with_filter(filter_fn(|metadata| metadata.is_event() && !is_record(metadata)));
         tracing::subscriber::with_default(tracing_subscriber::registry().with(self.layer()).with(before), f)
     }
@@ -108,9 +108,9 @@ where
 }
 
 /// The previous subscriber.
-struct Before(Dispatch);
+struct PreviousSubscriber(Dispatch);
 
-impl<S: tracing::Subscriber> Layer<S> for Before {
+impl<S: tracing::Subscriber> Layer<S> for PreviousSubscriber {
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
         if self.0.enabled(event.metadata()) {
             self.0.event(event);

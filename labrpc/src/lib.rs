@@ -1,16 +1,17 @@
 //! A node's interface to its environment: remote calls, time, randomness, a disk, and a recorder.
 //!
 //! This crate defines the interfaces ([`Host`], [`End`], [`Disk`], [`Recorder`]) and their real implementations: calls
-//! over TCP ([`tcp`]), clock and files ([`real`]). The simulation is in the crate `labrpc-sim`, on which this crate
-//! does not depend.
+//! over TCP ([`tcp`]), clock and files ([`real`]). The simulation lives in `labrpc-sim`, which is not a dependency of
+//! this crate.
 //!
 //! Invariants
-//! - Code that uses these interfaces cannot tell whether it runs in a simulation.
+//! - Code that uses these interfaces cannot tell whether it is running in a simulation.
 //! - Every message carries the stamp of its sender's last record. The kit sets and reads stamps; students never do.
 //! - All tasks of a node run on one thread, so nothing here is `Send` or needs a lock.
 //! - Random numbers and clock readings come only from the host.
 //! - Nothing here is specific to Raft or the key/value service.
 
+mod deprecated;
 mod disk;
 mod end;
 mod handling;
@@ -32,14 +33,15 @@ pub use handling::{handling, with_handled};
 pub use host::Host;
 pub use jsonl::{JsonLines, emit};
 pub use packet::{Packet, decode, encode};
-pub use printed::{Taker, offer_prints, print};
+pub use printed::{PrintHook, offer_prints, print};
 pub use recorder::{Recorder, Sink};
 pub use serve::{Handler, Incoming, ServiceHandler, context, incoming, refuse, reply_with_stamp};
-// The former name, which other programs still import.
-#[doc(hidden)]
-pub use serve::ServiceHandler as Served;
 pub use shared_cell::{STILL_BORROWED, SharedCell};
 pub use stub::{NotImplemented, panic_message};
 
 /// The schema of recorded events.
 pub use tracecheck_schema as schema;
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use deprecated::{Served, Taker};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tracecheck_schema::{Node, Stamp};
 
-/// A message as it is sent. The simulated network only counts the bytes of the body.
+/// A message as sent over the network. The simulated network counts only the bytes of the body.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Packet<T> {
     /// The sender.
@@ -23,7 +23,7 @@ impl<T: tarpc::RequestName> tarpc::RequestName for Packet<T> {
 /// Serializes a message.
 ///
 /// # Panics
-/// Panics if postcard cannot serialize the type because a part of it has no known length, for example with
+/// Panics if postcard cannot serialize the type because part of it has an unknown length, for example with
 /// `#[serde(flatten)]`.
 #[track_caller]
 pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {

@@ -1,27 +1,27 @@
 //! Captures what a node's code prints with `println!`, `eprintln!`, `dbg!` and [`note!`](crate::note).
 //!
-//! The lab crates use this crate's macros under the names of the standard library's. In a simulation, the lines are
-//! written to the trace at their virtual time; elsewhere they go to the terminal.
+//! The lab crates use this crate's macros in place of the standard library's macros of the same name. In a simulation,
+//! the lines are written to the trace at their virtual time; elsewhere they go to the terminal.
 //!
-//! Rejected: redirecting the system's standard output, where incomplete lines of parallel runs would mix.
+//! Rejected: redirecting standard output, because partial lines from parallel runs would be interleaved.
 
 use std::fmt::Arguments;
 use std::io::{self, Write};
 use std::sync::OnceLock;
 
-/// Captures a text. Returns false if it belongs on the terminal.
-pub type Taker = fn(Arguments<'_>) -> bool;
+/// A hook that captures printed text. Returns false if the text should go to the terminal instead.
+pub type PrintHook = fn(Arguments<'_>) -> bool;
 
-static TAKER: OnceLock<Taker> = OnceLock::new();
+static PRINT_HOOK: OnceLock<PrintHook> = OnceLock::new();
 
 /// Passes everything that is printed from now on to `taker`. Only the first call has an effect.
-pub fn offer_prints(taker: Taker) {
-    let _ = TAKER.set(taker);
+pub fn offer_prints(taker: PrintHook) {
+    let _ = PRINT_HOOK.set(taker);
 }
 
 #[doc(hidden)]
 pub fn print(text: Arguments<'_>, to_error: bool) {
-    if let Some(taker) = TAKER.get()
+    if let Some(taker) = PRINT_HOOK.get()
         && taker(text)
     {
         return;
@@ -30,7 +30,8 @@ pub fn print(text: Arguments<'_>, to_error: bool) {
     let _ = if to_error { io::stderr().write_fmt(text) } else { io::stdout().write_fmt(text) };
 }
 
-/// Writes a line to the trace of a simulated run, at its virtual time; elsewhere to standard error.
+/// Writes a line to the trace of a simulated run, at the current virtual time. Outside a simulation, writes it to
+/// standard error.
 #[macro_export]
 macro_rules! note {
     ($($text:tt)*) => { $crate::eprintln!($($text)*) };

@@ -10,7 +10,7 @@
 //! - Each record is written before the next one is created, if its [`JsonLines`](crate::JsonLines) uses an unbuffered
 //!   file. If the process is killed, at most the last line is incomplete.
 //!
-//! It is never used in a simulation, because it reads the real clock.
+//! This module is never used in a simulation, because it reads the real clock.
 
 mod disk;
 mod journal;
@@ -47,7 +47,7 @@ pub fn run<T>(main: impl Future<Output = T>) -> io::Result<T> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostOptions {
     /// The time since the run started. The host's clock starts at this value, so that the traces of several processes
-    /// show similar times. This is only for readers; the order of a run follows from the records' causes.
+    /// show similar times. This is only for readability; the order of events is determined by the records' causes.
     pub elapsed: Duration,
     /// The seed of [`Host::draw`]; random by default.
     pub seed: Option<u64>,
@@ -60,12 +60,12 @@ pub struct RealHost {
     recorder: Recorder,
     /// `None` if the node stores its data elsewhere.
     disk: Option<FileDisk>,
-    /// How the incarnation ended, once it has.
-    ended: watch::Sender<Option<Ended>>,
+    /// How the incarnation ended, or `None` while it is running.
+    ended: watch::Sender<Option<EndReason>>,
 }
 
 #[derive(Clone)]
-enum Ended {
+enum EndReason {
     Stopped,
     Panicked(String),
 }
@@ -83,10 +83,10 @@ impl Clock {
     }
 }
 
-/// Passes records to `tracing` if a trace is written.
-struct Emit(Clock, bool);
+/// Passes records to `tracing` if a trace is being written.
+struct TracingSink(Clock, bool);
 
-impl Sink for Emit {
+impl Sink for TracingSink {
     fn now_ns(&self) -> u64 {
         u64::try_from(self.0.now().as_nanos()).unwrap_or(u64::MAX)
     }
@@ -104,30 +104,30 @@ impl RealHost {
     /// Creates the host for the incarnation of `node` that was started by opening its disk.
     ///
     /// # Errors
-    /// Returns an error if the system provides no random seed.
+    /// Returns an error if the operating system cannot provide a random seed.
     pub fn new(node: Node, disk: FileDisk, options: HostOptions) -> io::Result<Rc<RealHost>> {
         let incarnation = disk.incarnation();
-        RealHost::make(node, incarnation, Some(disk), options, |clock| Rc::new(Emit(clock, true)))
+        RealHost::make(node, incarnation, Some(disk), options, |clock| Rc::new(TracingSink(clock, true)))
     }
 
-    /// Creates a host for an incarnation of `node` without a [`Disk`]. Its records are only stored if a trace is
+    /// Creates a host for an incarnation of `node` without a [`Disk`]. Its records are stored only if a trace is being
     /// written.
     ///
     /// # Errors
-    /// Returns an error if the system provides no random seed.
+    /// Returns an error if the operating system cannot provide a random seed.
     pub fn without_disk(
         node: Node,
         incarnation: u32,
         options: HostOptions,
         traced: bool,
     ) -> io::Result<Rc<RealHost>> {
-        RealHost::make(node, incarnation, None, options, |clock| Rc::new(Emit(clock, traced)))
+        RealHost::make(node, incarnation, None, options, |clock| Rc::new(TracingSink(clock, traced)))
     }
 
     /// Works like [`without_disk`](RealHost::without_disk), but sends the records to this sink.
     ///
     /// # Errors
-    /// Returns an error if the system provides no random seed.
+    /// Returns an error if the operating system cannot provide a random seed.
     pub fn recording_to(sink: Rc<dyn Sink>, node: Node, incarnation: u32) -> io::Result<Rc<RealHost>> {
         RealHost::make(node, incarnation, None, HostOptions::default(), |_| sink)
     }
@@ -156,7 +156,7 @@ impl RealHost {
     /// Ends the incarnation: all spawned tasks are dropped, and nothing more is recorded.
     pub fn end(&self) {
         self.recorder.close();
-        end(&self.ended, Ended::Stopped);
+        end(&self.ended, EndReason::Stopped);
     }
 
     /// Completes when the incarnation has ended. Returns the panic's message if a task panicked, or `None` after
@@ -164,14 +164,14 @@ impl RealHost {
     pub async fn ended(&self) -> Option<String> {
         let mut ended = self.ended.subscribe();
         match ended.wait_for(Option::is_some).await.as_deref() {
-            Ok(Some(Ended::Panicked(message))) => Some(message.clone()),
+            Ok(Some(EndReason::Panicked(message))) => Some(message.clone()),
             _ => None,
         }
     }
 }
 
 /// Only the first call has an effect.
-fn end(ended: &watch::Sender<Option<Ended>>, how: Ended) {
+fn end(ended: &watch::Sender<Option<EndReason>>, how: EndReason) {
     ended.send_if_modified(|ended| {
         let first = ended.is_none();
         ended.get_or_insert(how);
@@ -194,12 +194,12 @@ impl Host for RealHost {
         let (ended, recorder) = (self.ended.clone(), self.recorder.clone());
         spawn_local(async move {
             tokio::select! {
-                // This branch is polled first, so that no task runs after the end.
+                // This branch is polled first, so that no task runs after the incarnation has ended.
                 biased;
                 _ = over.wait_for(Option::is_some) => {}
                 result = AssertUnwindSafe(task).catch_unwind() => if let Err(panic) = result {
                     recorder.close();
-                    end(&ended, Ended::Panicked(panic_message(&*panic).to_owned()));
+                    end(&ended, EndReason::Panicked(panic_message(&*panic).to_owned()));
                 }
             }
         });
@@ -214,6 +214,6 @@ impl Host for RealHost {
     }
 
     fn disk(&self) -> Rc<dyn Disk> {
-        Rc::new(self.disk.clone().expect("a host that was created without a disk is never asked for it"))
+        Rc::new(self.disk.clone().expect("`disk()` called on a host that was created without a disk"))
     }
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use tracecheck_schema::{Event, Node, Record, Stamp, State};
 
-/// The destination of records: the memory of a simulated run, or the file of a real one.
+/// The destination of records: memory in a simulated run, or a file in a real one.
 pub trait Sink {
     /// Returns the nanoseconds since the start of the run.
     fn now_ns(&self) -> u64;
@@ -12,7 +12,7 @@ pub trait Sink {
     /// Stores a record. If that fails, the sink must report it.
     fn take(&self, record: Record);
 
-    /// Returns whether records are stored at all. Stamps are assigned in any case.
+    /// Returns whether records are stored at all. Stamps are assigned either way.
     fn keeps(&self) -> bool;
 }
 
@@ -46,8 +46,9 @@ impl Recorder {
         at
     }
 
-    /// Returns whether records are stored at all. If not, callers need not compute what only records contain.
-    pub fn keeps(&self) -> bool {
+    /// Returns whether records are stored at all. If not, callers can skip computing data that is needed only for
+    /// records.
+    pub fn is_enabled(&self) -> bool {
         self.open.get() && self.sink.keeps()
     }
 

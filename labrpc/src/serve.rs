@@ -42,7 +42,7 @@ pub fn incoming() -> Option<Incoming> {
     INCOMING.try_with(|incoming| *incoming).ok()
 }
 
-/// Sets the stamp of the response, for responses that were sent before the last record.
+/// Sets the stamp of the response. Use this if the response was sent before the server's most recent record.
 pub fn reply_with_stamp(stamp: Stamp) {
     // Outside a call, there is no response.
     let _ = REPLY_STAMP.try_with(|cell| cell.set(Some(stamp)));
@@ -50,7 +50,7 @@ pub fn reply_with_stamp(stamp: Stamp) {
 
 /// Ends the current call with an error. Never returns, because the task is dropped.
 pub async fn refuse<T>(kind: ErrorKind, why: String) -> T {
-    // Outside a call, there is no caller to inform.
+    // Outside a call, there is no caller to notify.
     let _ = REFUSAL.try_with(|cell| cell.set(Some(ServerError::new(kind, why))));
     std::future::pending().await
 }
@@ -77,12 +77,14 @@ impl<S> ServiceHandler<S>
 where
     S: Serve + Clone + 'static,
 {
-    /// Provides `service` (the result of the generated `serve()`) as `me`. `last` returns the stamp of its last record.
+    /// Serves `service` (the result of the generated `serve()`) as node `me`. `last` returns the stamp of that node's
+    /// last record.
     pub fn new(me: Node, last: Rc<dyn Fn() -> Option<Stamp>>, service: S) -> Self {
         ServiceHandler { me, last, service, peer: None }
     }
 
-    /// Returns the same service for a connection to `peer`, which rejects requests sent in another server's name.
+    /// Returns a copy of the handler for a connection to `peer`. The copy rejects requests that claim to come from
+    /// another server.
     #[must_use]
     pub fn to(&self, peer: Node) -> Self {
         ServiceHandler { peer: Some(peer), ..self.clone() }

@@ -11,7 +11,7 @@ pub struct SharedCell<T> {
     borrowed_at: Cell<Option<&'static Location<'static>>>,
 }
 
-/// The rest of the panic message, after the place of the borrow.
+/// The rest of the panic message, which follows the location of the borrow.
 pub const STILL_BORROWED: &str = ": the value borrowed here is still borrowed when other code needs it; drop the borrow before you \
      .await";
 

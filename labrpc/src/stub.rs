@@ -1,4 +1,4 @@
-//! Panic payloads: the one that identifies an unimplemented part of a lab, and the text of all others.
+//! Panic payloads: the marker for an unimplemented part of a lab, and message extraction for all other panics.
 
 use std::any::Any;
 

@@ -1,18 +1,18 @@
-//! Calls over TCP: the real implementation behind [`End`](crate::End). It carries tarpc's services in its own frames,
-//! because tarpc's server starts tasks for each call, which takes longer than answering it.
+//! Calls over TCP: the real implementation behind [`End`](crate::End). It carries tarpc services over its own framing,
+//! because tarpc's server spawns tasks for each call, which takes longer than answering the call.
 //!
 //! The caller has a [`Connection`], the server a [`Listener`] and [`serve`]. Each message is a frame: its length in 4
 //! bytes, big-endian, then the message in postcard's format.
 //!
 //! Invariants
-//! - A call ends within its timeout, which includes the time to connect and the wait while too many calls are in
-//!   flight.
+//! - A call ends within its timeout, which includes the time to connect and any time spent queued because too many
+//!   calls are in flight.
 //! - A request is sent at most once. After [`RpcError::Send`](tarpc::client::RpcError::Send), it was not sent; after
 //!   any other error, it may have been executed.
-//! - A handler ends by itself or with its server, never because its caller disconnected.
+//! - A handler runs until it completes or its server stops; it is never cancelled because its caller disconnected.
 //! - Whatever a peer sends, it can only break its own connection.
 //!
-//! It works only inside a `LocalSet` or a `LocalRuntime`, because `spawn_local` panics elsewhere.
+//! This module works only inside a `LocalSet` or a `LocalRuntime`, because `spawn_local` panics elsewhere.
 
 mod client;
 mod codec;
@@ -29,14 +29,19 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::Gate;
+
 /// The limits of a [`Connection`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Timeout for one attempt to connect, including name resolution. 1 s by default.
+    /// Timeout for one connection attempt, including name resolution. 1 s by default.
     pub connect_timeout: Duration,
     /// Timeout for a call, including the time to connect. 5 s by default.
     pub call_timeout: Duration,
-    /// Maximum number of calls in flight, at least 1. Further calls wait within their timeout. 1000 by default.
+    /// Maximum number of calls in flight, at least 1. Additional calls are queued, and the wait counts towards their
+    /// timeout. 1000 by default.
     pub max_in_flight: usize,
     /// Maximum size of a message in bytes, in either direction; at most 2³² - 1. A larger request fails at the caller.
     /// 16 MiB by default, as for a [`Listener`].
@@ -61,9 +66,9 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
-/// Opens a connection until it is ready for messages: the socket, encryption, and a handshake.
+/// Establishes a connection that is ready for messages: opens the socket, sets up encryption, and performs a handshake.
 pub trait Connector {
-    /// Opens the socket; by default at the connection's address.
+    /// Opens the socket. By default, connects to `address`.
     fn connect(&self, address: String) -> LocalBoxFuture<'static, io::Result<TcpStream>> {
         Box::pin(TcpStream::connect(address))
     }
@@ -71,10 +76,6 @@ pub trait Connector {
     /// Creates the stream that carries messages, or returns an error that explains why the connection is not allowed.
     fn pass(&self, socket: TcpStream) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
 }
-
-/// The former name of [`Connector`], which other programs still import.
-#[doc(hidden)]
-pub use self::Connector as Gate;
 
 /// A socket without handshake or encryption.
 struct PlainConnector;
@@ -85,8 +86,9 @@ impl Connector for PlainConnector {
     }
 }
 
-/// Makes the socket send small messages immediately. Each call waits for its answer, so there is nothing to collect.
-fn without_delay(socket: TcpStream) -> io::Result<TcpStream> {
+/// Disables Nagle's algorithm, so that small messages are sent immediately. Each call waits for its reply, so there is
+/// nothing to batch.
+fn with_nodelay(socket: TcpStream) -> io::Result<TcpStream> {
     socket.set_nodelay(true)?;
     Ok(socket)
 }

@@ -24,7 +24,7 @@ pub struct Cli {
 pub enum Command {
     /// Show which functions are written, which tests passed, and what to do next.
     Progress(ProgressArguments),
-    /// Get a hint for a function, a test or a rule; without a name, for what comes next.
+    /// Get a hint for a function, a test or a rule, or for your next task if no name is given.
     #[command(after_help = "Examples:\n  cargo labs hint\n  cargo labs hint execute --level 2\n  \
                       cargo labs hint lab2a_02\n  cargo labs hint E3")]
     Hint(HintArguments),
@@ -37,7 +37,7 @@ pub enum Command {
     /// Play a classic Raft scenario, first with a faulty implementation, then with a correct one.
     #[command(after_help = "Examples:\n  cargo labs demo\n  cargo labs demo figure8")]
     Demo(DemoArguments),
-    /// Replay one test with one seed, exactly as it ran before, or a shrunk run from its file.
+    /// Replay a test with one seed, exactly as it ran before, or replay a shrunk run from its file.
     #[command(after_help = "Examples:\n  cargo labs replay lab2a_01_first_leader 7\n  \
                       cargo labs replay target/raftlab/shrunk/lab2a_01_first_leader-7.toml")]
     Replay(ReplayArguments),
@@ -97,7 +97,7 @@ pub enum Command {
 /// Arguments of `progress`.
 #[derive(Debug, Args)]
 pub struct ProgressArguments {
-    /// Run the tests of every part that you have started first.
+    /// First run the tests for every part that you have started.
     #[arg(long)]
     pub run: bool,
 }
@@ -109,7 +109,7 @@ pub struct HintArguments {
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Level of detail: 1 asks a question, 2 explains the idea, 3 lists the steps.
-    #[arg(long, short, value_name = "1-3", allow_negative_numbers = true, value_parser = level, default_value = "1")]
+    #[arg(long, short, value_name = "1-3", allow_negative_numbers = true, value_parser = parse_level, default_value = "1")]
     pub level: u8,
 }
 
@@ -128,13 +128,13 @@ pub struct RunArguments {
     #[arg(value_name = "LAB")]
     pub labs: Vec<String>,
     /// Run each test with the seeds 0 to N−1 [default: 10].
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, conflicts_with = "seed")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seed_count, conflicts_with = "seed")]
     pub seeds: Option<NonZeroU64>,
     /// Run only this seed.
-    #[arg(long, value_name = "S", allow_negative_numbers = true, value_parser = seed)]
+    #[arg(long, value_name = "S", allow_negative_numbers = true, value_parser = parse_seed)]
     pub seed: Option<u64>,
-    /// Number of runs in parallel [default: the number of processors].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    /// Number of parallel runs [default: the number of processors].
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Write the trace of every run to this directory, not only the traces of failing runs.
     #[arg(long, value_name = "DIR")]
@@ -154,13 +154,13 @@ pub struct RunArguments {
 #[derive(Debug, Args)]
 pub struct ManySeedsArguments {
     /// First seed.
-    #[arg(long, value_name = "SEED", allow_negative_numbers = true, value_parser = seed, default_value = "0")]
+    #[arg(long, value_name = "SEED", allow_negative_numbers = true, value_parser = parse_seed, default_value = "0")]
     pub from: u64,
-    /// Number of runs in parallel [default: the number of processors].
-    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = jobs)]
+    /// Number of parallel runs [default: the number of processors].
+    #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
-    /// Directory for progress, report and failing traces [default: a directory in target/raftlab/, named after the
-    /// build].
+    /// Directory for saved progress, the report and failing traces [default: a directory in target/raftlab/, named
+    /// after the build].
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Discard the saved progress and start over.
@@ -181,13 +181,13 @@ pub struct SoakArguments {
     #[arg(value_name = "LAB")]
     pub labs: Vec<String>,
     /// Number of seeds for each test. Scripts run once, because they do not depend on the seed.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, default_value = "10000")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seed_count, default_value = "10000")]
     pub seeds: NonZeroU64,
     /// The arguments that `soak` and `stress` share.
     #[command(flatten)]
     pub common: ManySeedsArguments,
-    /// Build optimized test programs first, with the checks of `cargo test`. Takes minutes; worthwhile from 100,000
-    /// runs.
+    /// Build optimized test programs first, keeping the checks that `cargo test` enables. Takes minutes; worthwhile for
+    /// 100,000 runs or more.
     #[arg(long, conflicts_with = "binary")]
     pub optimized: bool,
 }
@@ -199,7 +199,7 @@ pub struct StressArguments {
     #[arg(value_name = "TEST", required = true)]
     pub tests: Vec<String>,
     /// Number of seeds for each test. Scripts run once, because they do not depend on the seed.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = seeds, default_value = "200")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seed_count, default_value = "200")]
     pub seeds: NonZeroU64,
     /// The arguments that `soak` and `stress` share.
     #[command(flatten)]
@@ -221,11 +221,11 @@ pub enum Format {
 /// Arguments of `replay`.
 #[derive(Debug, Args)]
 pub struct ReplayArguments {
-    /// Name of the test, or a unique prefix of it; or the file of a shrunk run.
+    /// Name or unique prefix of a test, or the path of a shrunk run's file.
     #[arg(value_name = "TEST|FILE")]
     pub test: String,
-    /// Seed of the run. The file of a shrunk run contains its own.
-    #[arg(allow_negative_numbers = true, value_parser = seed)]
+    /// Seed of the run. Omit it for a shrunk run, whose file contains the seed.
+    #[arg(allow_negative_numbers = true, value_parser = parse_seed)]
     pub seed: Option<u64>,
     /// Write the trace to this file.
     #[arg(long, value_name = "FILE")]
@@ -245,14 +245,14 @@ pub struct ReplayArguments {
 /// Arguments of `shrink`.
 #[derive(Debug, Args)]
 pub struct ShrinkArguments {
-    /// Name of the test, or a unique prefix of it.
+    /// Name or unique prefix of the test.
     #[arg(value_name = "TEST")]
     pub test: String,
     /// A seed with which the test fails.
-    #[arg(allow_negative_numbers = true, value_parser = seed)]
+    #[arg(allow_negative_numbers = true, value_parser = parse_seed)]
     pub seed: u64,
     /// Maximum number of runs to try [default: 600].
-    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = runs)]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_run_count)]
     pub runs: Option<NonZeroU64>,
     /// Write the shrunk run to this file [default: target/raftlab/shrunk/TEST-SEED.toml].
     #[arg(long, value_name = "FILE")]
@@ -268,7 +268,7 @@ pub struct ShrinkArguments {
 /// Arguments of `explore`.
 #[derive(Debug, Args)]
 pub struct ExploreArguments {
-    /// Bounds to explore; repeatable [default: every preset that takes only seconds].
+    /// Bounds to explore; can be repeated [default: every preset that finishes in seconds].
     #[arg(long, value_name = "BOUNDS")]
     pub bounds: Vec<String>,
     /// List the presets and exit.
@@ -297,13 +297,13 @@ pub struct StepArguments {
     /// Number of servers, unless a script sets it.
     #[arg(long, value_name = "COUNT", default_value = "3", value_parser = clap::value_parser!(u8).range(2..=5))]
     pub servers: u8,
-    /// Write the page to a file that works without a server, and exit.
+    /// Export the page as a standalone file and exit.
     #[arg(long, value_name = "HTML")]
     pub export: Option<PathBuf>,
-    /// Port of the page; 0 selects a free one.
+    /// Port to serve the page on; 0 selects a free port.
     #[arg(long, default_value = "0")]
     pub port: u16,
-    /// Print the address of the page, but do not open a browser.
+    /// Print the page's URL without opening a browser.
     #[arg(long)]
     pub no_browser: bool,
     /// Use this test program instead of building one.
@@ -332,7 +332,7 @@ pub struct DemoArguments {
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Show the next page after this many milliseconds instead of waiting for Enter.
-    #[arg(long, value_name = "MS", num_args = 0..=1, default_missing_value = "4000", value_parser = millis,
+    #[arg(long, value_name = "MS", num_args = 0..=1, default_missing_value = "4000", value_parser = parse_millis,
           allow_negative_numbers = true)]
     pub auto: Option<u64>,
     /// Print all pages without waiting.
@@ -348,7 +348,7 @@ pub struct DoctorArguments {
     pub build: bool,
 }
 
-/// Arguments of `starter`, `check-starter`, `quiz`, `hunt` and `chaos`, which separate programs parse.
+/// Arguments of `starter`, `check-starter`, `quiz`, `hunt` and `chaos`, which are parsed by separate programs.
 #[derive(Debug, Args)]
 pub struct ForwardedArguments {
     /// See `--help`.
@@ -362,32 +362,32 @@ pub struct UpgradeArguments {
     /// The newer starter: a directory or a repository URL.
     #[arg(value_name = "STARTER")]
     pub starter: String,
-    /// Replace your own files of this part with the released solution; repeatable.
+    /// Replace your files for this part with the released solution; can be repeated.
     #[arg(long, value_name = "PART")]
     pub take: Vec<String>,
 }
 
-fn level(text: &str) -> Result<u8, String> {
+fn parse_level(text: &str) -> Result<u8, String> {
     let level = text.parse().ok().filter(|level| (1..=3).contains(level));
     level.ok_or_else(|| "expected 1, 2 or 3".to_owned())
 }
 
-fn seed(text: &str) -> Result<u64, String> {
+fn parse_seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "expected a whole number, 0 or greater, for example 7".to_owned())
 }
 
-fn seeds(text: &str) -> Result<NonZeroU64, String> {
+fn parse_seed_count(text: &str) -> Result<NonZeroU64, String> {
     text.parse().map_err(|_| "expected a whole number, 1 or greater, for example --seeds 10".to_owned())
 }
 
-fn runs(text: &str) -> Result<NonZeroU64, String> {
+fn parse_run_count(text: &str) -> Result<NonZeroU64, String> {
     text.parse().map_err(|_| "expected a whole number, 1 or greater, for example --runs 600".to_owned())
 }
 
-fn jobs(text: &str) -> Result<NonZeroUsize, String> {
+fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
     text.parse().map_err(|_| "expected a whole number, 1 or greater, for example --jobs 2".to_owned())
 }
 
-fn millis(text: &str) -> Result<u64, String> {
+fn parse_millis(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "expected a whole number of milliseconds, for example --auto 4000".to_owned())
 }

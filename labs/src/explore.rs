@@ -7,7 +7,7 @@ use crate::error::CliError;
 use crate::layout::{paragraph, row};
 use crate::targets::{Binary, Workspace};
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
-use scenario::Reached;
+use scenario::ExplorationProgress;
 use scenario::line::{ExploredLine, Line, PresetLine};
 use std::path::Path;
 use std::process::ExitCode;
@@ -20,11 +20,11 @@ const SLOW_PRESETS: [&str; 1] = ["figure8"];
 const UNSAFE_PREFIX: &str = "unsafe-";
 
 /// The exit code for an incomplete exploration, which is neither a pass nor a failure.
-const INCOMPLETE: u8 = 3;
+const INCOMPLETE_EXIT_CODE: u8 = 3;
 
 /// Runs the command.
 pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
-    let (program, presets) = explorer()?;
+    let (program, presets) = build_explorer()?;
     if arguments.list {
         print!("{}", list(&presets));
         return Ok(ExitCode::SUCCESS);
@@ -39,11 +39,11 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         if arguments.format == Format::Human {
             // The description of a preset no longer applies if its numbers are overridden.
             let preset = presets.iter().find(|preset| preset.name == *bounds);
-            print!("{}", human(&explored, preset.map(|preset| preset.sentence.as_str()), took));
+            print!("{}", render(&explored, preset.map(|preset| preset.sentence.as_str()), took));
         }
         code = match (&explored.broken, &explored.unfinished) {
             (Some(_), _) => 1,
-            (None, Some(_)) if code == 0 => INCOMPLETE,
+            (None, Some(_)) if code == 0 => INCOMPLETE_EXIT_CODE,
             _ => code,
         };
     }
@@ -51,8 +51,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Builds the test programs. Returns the one that supports exploration and scripts, and its presets.
-pub(crate) fn explorer() -> Result<(Binary, Vec<PresetLine>), CliError> {
-    for program in Workspace::here()?.build()? {
+pub(crate) fn build_explorer() -> Result<(Binary, Vec<PresetLine>), CliError> {
+    for program in Workspace::current()?.build()? {
         let presets = program.presets()?;
         if !presets.is_empty() {
             return Ok((program, presets));
@@ -70,10 +70,10 @@ impl Binary {
                 presets.push(preset);
             }
         })?;
-        if status.success() { Ok(presets) } else { Err(self.no_answer("list its bounds", status)) }
+        if status.success() { Ok(presets) } else { Err(self.no_answer_error("list its bounds", status)) }
     }
 
-    /// Explores within these bounds, and passes on every message as it arrives.
+    /// Explores within these bounds, and forwards each message as it arrives.
     pub fn explore(
         &self,
         bounds: &str,
@@ -98,7 +98,7 @@ impl Binary {
                 _ => {}
             }
         })?;
-        explored.unwrap_or_else(|| Err(self.no_answer("finish the exploration", status)))
+        explored.unwrap_or_else(|| Err(self.no_answer_error("finish the exploration", status)))
     }
 }
 
@@ -125,7 +125,7 @@ fn explore(
     Ok((explored?, begun.elapsed()))
 }
 
-fn progress(bounds: &str, reached: &Reached, took: Duration) -> String {
+fn progress(bounds: &str, reached: &ExplorationProgress, took: Duration) -> String {
     format!(
         "{bounds}: {} states, {} pending, depth {}, {} states/s",
         HumanCount(reached.states),
@@ -151,7 +151,7 @@ fn list(presets: &[PresetLine]) -> String {
             ""
         };
         let indent = " ".repeat(14);
-        // A longer name gets its own line.
+        // A long name gets its own line.
         let heading =
             if name.len() < indent.len() { format!("{name:<14}") } else { format!("{name}\n{indent}") };
         out.push_str(&format!("{}\n", paragraph(&format!("{sentence}{long}"), &heading, &indent)));
@@ -161,7 +161,7 @@ fn list(presets: &[PresetLine]) -> String {
 }
 
 /// Describes the result of an exploration.
-pub fn human(explored: &ExploredLine, sentence: Option<&str>, took: Duration) -> String {
+pub fn render(explored: &ExploredLine, sentence: Option<&str>, took: Duration) -> String {
     let reached = &explored.reached;
     let mut out = format!("{}: {}\n", explored.name, sentence.unwrap_or("custom bounds"));
     row(&mut out, "bounds", &explored.bounds);
@@ -178,7 +178,7 @@ pub fn human(explored: &ExploredLine, sentence: Option<&str>, took: Duration) ->
         (None, None) => ("covered", "every state within the bounds; all properties hold.".to_owned()),
     };
     row(&mut out, label, &verdict);
-    if let Some(what) = left_out(explored) {
+    if let Some(what) = impossible_actions(explored) {
         row(&mut out, "left out", &what);
     }
     row(&mut out, "seen", &size);
@@ -198,12 +198,13 @@ pub fn human(explored: &ExploredLine, sentence: Option<&str>, took: Duration) ->
 }
 
 /// The bounds that have no effect without a log.
-const NEED_LOG: [&str; 3] = ["proposals", "snapshots", "failures"];
+const BOUNDS_NEEDING_LOG: [&str; 3] = ["proposals", "snapshots", "failures"];
 
 /// Returns the requested actions that cannot happen within these bounds.
-fn left_out(explored: &ExploredLine) -> Option<String> {
+fn impossible_actions(explored: &ExploredLine) -> Option<String> {
     let number = |key: &str| explored.numbers.get(key).map(|(number, _)| *number);
-    let asked: Vec<&str> = NEED_LOG.into_iter().filter(|key| number(key).is_some_and(|it| it > 0)).collect();
+    let asked: Vec<&str> =
+        BOUNDS_NEEDING_LOG.into_iter().filter(|key| number(key).is_some_and(|it| it > 0)).collect();
     (number("log") == Some(0) && !asked.is_empty())
         .then(|| format!("{}: these need a log; add log=1.", asked.join(", ")))
 }

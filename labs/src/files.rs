@@ -10,7 +10,7 @@ use std::path::Path;
 pub type Files = BTreeMap<String, Vec<u8>>;
 
 /// The folder that contains copies of the course, in which other versions are built.
-pub const COPIES: &str = ".copies";
+pub const COPIES_DIR: &str = ".copies";
 
 /// Returns every file of the workspace at `root`: in a checkout, the files that git would commit; otherwise, everything
 /// except build output.
@@ -18,12 +18,12 @@ pub const COPIES: &str = ".copies";
 /// # Errors
 /// Returns an error if git refuses to read the checkout or a file cannot be read. There is no fallback to listing all
 /// files, because ignored files may be private.
-pub fn of_workspace(root: &Path) -> Result<Files, String> {
+pub fn read_workspace(root: &Path) -> Result<Files, String> {
     let paths = if in_checkout(root) { listed_by_git(root)? } else { None };
     read(root, paths.map_or_else(|| paths_below(root), Ok)?)
 }
 
-/// Reads the files at these paths. Skips paths without a file.
+/// Reads the files at these paths, skipping any that do not exist.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
@@ -40,8 +40,8 @@ pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> Result<File
     Ok(files)
 }
 
-/// Returns whether the workspace or a parent directory looks like a checkout. Does not ask git, which also says no when
-/// it merely refuses access, for example to a checkout owned by another user.
+/// Returns whether the workspace or a parent directory looks like a checkout. Does not ask git, because git gives the
+/// same answer when it merely refuses access, for example to a checkout owned by another user.
 fn in_checkout(root: &Path) -> bool {
     let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
     root.ancestors().any(|directory| directory.join(".git").exists())
@@ -86,7 +86,7 @@ fn walk(root: &Path, below: &str, paths: &mut Vec<String>) -> std::io::Result<()
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = if below.is_empty() { name.clone() } else { format!("{below}/{name}") };
         let kind = entry.file_type()?;
-        if kind.is_dir() && path != "target" && path != COPIES && name != ".git" {
+        if kind.is_dir() && path != "target" && path != COPIES_DIR && name != ".git" {
             walk(root, &path, paths)?;
         } else if kind.is_file() {
             paths.push(path);

@@ -9,7 +9,7 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The folders with the code that affects runs and verdicts.
-const CODE: [&str; 13] = [
+const CODE_DIRS: [&str; 13] = [
     "kvclient/src/",
     "kvclient/words/src/",
     "kvserver/src/",
@@ -27,9 +27,9 @@ const CODE: [&str; 13] = [
 /// The parts of these folders that are not used in simulated runs.
 const EXCLUDED: [&str; 3] = ["labrpc/src/real", "labrpc/src/tcp", "tracecheck/src/bin/"];
 
-/// The folders with the scenarios, their harness and the simulation. The numbers in the file of a shrunk run refer to
-/// them.
-const KIT: [&str; 5] =
+/// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
+/// only meaningful for this code.
+const KIT_DIRS: [&str; 5] =
     ["kvserver/tests/labs/", "labrpc/src/", "labrpc/sim/src/", "labs/scenario/src/", "raft/tests/labs/"];
 
 /// Returns the hash of all code that affects a run, in hexadecimal.
@@ -37,7 +37,7 @@ const KIT: [&str; 5] =
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn code(files: &Files) -> Result<String, String> {
-    of(files, |path| is_in(path, &CODE) && !is_in(path, &EXCLUDED))
+    hash_files(files, |path| is_in(path, &CODE_DIRS) && !is_in(path, &EXCLUDED))
 }
 
 /// Returns the hash of the kit: the code that affects a run and is not written by students.
@@ -45,7 +45,7 @@ pub fn code(files: &Files) -> Result<String, String> {
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn kit(files: &Files) -> Result<String, String> {
-    of(files, |path| is_in(path, &KIT) && !is_in(path, &EXCLUDED))
+    hash_files(files, |path| is_in(path, &KIT_DIRS) && !is_in(path, &EXCLUDED))
 }
 
 fn is_in(path: &str, folders: &[&str]) -> bool {
@@ -56,25 +56,25 @@ fn is_in(path: &str, folders: &[&str]) -> bool {
 const DEPENDENCIES: [(&str, &[&str]); 1] = [("kvserver", &["kvclient/src/", "raft/src/"])];
 
 /// Returns the folders that this package's scenarios test.
-pub fn tested(package: &str) -> Vec<String> {
+pub fn tested_dirs(package: &str) -> Vec<String> {
     let beneath = DEPENDENCIES.iter().filter(|(name, _)| *name == package).flat_map(|(_, folders)| *folders);
     std::iter::once(format!("{package}/src/")).chain(beneath.map(|folder| (*folder).to_owned())).collect()
 }
 
-/// Returns the packages among these files that have scenarios, in order.
+/// Returns the packages in `files` that have scenarios, in order.
 pub fn packages(files: &Files) -> Vec<String> {
     let package = |path: &String| path.strip_suffix("/tests/labs/main.rs").map(str::to_owned);
     files.keys().filter_map(package).collect()
 }
 
 /// Returns the hash of the `wanted` files. Only `.rs`, `.script` and `.toml` files count.
-pub fn of(files: &Files, wanted: impl Fn(&str) -> bool) -> Result<String, String> {
+pub fn hash_files(files: &Files, wanted: impl Fn(&str) -> bool) -> Result<String, String> {
     let mut hash = Xxh3::new();
     for (path, bytes) in files.iter().filter(|(path, _)| wanted(path)) {
         let text = String::from_utf8_lossy(bytes);
         let normal = match path.rsplit_once('.').map(|(_, ending)| ending) {
             Some("rs") => tokens(&text).map_err(|why| format!("{path} is not valid Rust: {why}"))?,
-            Some("script" | "toml") => lines(&text),
+            Some("script" | "toml") => significant_lines(&text),
             _ => continue,
         };
         for part in [path.as_bytes(), normal.as_bytes()] {
@@ -89,16 +89,16 @@ pub fn of(files: &Files, wanted: impl Fn(&str) -> bool) -> Result<String, String
 pub fn tokens(source: &str) -> Result<String, String> {
     let stream: TokenStream = source.parse().map_err(|why: proc_macro2::LexError| why.to_string())?;
     let mut out = String::new();
-    write(stream, &mut out);
+    write_tokens(stream, &mut out);
     Ok(out)
 }
 
-fn write(stream: TokenStream, out: &mut String) {
+fn write_tokens(stream: TokenStream, out: &mut String) {
     let trees: Vec<TokenTree> = stream.into_iter().collect();
     let mut rest = &trees[..];
     while let Some((tree, after)) = rest.split_first() {
         rest = after;
-        if let Some(after) = documentation(tree, after) {
+        if let Some(after) = skip_doc_comment(tree, after) {
             rest = after;
             continue;
         }
@@ -111,7 +111,7 @@ fn write(stream: TokenStream, out: &mut String) {
                     Delimiter::None => ("", ""),
                 };
                 out.push_str(open);
-                write(group.stream(), out);
+                write_tokens(group.stream(), out);
                 out.push_str(close);
             }
             other => out.push_str(&other.to_string()),
@@ -122,7 +122,7 @@ fn write(stream: TokenStream, out: &mut String) {
 
 /// Returns the tokens after a doc comment, if one starts here. The compiler represents it as `#[doc = "…"]` or `#![doc
 /// = "…"]`.
-fn documentation<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a [TokenTree]> {
+fn skip_doc_comment<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a [TokenTree]> {
     let sign =
         |tree: &TokenTree, sign: char| matches!(tree, TokenTree::Punct(punct) if punct.as_char() == sign);
     if !sign(tree, '#') {
@@ -140,7 +140,7 @@ fn documentation<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a [To
 }
 
 /// Returns the text without comment lines and blank lines.
-pub fn lines(text: &str) -> String {
+pub fn significant_lines(text: &str) -> String {
     let counts = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
     text.lines().filter(counts).map(|line| format!("{}\n", line.trim_end())).collect()
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The author of commits if no git user is configured.
-const NAME: &str = "raftlab";
-const ADDRESS: &str = "raftlab@localhost";
+const AUTHOR_NAME: &str = "raftlab";
+const AUTHOR_EMAIL: &str = "raftlab@localhost";
 
 /// A handle for running git in a directory.
 #[derive(Clone, Debug)]
@@ -23,21 +23,21 @@ impl Git {
         Git { directory: directory.to_owned(), environment: Vec::new() }
     }
 
-    /// Makes commits with the kit as their author.
+    /// Sets the kit as the author of commits.
     #[must_use]
     pub fn as_kit(mut self) -> Git {
         for role in ["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"] {
-            self.environment.push((role, NAME.to_owned()));
+            self.environment.push((role, AUTHOR_NAME.to_owned()));
         }
         for role in ["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"] {
-            self.environment.push((role, ADDRESS.to_owned()));
+            self.environment.push((role, AUTHOR_EMAIL.to_owned()));
         }
         self
     }
 
-    /// Makes commits with this date, in seconds since 1970.
+    /// Sets the commit date, in seconds since the Unix epoch.
     #[must_use]
-    pub fn dated(mut self, seconds: u64) -> Git {
+    pub fn with_date(mut self, seconds: u64) -> Git {
         for role in ["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"] {
             self.environment.push((role, format!("@{seconds} +0000")));
         }
@@ -48,7 +48,7 @@ impl Git {
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn commit(&self) -> Result<String, String> {
+    pub fn head_commit(&self) -> Result<String, String> {
         self.run(&["describe", "--always", "--dirty", "--exclude=*"])
     }
 
@@ -57,14 +57,14 @@ impl Git {
     /// # Errors
     /// Returns git's own error message, or the reason why git could not be started.
     pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
-        self.feed(arguments, &[])
+        self.run_with_paths(arguments, &[])
     }
 
     /// Runs a git command that reads NUL-terminated paths from standard input.
     ///
     /// # Errors
     /// See [`Git::run`].
-    pub fn feed(&self, arguments: &[&str], paths: &[&str]) -> Result<String, String> {
+    pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> Result<String, String> {
         let mut command = Command::new("git");
         command.current_dir(&self.directory).args(["-c", "core.hooksPath=.git/no-hooks"]).args(arguments);
         for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX"] {

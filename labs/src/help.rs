@@ -1,4 +1,4 @@
-//! The help of `cargo labs`, with the commands in groups.
+//! The help text for `cargo labs`, with the commands grouped by purpose.
 //!
 //! Every visible command belongs to a group. The groups for students come first.
 

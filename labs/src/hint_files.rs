@@ -1,7 +1,7 @@
 //! The hint files: `labs/hints/PART.toml` for each part, and `labs/hints/rules.toml` for the rules.
 //!
-//! Hints are data files, ordered like the steps in the book, so that instructors can edit them. A test finds missing
-//! and outdated hints. Hints in the code and hints generated from the solution were rejected.
+//! Hints are data files, ordered like the steps in the book, so that instructors can edit them. A test detects missing
+//! and outdated hints. Rejected: hints in the code; hints generated from the solution.
 //!
 //! Every function and every test has three hints, one for each level. A part without a file has none.
 
@@ -60,7 +60,7 @@ struct RuleHints {
 ///
 /// # Errors
 /// Returns an error if the file exists but cannot be read.
-pub fn of_part(root: &Path, part: &str) -> Result<PartHints, CliError> {
+pub fn read_part_hints(root: &Path, part: &str) -> Result<PartHints, CliError> {
     Ok(read(root, part)?.unwrap_or_default())
 }
 
@@ -68,7 +68,7 @@ pub fn of_part(root: &Path, part: &str) -> Result<PartHints, CliError> {
 ///
 /// # Errors
 /// Returns an error if the file exists but cannot be read.
-pub fn of_rules(root: &Path) -> Result<Vec<RuleHint>, CliError> {
+pub fn read_rule_hints(root: &Path) -> Result<Vec<RuleHint>, CliError> {
     Ok(read::<RuleHints>(root, "rules")?.map_or_else(Vec::new, |rules| rules.rule))
 }
 

@@ -5,8 +5,8 @@ use textwrap::{Options, WordSplitter};
 
 /// The maximum width of text.
 pub(crate) const WIDTH: usize = 80;
-/// A space at which lines are not broken.
-const UNBROKEN: char = '\u{a0}';
+/// A non-breaking space.
+const NO_BREAK_SPACE: char = '\u{a0}';
 /// The column in which the text of a row starts.
 const ROW_INDENT: usize = 14;
 
@@ -21,10 +21,10 @@ fn wrap(text: &str, options: Options<'_>) -> String {
     let words = words.join(" ");
     let unbroken = words.chars().map(|letter| {
         quoted ^= letter == '`';
-        if quoted && letter == ' ' { UNBROKEN } else { letter }
+        if quoted && letter == ' ' { NO_BREAK_SPACE } else { letter }
     });
     let options = options.break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(&unbroken.collect::<String>(), options).replace(UNBROKEN, " ")
+    textwrap::fill(&unbroken.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
 }
 
 /// Adds a row with a label and a wrapped text. Consecutive rows with the same label print it only once. The width

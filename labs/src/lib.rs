@@ -1,4 +1,4 @@
-//! The library behind `cargo labs`. Each command has a module with its name.
+//! The library behind `cargo labs`. Each command has a module of the same name.
 //!
 //! The commands run the test programs that `cargo test` builds. Standard output depends only on the code and the seeds.
 //! Every usage error is reported in one sentence.
@@ -12,6 +12,7 @@ pub mod error;
 pub mod explore;
 pub mod files;
 pub mod fingerprint;
+pub mod forbidden;
 pub mod git;
 pub mod help;
 pub mod hint;
@@ -20,7 +21,6 @@ mod layout;
 pub mod many_seeds;
 pub mod play;
 pub mod progress;
-pub mod refused;
 pub mod replay;
 pub mod run;
 pub mod shrink;

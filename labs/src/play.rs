@@ -1,10 +1,10 @@
-//! `cargo labs play`: plays a script on the code in this tree. The script is written by hand or is a counterexample
-//! from an exploration.
+//! `cargo labs play`: plays a script against the code in this tree. The script is either handwritten or a
+//! counterexample from an exploration.
 
 use crate::cli::PlayArguments;
 use crate::error::CliError;
 use crate::explore;
-use crate::replay::{trace_rows, writable};
+use crate::replay::{trace_rows, writable_file};
 use crate::table;
 use crate::targets::Binary;
 use scenario::line::{Line, RunLine, RunVerdict};
@@ -17,14 +17,14 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     let script = std::path::absolute(path).and_then(|script| std::fs::File::open(&script).map(|_| script));
     let script =
         script.map_err(|why| CliError::usage(format!("cannot open the script {}: {why}", path.display())))?;
-    let trace = arguments.trace.as_deref().map(writable).transpose()?;
-    let (program, _) = explore::explorer()?;
+    let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
+    let (program, _) = explore::build_explorer()?;
     let played = program.play(&script, trace.as_deref())?;
     if played.verdict != RunVerdict::Pass {
         println!("{}", played.report.as_deref().unwrap_or_default().trim_end());
         return Ok(ExitCode::from(1));
     }
-    let rules = table::compress(played.rules.keys().map(String::as_str));
+    let rules = table::abbreviate_rules(played.rules.keys().map(String::as_str));
     println!("{}: all steps played, {} events, no rule broken", played.scenario, played.events);
     print!("  rules       {rules}\n{}", trace_rows(&played));
     Ok(ExitCode::SUCCESS)
@@ -44,6 +44,6 @@ impl Binary {
             Line::Refused { sentence } => played = Some(Err(CliError::usage(sentence))),
             _ => {}
         })?;
-        played.unwrap_or_else(|| Err(self.no_answer("play the script", status)))
+        played.unwrap_or_else(|| Err(self.no_answer_error("play the script", status)))
     }
 }

@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 /// Runs the command.
 pub fn main(arguments: &ReplayArguments) -> Result<ExitCode, CliError> {
-    let trace = arguments.trace.as_deref().map(writable).transpose()?;
+    let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
     let file = Path::new(&arguments.test);
     let is_file = arguments.test.ends_with(".toml") || file.is_file();
     match (is_file, arguments.seed) {
@@ -35,7 +35,7 @@ pub fn main(arguments: &ReplayArguments) -> Result<ExitCode, CliError> {
 fn replay_seed(arguments: &ReplayArguments, seed: u64, trace: Option<PathBuf>) -> Result<ExitCode, CliError> {
     let traces = trace.map_or(Traces::Failing { hashes: true }, Traces::File);
     let (suites, _) = suites(arguments, &arguments.test)?;
-    let (suite, test) = run::one_scenario(&suites, &arguments.test)?;
+    let (suite, test) = run::find_scenario(&suites, &arguments.test)?;
     let request = Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
     let mut results = Vec::new();
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
@@ -55,22 +55,22 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
     let place = file.display();
     let Schedule { test, seed, cause, plan, .. } = &schedule;
     let (suites, kit) = suites(arguments, test)?;
-    let (suite, test) = run::one_scenario(&suites, test)
+    let (suite, test) = run::find_scenario(&suites, test)
         .map_err(|error| CliError { sentence: format!("{place}: {error}"), ..error })?;
     if let (Some(then), Some(now)) = (&schedule.kit, &kit)
         && then != now
     {
         return Err(CliError::usage(format!(
-            "{place} was written for another version of the kit, in which its numbers refer to other \
-             faults: shrink the run again with `cargo labs shrink {test} {seed}`"
+            "{place} was written for a different version of the kit, which numbers faults differently: shrink the \
+             run again with `cargo labs shrink {test} {seed}`"
         )));
     }
     let again = format!("cargo labs replay {}", shell_word(&place.to_string()));
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
-    let result = binary.planned((test, *seed), plan, &again, trace)?;
+    let result = binary.run_with_plan((test, *seed), plan, &again, trace)?;
     let failure = schedule.failure.trim_end_matches('.');
     let is_same = result.key.as_ref() == Some(cause);
-    if !is_same && test_cannot_end(&result) {
+    if !is_same && test_cannot_finish(&result) {
         print_note(&format!(
             "The original failure no longer occurs: {failure}. The shrunk run cannot show more, because the \
              test cannot finish without the parts that were removed. Check whether the complete run \
@@ -90,9 +90,9 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
     Ok(code)
 }
 
-/// Returns whether the run failed only because the test waited for something that no code can provide while clients are
-/// idle and faults are removed.
-fn test_cannot_end(result: &RunLine) -> bool {
+/// Returns whether the run failed only because the test waited for something that cannot happen with idle clients and
+/// removed faults.
+fn test_cannot_finish(result: &RunLine) -> bool {
     let of_the_test = [
         CauseKind::Expectation,
         CauseKind::TimeUp,
@@ -110,8 +110,8 @@ fn print_note(sentence: &str) {
 /// Returns the suites that may contain this test, built as requested, and the fingerprint of the kit.
 fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Option<String>), CliError> {
     if arguments.release {
-        let workspace = Workspace::here()?;
-        return Ok((run::listed(workspace.build_released()?)?, shrink::kit(&workspace)));
+        let workspace = Workspace::current()?;
+        return Ok((run::list_suites(workspace.build_release()?)?, shrink::kit_fingerprint(&workspace)));
     }
     shrink::suites(arguments.binary.as_deref(), std::slice::from_ref(test))
 }
@@ -120,7 +120,7 @@ fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Opt
 fn print_result(suite: &Suite, result: &RunLine) -> ExitCode {
     if result.verdict == RunVerdict::Pass {
         let listed = suite.scenarios.iter().find(|one| one.name == result.scenario);
-        print!("{}", passed(listed, result));
+        print!("{}", describe_pass(listed, result));
         return ExitCode::SUCCESS;
     }
     println!("{}", run::wrap_report(result.report.as_deref().unwrap_or_default()));
@@ -128,7 +128,7 @@ fn print_result(suite: &Suite, result: &RunLine) -> ExitCode {
 }
 
 /// Describes a run that passed.
-fn passed(listed: Option<&Listed>, result: &RunLine) -> String {
+fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
     let is_script = listed.is_some_and(|listed| !listed.seeded);
     let script = if is_script { "(a script, which runs the same with every seed)" } else { "" };
     let mut out = format!("{}, seed {}, passed{script}\n\n", result.scenario, result.seed);
@@ -142,7 +142,7 @@ fn passed(listed: Option<&Listed>, result: &RunLine) -> String {
     let seconds = result.virtual_ns as f64 / 1e9;
     let size = format!("{seconds:.3} s of virtual time, {rpcs} RPCs, {bytes} bytes, {events} events");
     row(&mut out, "ran", &size);
-    row(&mut out, "rules", &table::compress(result.rules.keys().map(String::as_str)));
+    row(&mut out, "rules", &table::abbreviate_rules(result.rules.keys().map(String::as_str)));
     out + &trace_rows(result)
 }
 
@@ -154,7 +154,7 @@ pub(crate) fn trace_rows(result: &RunLine) -> String {
 }
 
 /// Returns the absolute path of the file. Its directory must be writable.
-pub(crate) fn writable(path: &Path) -> Result<PathBuf, CliError> {
+pub(crate) fn writable_file(path: &Path) -> Result<PathBuf, CliError> {
     let unwritable = |why: std::io::Error| {
         CliError::usage(format!(
             "cannot write the trace to {}: {why}. Choose another file with --trace",

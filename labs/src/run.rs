@@ -7,7 +7,7 @@ use crate::layout::paragraph;
 use crate::student_files::StudentFiles;
 use crate::table::{self, Row};
 use crate::targets::{Binary, Request, Seeds, Traces, Workspace, results_directory};
-use crate::{hint_files, refused, suggest};
+use crate::{forbidden, hint_files, suggest};
 use indicatif::{ProgressBar, ProgressStyle};
 use scenario::last_result::{LastResult, SEEDS, built_ms};
 use scenario::line::{Line, Listed, PlantedLine, RunLine};
@@ -18,26 +18,26 @@ use std::process::ExitCode;
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     // Validate the arguments before a build that may take minutes.
     let traces = match &arguments.trace_dir {
-        Some(directory) => Traces::All(writable(directory)?),
+        Some(directory) => Traces::All(writable_dir(directory)?),
         None => Traces::Failing { hashes: arguments.format == Format::Json },
     };
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     check_labs(&workspace, &arguments.labs)?;
     let mut suites = suites(&workspace)?;
     let mut cores = Vec::new();
     for suite in suites.iter_mut().filter(|suite| arguments.apart && suite.has_any(&arguments.labs)) {
-        let (binary, its_cores) = suite.binary.apart()?;
+        let (binary, its_cores) = suite.binary.isolated()?;
         suite.binary = binary;
         cores.push(its_cores);
     }
-    let chosen = choose(&suites, &arguments.labs)?;
+    let chosen = select(&suites, &arguments.labs)?;
     let request = Request {
         names: Vec::new(),
         seeds: match (arguments.seed, arguments.seeds) {
             (Some(seed), _) => Seeds::Only(seed),
             (None, count) => Seeds::UpTo(count.map_or(SEEDS, std::num::NonZeroU64::get)),
         },
-        jobs: arguments.jobs.map_or_else(processors, std::num::NonZeroUsize::get),
+        jobs: arguments.jobs.map_or_else(default_jobs, std::num::NonZeroUsize::get),
         traces,
     };
     let json = arguments.format == Format::Json;
@@ -52,11 +52,11 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         let runs = rows.iter().map(|row| row.runs.len() as u64).sum();
         println!("{}", Line::End { runs }.to_json());
     } else {
-        print!("{}", human(&rows));
-        if let Some(note) = refused::note(&workspace.root) {
+        print!("{}", render_results(&rows));
+        if let Some(note) = forbidden::note(&workspace.root) {
             print!("\n{note}");
         }
-        // A user who runs single labs has already seen a report.
+        // A user who selects individual labs has already seen a failure report.
         let runs_everything = arguments.labs.is_empty() && arguments.seed.is_none();
         if passed && runs_everything && !arguments.no_plant {
             show_planted(&chosen)?;
@@ -68,17 +68,17 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 /// Runs these labs with the default seeds, and saves the results without printing them.
 pub(crate) fn run_quietly(workspace: &Workspace, labs: &[String]) -> Result<(), CliError> {
     let suites = suites(workspace)?;
-    let chosen = choose(&suites, labs)?;
+    let chosen = select(&suites, labs)?;
     let traces = Traces::Failing { hashes: false };
-    let request = Request { names: Vec::new(), seeds: Seeds::UpTo(SEEDS), jobs: processors(), traces };
+    let request = Request { names: Vec::new(), seeds: Seeds::UpTo(SEEDS), jobs: default_jobs(), traces };
     let rows = run(&chosen, &request, |_| {})?;
     save_results(&chosen, &rows);
     Ok(())
 }
 
 /// Saves the last result of each scenario to the directory that `cargo test` uses.
-pub(crate) fn save_results(chosen: &[Chosen<'_>], rows: &[Row]) {
-    for Chosen { suite, scenarios } in chosen {
+pub(crate) fn save_results(chosen: &[Selection<'_>], rows: &[Row]) {
+    for Selection { suite, scenarios } in chosen {
         let directory = results_directory(suite.binary.target());
         let built_ms = built_ms(suite.binary.path());
         for row in rows.iter().filter(|row| scenarios.iter().any(|one| one.name == row.scenario.name)) {
@@ -105,11 +105,11 @@ pub(crate) fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), 
         list.parts.iter().any(|part| part.lab.starts_with(lab))
     };
     let Some(unknown) = names.iter().find(|name| !is_known(name)) else { return Ok(()) };
-    let hints = |lab: &String| hint_files::of_part(&workspace.root, lab).unwrap_or_default().tests;
+    let hints = |lab: &String| hint_files::read_part_hints(&workspace.root, lab).unwrap_or_default().tests;
     let labs = list.parts.iter().map(|part| &part.lab);
     let tests = labs.clone().flat_map(hints).map(|hints| hints.name);
     let known: Vec<String> = tests.chain(labs.cloned()).collect();
-    Err(CliError::usage(suggest::unknown(unknown, &known)))
+    Err(CliError::usage(suggest::unknown_prefix(unknown, &known)))
 }
 
 /// A test program and its scenarios.
@@ -117,14 +117,14 @@ pub(crate) fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), 
 pub struct Suite {
     /// The program.
     pub binary: Binary,
-    /// The scenarios, in the order of the program.
+    /// The scenarios, in the order in which the program lists them.
     pub scenarios: Vec<Listed>,
 }
 
 impl Suite {
     /// Returns whether the name of any scenario starts with one of `labs`.
     fn has_any(&self, labs: &[String]) -> bool {
-        self.scenarios.iter().any(|one| begins_with_any(&one.name, labs))
+        self.scenarios.iter().any(|one| matches_any_prefix(&one.name, labs))
     }
 
     /// Returns this suite with an additional environment variable for its program.
@@ -136,7 +136,7 @@ impl Suite {
 
 /// Builds the test programs of the workspace and lists their scenarios.
 pub fn suites(workspace: &Workspace) -> Result<Vec<Suite>, CliError> {
-    listed(workspace.build()?)
+    list_suites(workspace.build()?)
 }
 
 /// Returns the suite of the test program at `path`.
@@ -151,44 +151,44 @@ pub(crate) fn suite_at(path: &Path) -> Result<Vec<Suite>, CliError> {
         )));
     }
     let directory = std::env::current_dir().unwrap_or_else(|_| PathBuf::from("."));
-    listed(vec![Binary::at(path.clone(), directory)])
+    list_suites(vec![Binary::at(path.clone(), directory)])
         .map_err(|why| CliError::usage(format!("{place} is not a test program with scenarios: {why}")))
 }
 
 /// Lists the scenarios of these programs.
-pub fn listed(binaries: Vec<Binary>) -> Result<Vec<Suite>, CliError> {
+pub fn list_suites(binaries: Vec<Binary>) -> Result<Vec<Suite>, CliError> {
     binaries.into_iter().map(|binary| Ok(Suite { scenarios: binary.list()?, binary })).collect()
 }
 
 /// The selected scenarios of one suite.
-pub(crate) struct Chosen<'a> {
+pub(crate) struct Selection<'a> {
     pub(crate) suite: &'a Suite,
     pub(crate) scenarios: Vec<Listed>,
 }
 
 /// Selects the scenarios whose names start with one of `labs`, or all scenarios if `labs` is empty. Omits suites
 /// without a match.
-pub(crate) fn choose<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Chosen<'a>>, CliError> {
+pub(crate) fn select<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Selection<'a>>, CliError> {
     let names: Vec<String> =
         suites.iter().flat_map(|suite| &suite.scenarios).map(|one| one.name.clone()).collect();
     if let Some(unknown) = labs.iter().find(|lab| !names.iter().any(|name| name.starts_with(lab.as_str()))) {
-        return Err(CliError::usage(suggest::unknown(unknown, &names)));
+        return Err(CliError::usage(suggest::unknown_prefix(unknown, &names)));
     }
-    let is_wanted = |one: &&Listed| begins_with_any(&one.name, labs);
+    let is_wanted = |one: &&Listed| matches_any_prefix(&one.name, labs);
     let chosen = suites.iter().map(|suite| {
         let scenarios = suite.scenarios.iter().filter(is_wanted).cloned().collect();
-        Chosen { suite, scenarios }
+        Selection { suite, scenarios }
     });
     Ok(chosen.filter(|chosen| !chosen.scenarios.is_empty()).collect())
 }
 
 /// An empty list matches every name.
-fn begins_with_any(name: &str, beginnings: &[String]) -> bool {
+fn matches_any_prefix(name: &str, beginnings: &[String]) -> bool {
     beginnings.is_empty() || beginnings.iter().any(|beginning| name.starts_with(beginning.as_str()))
 }
 
 /// Finds the scenario named `asked`, or the only one whose name starts with it. Returns it with its suite.
-pub(crate) fn one_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a Suite, &'a str), CliError> {
+pub(crate) fn find_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a Suite, &'a str), CliError> {
     let all =
         || suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, one.name.as_str())));
     if let Some(whole) = all().find(|(_, name)| *name == asked) {
@@ -199,7 +199,7 @@ pub(crate) fn one_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a 
         [one] => Ok(*one),
         [] => {
             let names: Vec<String> = all().map(|(_, name)| name.to_owned()).collect();
-            Err(CliError::usage(suggest::unknown(asked, &names)))
+            Err(CliError::usage(suggest::unknown_prefix(asked, &names)))
         }
         [(_, first), (_, second), rest @ ..] => {
             let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
@@ -212,7 +212,7 @@ pub(crate) fn one_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a 
 
 /// Runs the selected scenarios with a progress bar. Passes each result to `on_result` as it arrives.
 fn run(
-    chosen: &[Chosen<'_>],
+    chosen: &[Selection<'_>],
     request: &Request,
     mut on_result: impl FnMut(&RunLine),
 ) -> Result<Vec<Row>, CliError> {
@@ -225,7 +225,7 @@ fn run(
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs  {msg}");
     let bar = ProgressBar::new(all).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let mut rows = Vec::new();
-    for Chosen { suite, scenarios } in chosen {
+    for Selection { suite, scenarios } in chosen {
         let names = scenarios.iter().map(|one| one.name.clone()).collect();
         let first = rows.len();
         rows.extend(scenarios.iter().map(|one| Row { scenario: one.clone(), runs: Vec::new() }));
@@ -249,10 +249,9 @@ pub fn wrap_report(report: &str) -> String {
 }
 
 /// Renders the table, the report of the first failing seed of each scenario, and the totals.
-pub fn human(rows: &[Row]) -> String {
+pub fn render_results(rows: &[Row]) -> String {
     let mut out = table::render(rows);
-    // A function that is not written yet is reported in one line. It often stops many scenarios, so the line is printed
-    // once.
+    // A stub is reported in one line. It often blocks many scenarios, so the line is printed only once.
     let mut stubs: Vec<(&str, Vec<&str>)> = Vec::new();
     for row in rows {
         let mut failures = row.failures();
@@ -274,7 +273,7 @@ pub fn human(rows: &[Row]) -> String {
         let others: Vec<u64> = failures.map(|run| run.seed).collect();
         if !others.is_empty() {
             let seeds = if others.len() == 1 { "seed" } else { "seeds" };
-            let text = format!("also fails with {seeds} {}", table::ranges(&others));
+            let text = format!("also fails with {seeds} {}", table::abbreviate_seeds(&others));
             out.push_str(&format!("{}\n", paragraph(&text, "  ", "    ")));
         }
     }
@@ -287,7 +286,7 @@ pub fn human(rows: &[Row]) -> String {
 }
 
 /// Demonstrates that violations are detected: the test program plants one in a trace and checks that trace.
-fn show_planted(chosen: &[Chosen<'_>]) -> Result<(), CliError> {
+fn show_planted(chosen: &[Selection<'_>]) -> Result<(), CliError> {
     let Some(chosen) = chosen.first() else { return Ok(()) };
     let names: Vec<String> = chosen.scenarios.iter().map(|one| one.name.clone()).collect();
     let PlantedLine { scenario, seed, planted, rule, report } = chosen.suite.binary.plant(&names)?;
@@ -312,17 +311,17 @@ impl Binary {
                 planted = Some(line);
             }
         })?;
-        planted.ok_or_else(|| self.no_answer("demonstrate a planted violation", status))
+        planted.ok_or_else(|| self.no_answer_error("demonstrate a planted violation", status))
     }
 }
 
 /// Returns the default number of parallel runs.
-pub fn processors() -> usize {
+pub fn default_jobs() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get)
 }
 
 /// Returns the absolute path of the directory, which is created if necessary and must be writable.
-fn writable(directory: &Path) -> Result<PathBuf, CliError> {
+fn writable_dir(directory: &Path) -> Result<PathBuf, CliError> {
     let tried = std::fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
     tried.and_then(|_| std::path::absolute(directory)).map_err(|why| {
         CliError::usage(format!(

@@ -1,38 +1,37 @@
-//! Extracts the interface that a source file offers to other files: its visible functions, structs and fields, and the
+//! Extracts the interface that a source file exposes to other files: its visible functions, structs and fields, and the
 //! traits that its types implement.
 //!
-//! Students write whole files of crates whose other files belong to the kit. The two fit together if the student's file
-//! offers the same items with the same types as the kit's stub.
+//! Students write whole files in crates whose other files belong to the kit. The two are compatible if the student's
+//! file exposes the same items, with the same types, as the kit's stub.
 
 use proc_macro2::{Delimiter, Group, Punct, Spacing, TokenStream, TokenTree};
 use std::collections::BTreeMap;
 
 /// The signature of each visible item in a file, by name.
-pub type Offered = BTreeMap<String, Signature>;
+pub type Interface = BTreeMap<String, Signature>;
 
 /// The signature of one item.
 #[derive(Clone, Debug)]
 pub struct Signature {
-    /// The source text, in one line.
+    /// The source text, on one line.
     pub text: String,
     /// The tokens that must match. Argument names are omitted.
     types: String,
 }
 
-/// Returns the items that this file offers.
+/// Returns the items that this file exposes.
 ///
 /// # Errors
 /// Returns an error if the text is not valid Rust.
-pub fn offered(text: &str) -> Result<Offered, String> {
+pub fn interface(text: &str) -> Result<Interface, String> {
     let tokens: TokenStream = text.parse().map_err(|why: proc_macro2::LexError| why.to_string())?;
-    let mut offered = Offered::new();
+    let mut offered = Interface::new();
     add_items(text, tokens, "", &mut offered);
     Ok(offered)
 }
 
-/// Returns a sentence for each item that the `wanted` file offers and the `given` file lacks or declares with other
-/// types.
-pub fn missing(wanted: &Offered, given: &Offered) -> Vec<String> {
+/// Returns a message for each item in `wanted` that `given` lacks or declares with different types.
+pub fn missing(wanted: &Interface, given: &Interface) -> Vec<String> {
     let differs = |(name, signature): (&String, &Signature)| match given.get(name) {
         Some(same) if same.types == signature.types => None,
         Some(other) => {
@@ -45,7 +44,7 @@ pub fn missing(wanted: &Offered, given: &Offered) -> Vec<String> {
 
 /// Adds the items among these tokens. `owner` is the prefix of function and field names, for example `Core::` or
 /// `Core.`.
-fn add_items(file: &str, tokens: TokenStream, owner: &str, offered: &mut Offered) {
+fn add_items(file: &str, tokens: TokenStream, owner: &str, offered: &mut Interface) {
     let (mut item, mut angles) = (Vec::new(), 0);
     for token in tokens.into_iter().chain([TokenTree::Punct(Punct::new(';', Spacing::Alone))]) {
         let sign = if let TokenTree::Punct(punct) = &token { punct.as_char() } else { ' ' };
@@ -68,7 +67,7 @@ fn add_items(file: &str, tokens: TokenStream, owner: &str, offered: &mut Offered
 }
 
 /// Adds an item if it is visible to other files. `head` is the item without its body.
-fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, offered: &mut Offered) {
+fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, offered: &mut Interface) {
     // Attributes and documentation come first: `#` followed by brackets.
     let attributes = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
     let head = &head[2 * attributes..];

@@ -3,12 +3,12 @@
 
 use crate::cli::ForwardedArguments;
 use crate::error::CliError;
-use crate::targets::{Workspace, no_cargo};
+use crate::targets::{Workspace, cargo_spawn_error};
 use std::process::ExitCode;
 
 /// Runs this command of the `starter` package.
 pub fn main(command: &str, forwarded: &ForwardedArguments) -> Result<ExitCode, CliError> {
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     if !workspace.root.join("labs/starter/Cargo.toml").is_file() {
         return Err(CliError::usage(format!(
             "`cargo labs {command}` is only available in the instructors' repository, but this tree is a \
@@ -19,6 +19,6 @@ pub fn main(command: &str, forwarded: &ForwardedArguments) -> Result<ExitCode, C
     // Relative paths in the arguments refer to the user's current directory.
     cargo.current_dir(std::env::current_dir().unwrap_or(workspace.root));
     cargo.args(["run", "--quiet", "--package", "starter", "--", command]).args(&forwarded.arguments);
-    let status = cargo.status().map_err(no_cargo)?;
+    let status = cargo.status().map_err(cargo_spawn_error)?;
     Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))
 }

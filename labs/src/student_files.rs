@@ -9,8 +9,8 @@ use std::path::{Component, Path};
 /// The path of the list, relative to the workspace root.
 pub const PATH: &str = "labs/student-files.toml";
 /// The directory of the Raft core. In the open style, students own only [`OWN_CORE`] there.
-pub const CORE: &str = "raft/src/core/";
-/// The file with a core of the student's own design. Submitting it selects the open style.
+pub const CORE_DIR: &str = "raft/src/core/";
+/// The file that contains a core of the student's own design. Submitting it selects the open style.
 pub const OWN_CORE: &str = "raft/src/core/own_core.rs";
 
 /// The list of student files.
@@ -67,9 +67,9 @@ impl StudentFiles {
     }
 
     /// Returns the list for the open style, with [`OWN_CORE`] instead of the files of the Raft core.
-    pub fn open(&self) -> StudentFiles {
+    pub fn for_open_style(&self) -> StudentFiles {
         let open = |part: &Part| {
-            let is_core = |file: &&String| file.starts_with(CORE);
+            let is_core = |file: &&String| file.starts_with(CORE_DIR);
             let own = part.files.iter().find(is_core).map(|_| OWN_CORE.to_owned());
             let others = part.files.iter().filter(|file| !is_core(file)).cloned();
             Part { lab: part.lab.clone(), files: own.into_iter().chain(others).collect() }
@@ -88,7 +88,7 @@ impl StudentFiles {
     /// Returns the index of a part in the course.
     ///
     /// # Errors
-    /// Returns an error that lists the parts if there is no such part.
+    /// If there is no such part, returns an error that lists the known parts.
     pub fn position(&self, lab: &str) -> Result<usize, String> {
         self.parts.iter().position(|part| part.lab == lab).ok_or_else(|| {
             let known: Vec<&str> = self.parts.iter().map(|part| part.lab.as_str()).collect();

@@ -1,13 +1,13 @@
 //! Error messages for unknown names, with suggestions.
 
 /// Returns the message for a prefix that matches no test.
-pub fn unknown(asked: &str, names: &[String]) -> String {
-    sentence(format!("no test starts with `{asked}`"), asked, names)
+pub fn unknown_prefix(asked: &str, names: &[String]) -> String {
+    with_suggestions(format!("no test starts with `{asked}`"), asked, names)
 }
 
-/// Returns the message for an unknown full name of a test.
-pub fn unknown_whole(asked: &str, names: &[String]) -> String {
-    sentence(format!("unknown test `{asked}`"), asked, names)
+/// Returns the message for a full test name that does not exist.
+pub fn unknown_test(asked: &str, names: &[String]) -> String {
+    with_suggestions(format!("unknown test `{asked}`"), asked, names)
 }
 
 /// Returns the message for an unknown demo.
@@ -18,7 +18,7 @@ pub fn unknown_demo(asked: &str, names: &[String]) -> String {
     }
 }
 
-fn sentence(what: String, asked: &str, names: &[String]) -> String {
+fn with_suggestions(what: String, asked: &str, names: &[String]) -> String {
     let labs = labs(names);
     // If the lab itself does not exist, a list of labs helps more than tests of another lab.
     let lab = asked.split('_').next().unwrap_or(asked).to_lowercase();
@@ -54,9 +54,9 @@ pub fn nearest(asked: &str, names: &[String]) -> Vec<String> {
     }
     let length = asked.chars().count();
     let score = |name: &String| {
-        // A substring of the name, for example `deaf` or `05`, counts more than any number of matching characters.
+        // A substring match, for example `deaf` or `05`, outweighs any number of matching characters.
         let piece = if length > 1 && name.contains(&asked) { 1.0 } else { 0.0 };
-        // Users mostly type a prefix, so the comparison also uses a prefix of that length.
+        // Users usually type a prefix, so also compare against the name's prefix of the same length.
         let beginning: String = name.chars().take(length).collect();
         let likeness = strsim::jaro_winkler(&asked, name)
             .max(strsim::normalized_damerau_levenshtein(&asked, &beginning));

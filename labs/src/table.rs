@@ -29,12 +29,12 @@ impl Row {
         u64::try_from(sum / (self.runs.len().max(1) as u128)).unwrap_or(u64::MAX)
     }
 
-    /// Returns the rules that were exercised; empty if a run failed, because then the report matters.
+    /// Returns the rules that were exercised; empty if a run failed, because the report is what matters then.
     fn rules(&self) -> String {
         if self.passed() < self.runs.len() {
             return String::new();
         }
-        compress(self.runs.iter().flat_map(|run| run.rules.keys()).map(String::as_str))
+        abbreviate_rules(self.runs.iter().flat_map(|run| run.rules.keys()).map(String::as_str))
     }
 }
 
@@ -72,7 +72,7 @@ pub fn render(rows: &[Row]) -> String {
 }
 
 /// Abbreviates rule IDs: `E1`, `E2`, `E3`, `E6` become `E1–E3 E6`.
-pub fn compress<'a>(ids: impl Iterator<Item = &'a str>) -> String {
+pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
     let split = |id: &'a str| {
         let digits = id.find(|c: char| c.is_ascii_digit()).unwrap_or(id.len());
         (&id[..digits], id[digits..].parse::<u32>().ok(), id)
@@ -96,7 +96,7 @@ pub fn compress<'a>(ids: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Abbreviates a sorted list of seeds: 1, 2, 3, 7 become `1–3, 7`.
-pub fn ranges(seeds: &[u64]) -> String {
+pub fn abbreviate_seeds(seeds: &[u64]) -> String {
     let runs = seeds.chunk_by(|one, next| one.checked_add(1) == Some(*next));
     let text = |run: &[u64]| match run {
         [first, _, .., last] => format!("{first}–{last}"),

@@ -1,4 +1,4 @@
-//! Tests of the command line and its components. They never build a package; `check-starter` does.
+//! Tests of the command line and its components. They never build a package; `check-starter` covers that.
 
 mod cli;
 mod demo;
@@ -6,9 +6,9 @@ mod doctor;
 mod explore;
 mod files;
 mod fingerprint;
+mod forbidden;
 mod hint;
 mod progress;
-mod refused;
 mod signatures;
 mod step;
 mod suggest;

@@ -18,7 +18,7 @@ fn main() {
     for scenario in scenarios().iter().filter(|scenario| scenario.seeded) {
         for seed in 0..SEEDS {
             (scenario.run)(seed);
-            for (what, value, bound) in check::FIGURES.take() {
+            for (what, value, bound) in check::MEASUREMENTS.take() {
                 let so_far = worst.entry((what, bound)).or_insert((0, scenario.name));
                 so_far.0 = so_far.0.max(value);
             }

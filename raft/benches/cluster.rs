@@ -19,15 +19,17 @@ use std::time::Instant;
 const RUNS: u64 = 50;
 
 fn main() {
-    minute("reliable links, no faults", |seed| {
+    bench_one_minute("reliable links, no faults", |seed| {
         simulate(seed, Setup::elections("bench", 5), async |cluster| {
             cluster.sleep_ms(60_000).await;
             Ok(())
         })
     });
-    minute("a command every 20 ms, real disks", |seed| busy(seed, true));
-    minute("a command every 20 ms, real disks, nothing recorded or judged", |seed| busy(seed, false));
-    minute("one server disconnected every second, unreliable links", |seed| {
+    bench_one_minute("a command every 20 ms, real disks", |seed| busy(seed, true));
+    bench_one_minute("a command every 20 ms, real disks, nothing recorded or judged", |seed| {
+        busy(seed, false)
+    });
+    bench_one_minute("one server disconnected every second, unreliable links", |seed| {
         let setup = Setup { link: Link::unreliable(), ..Setup::elections("bench", 5) };
         simulate(seed, setup, async |cluster| {
             let mut chance = cluster.sim.stream("faults");
@@ -49,10 +51,10 @@ fn busy(seed: u64, record: bool) -> Run {
     simulate(seed, setup, async |cluster| {
         cluster.await_leader(&cluster.all(), 5_000).await?;
         for n in 0..3_000u32 {
-            if let Some((leader, _)) = cluster.agreed(&cluster.all())
+            if let Some((leader, _)) = cluster.agreed_leader(&cluster.all())
                 && let Some(raft) = cluster.raft(leader)
             {
-                cluster.deliveries.borrow_mut().proposed(&n.to_le_bytes());
+                cluster.deliveries.borrow_mut().record_proposal(&n.to_le_bytes());
                 // The outcome is irrelevant here.
                 let _ = raft.propose(n.to_le_bytes().to_vec()).await;
             }
@@ -62,7 +64,7 @@ fn busy(seed: u64, record: bool) -> Run {
     })
 }
 
-fn minute(what: &str, run: fn(u64) -> Run) {
+fn bench_one_minute(what: &str, run: fn(u64) -> Run) {
     let (mut events, mut rpcs) = (0, 0);
     let begin = Instant::now();
     for seed in 0..RUNS {

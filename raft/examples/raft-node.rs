@@ -3,7 +3,7 @@
 //! Standard input contains one command per line:
 //! - `propose TEXT`; the response is `ok INDEX TERM`, `notleader sN`, or `notleader -` if no leader is known
 //! - `state`; the response is `state TERM ROLE LEADER COMMIT`
-//! - `stop`; the end of the input has the same effect
+//! - `stop`; end of input has the same effect
 //!
 //! The process prints a line `applied INDEX TEXT` for every command that is delivered. After a restart, all commands
 //! are delivered again, because this service stores nothing.
@@ -37,23 +37,24 @@ struct Args {
     #[arg(long, value_name = "ADDRESS")]
     listen: String,
     /// ID and address of another server
-    #[arg(long = "peer", value_name = "SERVER=ADDRESS", value_parser = peer)]
+    #[arg(long = "peer", value_name = "SERVER=ADDRESS", value_parser = parse_peer)]
     peers: Vec<(Server, String)>,
     /// Data directory; created if it does not exist
     #[arg(long, value_name = "FOLDER")]
     data: PathBuf,
-    /// Prefix of the trace file's path, which is followed by `-INCARNATION.jsonl`
+    /// Path prefix for the trace file; `-INCARNATION.jsonl` is appended
     #[arg(long, value_name = "PREFIX")]
     trace: PathBuf,
     /// Name of the cluster in the trace
     #[arg(long, value_name = "NAME")]
     run: String,
-    /// Start time of the cluster's run in nanoseconds since 1970; must be the same for all servers and incarnations
+    /// Start time of the cluster's run in nanoseconds since the Unix epoch; must be the same for all servers and
+    /// incarnations
     #[arg(long, value_name = "NS")]
     started: u64,
 }
 
-fn peer(text: &str) -> Result<(Server, String), String> {
+fn parse_peer(text: &str) -> Result<(Server, String), String> {
     let (server, address) = text.split_once('=').ok_or("invalid peer; expected SERVER=ADDRESS")?;
     let server = server.parse().map_err(|why| format!("{why}"))?;
     Ok((server, address.to_owned()))
@@ -63,7 +64,7 @@ fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let disk = FileDisk::open(&args.data)?;
     let trace = trace_file(&args.trace, disk.incarnation());
-    // An existing file contains the trace of another cluster with the same name.
+    // If the file already exists, it holds the trace of another cluster with the same name.
     let file = File::create_new(&trace);
     let file = file.with_context(|| format!("cannot create the trace {}", trace.display()))?;
     let lines = JsonLines::new(file, &header(&args)).context("cannot write the header of the trace")?;
@@ -106,7 +107,7 @@ async fn serve(args: Args, disk: FileDisk) -> anyhow::Result<()> {
     let listener = listener.await.with_context(|| format!("cannot listen on {}", args.listen))?;
     let config = Config::new(servers(&args), Durability::Real);
     let recorder = host.recorder().clone();
-    let peers = args.peers.iter().map(|(server, address)| (*server, end(&recorder, address)));
+    let peers = args.peers.iter().map(|(server, address)| (*server, connect(&recorder, address)));
     let raft = Raft::start(host.clone(), args.me, peers, config, Box::new(print_delivery))?;
     let last = Rc::new(move || recorder.last());
     let handler = ServiceHandler::new(args.me.into(), last, raft.service().serve());
@@ -116,7 +117,7 @@ async fn serve(args: Args, disk: FileDisk) -> anyhow::Result<()> {
         tokio::select! {
             message = host.ended() => bail!("the server failed: {}", message.unwrap_or_default()),
             command = commands.recv() => match command {
-                Some(command) if command != "stop" => say(&answer(&raft, &command).await),
+                Some(command) if command != "stop" => print_line(&execute_command(&raft, &command).await),
                 _ => break,
             },
         }
@@ -127,7 +128,7 @@ async fn serve(args: Args, disk: FileDisk) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn end(recorder: &Recorder, address: &str) -> RaftEnd {
+fn connect(recorder: &Recorder, address: &str) -> RaftEnd {
     let (me, recorder) = (recorder.node(), recorder.clone());
     let connection = Connection::new(address, tcp::Options::default());
     End::over_tcp(me, Rc::new(move || recorder.last()), connection)
@@ -147,7 +148,7 @@ fn read_commands() -> mpsc::UnboundedReceiver<String> {
     commands
 }
 
-async fn answer(raft: &Raft, command: &str) -> String {
+async fn execute_command(raft: &Raft, command: &str) -> String {
     let leader = |leader: Option<Server>| leader.map_or("-".to_owned(), |leader| leader.to_string());
     match command.split_once(' ').unwrap_or((command, "")) {
         ("propose", text) if text.len() > MAX_COMMAND_BYTES => {
@@ -175,14 +176,14 @@ async fn answer(raft: &Raft, command: &str) -> String {
 fn print_delivery(delivery: Delivery) {
     match delivery {
         Delivery::Command { index, command, .. } => {
-            say(&format!("applied {index} {}", String::from_utf8_lossy(&command)));
+            print_line(&format!("applied {index} {}", String::from_utf8_lossy(&command)));
         }
         // This service takes no snapshots, but the disk may contain one from another service.
-        Delivery::Snapshot(snap) => say(&format!("restored {}", snap.index)),
+        Delivery::Snapshot(snap) => print_line(&format!("restored {}", snap.index)),
     }
 }
 
-/// Prints a line. Errors are ignored: if the reader has closed the output, the input ends soon as well.
-fn say(line: &str) {
+/// Prints a line. Errors are ignored: if the reader has closed the output, the input will soon end as well.
+fn print_line(line: &str) {
     let _ = writeln!(io::stdout().lock(), "{line}");
 }

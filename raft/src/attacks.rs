@@ -44,7 +44,7 @@ pub fn no_joint() -> String {
 }
 
 /// Breaks `unsafe-no-noop-barrier`, in which servers are added and removed one at a time, and a new leader changes the
-/// members before it has committed an entry of its own term.
+/// membership before it has committed an entry of its own term.
 ///
 /// There are seven servers. The first six are voters.
 // region lab4b: return a script in which two leaders change the members, each with its own majority (thesis §4.1)

@@ -2,16 +2,16 @@
 //!
 //! Owns the timers, the disk syncs and the reply channels of pending requests. It passes inputs to the core one at a
 //! time, writes to the disk, and sends messages once [`Release`] permits it. A sync covers all writes that were issued
-//! before it started. The driver processes further inputs in the meantime.
+//! before it started. The driver keeps processing inputs while a sync is in progress.
 //!
 //! Never: contains Raft logic.
 
-use crate::apart::{AnyCore, StartedCore};
 use crate::call::{Peer, call, confirmed, without_payload};
 use crate::core::{
     Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap, State, Term,
     Timer,
 };
+use crate::isolated_core::{AnyCore, StartedCore};
 use crate::observe::{Observer, Step, sent, synced};
 use crate::release::Release;
 use crate::rpc::RaftEnd;
@@ -40,7 +40,7 @@ const MAX_TIMER: Ms = 10 * 24 * 3600 * 1000;
 /// A delivery to the service. Deliveries are in log order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// A committed command. Indexes increase, but skip Raft's own entries.
+    /// A committed command. Indexes increase, but skip Raft's internal entries.
     Command {
         /// The command's index.
         index: Index,
@@ -69,7 +69,7 @@ struct OpenCall {
 /// The initial state of a server.
 pub(crate) struct Start {
     pub(crate) durability: Durability,
-    /// The configuration that applies while the log contains none.
+    /// The configuration to use until the log contains one.
     pub(crate) first: Membership,
     pub(crate) store: Box<dyn Store>,
     /// The state that the core has restored from the disk.
@@ -84,7 +84,7 @@ pub(crate) struct Driver {
     release: Release,
     /// The time at which each active timer fires.
     timers: BTreeMap<Timer, Duration>,
-    /// Wakes the driver at this time, at the latest when the next timer fires.
+    /// The next wake-up, which is no later than the earliest timer.
     alarm: Option<(Duration, LocalBoxFuture<'static, ()>)>,
     store: Box<dyn Store>,
     sync: Option<Sync>,
@@ -172,9 +172,9 @@ impl Driver {
             match item {
                 InboxItem::Request { from, req, cause, caller } => {
                     self.shared.hear(from, self.host.now(), 0);
-                    // The payload of a request is needed only to record its reply in a trace.
+                    // The request payload is needed only for recording the reply in a trace.
                     let asked =
-                        if self.host.recorder().keeps() { req.clone() } else { without_payload(&req) };
+                        if self.host.recorder().is_enabled() { req.clone() } else { without_payload(&req) };
                     self.calls.insert(id, OpenCall { from, req: asked, caller });
                     self.step(Input::Request { from, call: id, req }, cause);
                 }
@@ -210,11 +210,11 @@ impl Driver {
         }
     }
 
-    /// Handles a closed connection. If it was the leader's, the leader's process has probably ended, so the next
-    /// election does not wait for the full timeout.
+    /// Handles a closed connection. If it was the connection to the leader, the leader's process has probably exited,
+    /// so the next election starts without waiting for the full timeout.
     ///
     /// This is safe even if the leader is alive: a timer may fire early at any time, and the other servers reject
-    /// candidates while they hear from a leader.
+    /// candidates as long as they are hearing from a leader.
     fn suspect(&mut self, server: Server) {
         if server != self.me && self.core.state().leader_id == Some(server) {
             let soon = Duration::from_millis(self.host.draw(EARLY_ELECTION_DELAY));
@@ -227,7 +227,7 @@ impl Driver {
 
     /// Passes an input to the core, records the events of the step, and performs its effects.
     fn step(&mut self, input: Input, cause: Option<Stamp>) {
-        if !self.host.recorder().keeps() {
+        if !self.host.recorder().is_enabled() {
             return self.step_unrecorded(input);
         }
         let before = self.core.state();
@@ -258,7 +258,7 @@ impl Driver {
     fn check(&self, effects: &[Effect]) {
         let asked = |call: Call| self.calls.get(&call).map(|open| &open.req);
         if let Err(what) = sanity::check(self.me, effects, |to| self.peers.contains_key(&to), asked) {
-            panic!("the core of {} made no sense: {what}", self.me);
+            panic!("the core of {} returned invalid output: {what}", self.me);
         }
     }
 

@@ -5,8 +5,8 @@
 //! connection would never recover.
 //!
 //! Decision: the timeout grows with the number of bytes in flight, based on the last measured throughput. Rejected:
-//! waiting until the connection breaks, because a follower that hangs would receive nothing for seconds; a congestion
-//! window, because TCP already has one.
+//! waiting until the connection breaks, because a hung follower would receive nothing for seconds; a congestion window,
+//! because TCP already has one.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const INITIAL_BYTES_PER_S: u64 = 1_000_000;
 /// The bytes in flight to one follower. Calls that timed out are included until they end.
 #[derive(Debug)]
 pub(crate) struct Inflight {
-    /// The number of bytes that were sent and not acknowledged.
+    /// The number of unacknowledged bytes.
     in_flight: Cell<u64>,
     /// The throughput in bytes per second; greater than 0.
     speed: Cell<u64>,
@@ -31,7 +31,7 @@ pub(crate) struct Inflight {
 #[derive(Debug)]
 pub(crate) struct InFlightMessage {
     bytes: u64,
-    /// Its own bytes plus those that were in flight before it.
+    /// The size of this message plus the bytes that were in flight ahead of it.
     ahead: u64,
 }
 
@@ -52,7 +52,7 @@ impl Inflight {
         (InFlightMessage { bytes, ahead }, MIN_TIMEOUT + Duration::from_micros(needed))
     }
 
-    /// Records the end of a call, with the time until the reply, or `None` if the call failed.
+    /// Records that a call has finished. `answered_after` is its round-trip time, or `None` if the call failed.
     pub(crate) fn ended(&self, message: &InFlightMessage, answered_after: Option<Duration>) {
         self.in_flight.set(self.in_flight.get() - message.bytes);
         if let Some(time) = answered_after

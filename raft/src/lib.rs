@@ -11,21 +11,22 @@
 //! rules that judge it, or on whether it is simulated.
 //!
 //! Decision: this library has no test harness; its tests are in `tests/labs`. `cargo test -p raft lab2a` builds the
-//! library as a test whatever its manifest says, and with a harness it would first report "0 tests". Rejected: that
-//! line in every student's terminal.
+//! library as a test regardless of its manifest, and with a harness it would first report "0 tests". Rejected: showing
+//! that line to every student.
 
-#[allow(unused_imports, reason = "students' output with print macros is recorded in the trace of the run")]
+#[allow(unused_imports, reason = "anything that students print is recorded in the trace")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
 extern crate labrpc;
 
-mod answer;
-pub mod apart;
 pub mod attacks;
 mod call;
 mod capabilities;
 pub mod core;
+mod deprecated;
 mod driver;
+mod handlers;
 mod inflight;
+pub mod isolated_core;
 mod node;
 pub mod observe;
 pub mod release;
@@ -34,12 +35,16 @@ pub mod sanity;
 mod shared;
 pub mod storage;
 
-pub use answer::RaftService;
 pub use capabilities::{can_change_members, can_read};
 pub use driver::{Deliver, Delivery};
+pub use handlers::RaftService;
 pub use node::{MAX_COMMAND_BYTES, ProposeError, Raft, StartError};
 pub use rpc::{RaftEnd, RaftRpc, RaftRpcClient, RaftRpcRequest, RaftRpcResponse, describe};
-pub use shared::Heard;
+pub use shared::PeerInfo;
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use deprecated::{Heard, MOST_COMMAND_BYTES, apart};
 
 /// The library's own test program, which contains no tests.
 #[cfg(test)]

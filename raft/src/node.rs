@@ -1,14 +1,14 @@
 //! A running server and its handle: the public interface of this crate.
 
-use crate::answer::RaftService;
-use crate::apart::{Ask, StartedCore, start_apart, start_here};
 use crate::core::{
     ChangeError, Config, ConfigError, Index, Log, Membership, NotLeader, Role, Saved, Server, State, Term,
     reserved,
 };
 use crate::driver::{Deliver, Driver, Start};
+use crate::handlers::RaftService;
+use crate::isolated_core::{CoreTransport, StartedCore, start_in_process, start_isolated};
 use crate::rpc::RaftEnd;
-use crate::shared::{Heard, InboxItem, Shared};
+use crate::shared::{InboxItem, PeerInfo, Shared};
 use crate::storage::{Storage, StorageError, Store};
 use labrpc::Host;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ pub struct Raft {
     shared: Rc<Shared>,
 }
 
-/// The reason why a server failed to start.
+/// The reason a server failed to start.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
     /// The configuration is invalid.
@@ -36,7 +36,7 @@ pub enum StartError {
     Storage(#[from] StorageError),
 }
 
-/// The reason why a proposal or read failed.
+/// The reason a proposal or read failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// This server is not the leader.
@@ -47,7 +47,7 @@ pub enum ProposeError {
     Gone,
 }
 
-/// Opens the host's disk for a server. It starts from `saved` if given, otherwise from the data on the disk.
+/// Opens a server's storage on the host's disk. The initial state is `saved` if given, and is otherwise read from disk.
 fn open(
     host: &dyn Host,
     config: &Config,
@@ -71,10 +71,10 @@ impl Raft {
         deliver: Deliver,
     ) -> Result<Raft, StartError> {
         let disk = open(&*host, &config, None)?;
-        Ok(Raft::start_where(host, me, peers, config, disk, deliver, start_here))
+        Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
     }
 
-    /// Starts a server as if its disk contained `saved`. For servers that assume durability.
+    /// Starts a server as if its disk contained `saved`. Intended for servers that assume durability.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
@@ -87,26 +87,26 @@ impl Raft {
         deliver: Deliver,
     ) -> Result<Raft, StartError> {
         let disk = open(&*host, &config, Some(saved))?;
-        Ok(Raft::start_where(host, me, peers, config, disk, deliver, start_here))
+        Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
     }
 
-    /// Starts a server whose core runs in the process that `ask` reaches. It starts from `saved` if given, otherwise
-    /// from the data on its disk.
+    /// Starts a server whose core runs in a separate process, reached through `ask`. The initial state is `saved` if
+    /// given, and is otherwise read from disk.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
-    pub fn start_apart(
+    pub fn start_isolated(
         host: Rc<dyn Host>,
         me: Server,
         peers: impl IntoIterator<Item = (Server, RaftEnd)>,
         config: Config,
         saved: Option<Saved>,
         deliver: Deliver,
-        ask: Ask,
+        ask: CoreTransport,
     ) -> Result<Raft, StartError> {
-        let start = |me, config, saved| start_apart(me, &config, &saved, false, ask);
+        let start = |me, config, saved| start_isolated(me, &config, &saved, false, ask);
         let disk = open(&*host, &config, saved)?;
-        Ok(Raft::start_where(host, me, peers, config, disk, deliver, start))
+        Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start))
     }
 
     /// Starts a server that uses `store` in place of its host's disk.
@@ -123,10 +123,10 @@ impl Raft {
     ) -> Result<Raft, StartError> {
         config.check()?;
         let disk = (store.load(), store);
-        Ok(Raft::start_where(host, me, peers, config, disk, deliver, start_here))
+        Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
     }
 
-    fn start_where(
+    fn start_with_core(
         host: Rc<dyn Host>,
         me: Server,
         peers: impl IntoIterator<Item = (Server, RaftEnd)>,
@@ -136,8 +136,8 @@ impl Raft {
         start_core: impl FnOnce(Server, Config, Saved) -> StartedCore,
     ) -> Raft {
         let (durability, first) = (config.durability, Membership::of(config.voters.iter().copied()));
-        // The log can be large. The core has its own copy now; only a trace needs this one.
-        let told = if host.recorder().keeps() {
+        // The log can be large. The core has its own copy, so keep this one only for tracing.
+        let told = if host.recorder().is_enabled() {
             saved.clone()
         } else {
             Saved {
@@ -174,7 +174,7 @@ impl Raft {
     }
 
     /// Returns what this server has learned about other servers from the messages received since it started.
-    pub fn heard(&self) -> BTreeMap<Server, Heard> {
+    pub fn heard(&self) -> BTreeMap<Server, PeerInfo> {
         self.shared.heard.borrow().clone()
     }
 
@@ -197,8 +197,8 @@ impl Raft {
 
     /// Proposes a command and immediately returns the index and term of its log entry.
     ///
-    /// The command is committed only when it is delivered at that index. Another command may be delivered there
-    /// instead.
+    /// The command is known to be committed only once it is delivered at that index. A different command may be
+    /// delivered there instead.
     ///
     /// # Errors
     /// Returns an error if this server is not the leader or has stopped.
@@ -206,16 +206,16 @@ impl Raft {
     /// # Panics
     /// Panics if the command is longer than [`MAX_COMMAND_BYTES`]. The service must reject such a command, because no
     /// message could carry it and no later entry would ever be committed. Also panics if the command starts with the
-    /// prefix of Raft's own entries, which no text and no `labrpc` message does.
+    /// prefix reserved for Raft's internal entries, which cannot happen with text or `labrpc` messages.
     pub async fn propose(&self, command: Vec<u8>) -> Result<(Index, Term), ProposeError> {
         let bytes = command.len();
         assert!(
             bytes <= MAX_COMMAND_BYTES,
-            "the command has {bytes} bytes; the maximum is {MAX_COMMAND_BYTES}"
+            "the command is {bytes} bytes long; the maximum is {MAX_COMMAND_BYTES}"
         );
         assert!(
             !reserved::is_reserved(&command),
-            "the command starts with the prefix that is reserved for Raft's own entries"
+            "the command starts with the prefix reserved for Raft's internal entries"
         );
         let (proposer, answer) = oneshot::channel();
         self.shared.push(InboxItem::Propose { command, proposer });
@@ -225,8 +225,9 @@ impl Raft {
     /// Confirms that this server is still the leader, without appending a log entry (thesis §6.4), and returns a read
     /// index.
     ///
-    /// A service that has applied all entries up to this index can serve a linearizable read. This server's own service
-    /// already has, because deliveries precede the answer. Waits until a quorum replies or this server steps down.
+    /// A service that has applied all entries up to this index can serve a linearizable read. The local service has
+    /// already received them, because deliveries precede the answer. Waits until a quorum replies or this server steps
+    /// down.
     ///
     /// # Errors
     /// Returns an error if this server is not the leader, loses its leadership, or has stopped.
@@ -244,10 +245,10 @@ impl Raft {
     /// Changes the cluster's members. New servers catch up first; then they become voters through a joint configuration
     /// (§6). Completes when the new configuration is committed.
     ///
-    /// All servers must be able to reach the new ones beforehand; see [`meet`](Raft::meet).
+    /// All servers must be able to reach the new ones beforehand; see [`set_peer`](Raft::meet).
     ///
     /// # Errors
-    /// Returns an error if the change failed. The members are then unchanged, except that after
+    /// Returns an error if the change failed. The membership is then unchanged, except that after
     /// [`ChangeError::NotLeader`] the next leader may complete the change.
     pub async fn change(&self, members: Membership) -> Result<(), ChangeError> {
         let (changer, outcome) = oneshot::channel();
@@ -268,23 +269,22 @@ impl Raft {
     }
 
     /// Sets the connection to another server.
-    pub fn meet(&self, server: Server, end: RaftEnd) {
+    pub fn set_peer(&self, server: Server, end: RaftEnd) {
         self.shared.push(InboxItem::Meet { server, end });
     }
 
-    /// Reports that another server has just started. If this server is the leader, it immediately sends the entries
-    /// that the other one is missing.
+    /// Reports that another server has just started. If this server is the leader, it immediately sends that server any
+    /// missing entries.
     pub fn joined(&self, server: Server) {
         self.shared.push(InboxItem::Joined { server });
     }
 
-    /// Reports that another server has closed its connection, probably because its process has ended.
+    /// Reports that another server has closed its connection, probably because its process has exited.
     pub fn lost(&self, server: Server) {
         self.shared.push(InboxItem::Lost { server });
     }
 
-    /// Provides a snapshot of the service's state after it applied the entry at `index`. The log up to there is then
-    /// deleted.
+    /// Provides a snapshot of the service's state as of `index`. The log up to that index is then discarded.
     pub fn snapshot(&self, index: Index, data: Vec<u8>) {
         self.shared.push(InboxItem::Snapshot { index, data });
     }

@@ -1,4 +1,4 @@
-//! Derives trace events from the steps of a core. No other code of this crate determines the content of a trace.
+//! Derives trace events from the steps of a core. No other code in this crate determines the content of a trace.
 //!
 //! The events of a step are derived from its input, the state before it, its effects and the state after it. The core
 //! itself records nothing, so a student can neither omit nor forge an event. The driver records a message as `Send`
@@ -19,11 +19,15 @@ pub use entries::operation;
 use entries::{configuration, configurations, ids, named};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
-use messages::tells;
+use messages::reply_details;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64;
 
-pub use messages::{asks, sent};
+pub use messages::{request_details, sent};
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::asks;
 
 /// Derives the trace events of one server.
 #[derive(Clone, Debug)]
@@ -43,7 +47,7 @@ pub struct Observer {
 pub struct Step<'a> {
     /// The input.
     pub input: &'a Input,
-    /// If the input is a message: the record that its sender made when it was sent.
+    /// If the input is a message, the stamp of the sender's record of sending it.
     pub cause: Option<Stamp>,
     /// The state before the step.
     pub before: State,
@@ -82,8 +86,7 @@ impl Observer {
         self.joined
     }
 
-    /// Records the start of the server: the state that it found on its disk and the snapshot that it delivered from
-    /// there.
+    /// Records the start of the server: the state that it loaded from disk, and the snapshot that it restored.
     pub fn started(&self, state: State, saved: &Saved, effects: &[Effect], recorder: &Recorder) {
         let server_id = self.me;
         recorder.record(Event::ServerStart { server_id }, Some(state.into()), None);
@@ -119,10 +122,10 @@ impl Observer {
         };
         match step.input {
             Input::Request { from, req, .. } => {
-                self.received(&step, (req.kind(), req.term(), asks(req)), *from, recorder);
+                self.received(&step, (req.kind(), req.term(), request_details(req)), *from, recorder);
             }
             Input::Reply { from, req, rep: Some(rep), .. } => {
-                self.received(&step, (rep.kind(), rep.term(), tells(req, rep)), *from, recorder);
+                self.received(&step, (rep.kind(), rep.term(), reply_details(req, rep)), *from, recorder);
             }
             Input::Timer(Timer::Election) if step.before.role != Role::Leader => {
                 record(Event::CoordFail { server_id: self.me });
@@ -164,8 +167,8 @@ impl Observer {
         };
     }
 
-    /// Records a timer that changed the state if no other event of the step shows the change. Every state change needs
-    /// a record.
+    /// Records a timer that changed the state, unless another event in the step already shows the change. Every state
+    /// change needs a record.
     fn timer_fired(&self, step: &Step<'_>, last: Option<Stamp>, recorder: &Recorder) {
         if let Input::Timer(timer) = step.input
             && step.before != step.after
@@ -330,7 +333,7 @@ impl Observer {
 
     /// Records an event for each index that this step committed, in order, except those that a snapshot covers.
     fn committed(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
-        // A faulty core may report any commit index, so limit it to the end of the log.
+        // A faulty core may report any commit index, so clamp it to the end of the log.
         let last = step.after.commit_index.min(step.log.last_index());
         // A leader that is no longer a member commits that change and steps down in the same step.
         let Step { before, after, .. } = step;
@@ -346,8 +349,8 @@ impl Observer {
         }
     }
 
-    /// Records the servers that did not reply to this leader between two quorum checks as failed. The leader continues
-    /// to send to them.
+    /// Records a failure for each server that did not reply to this leader between two quorum checks. The leader keeps
+    /// sending to them.
     fn failed(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         if step.after.role != Role::Leader {
             self.heard.clear();

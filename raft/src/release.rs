@@ -28,7 +28,7 @@ impl Release {
         self.written
     }
 
-    /// Offers an effect. Returns it if it can be performed immediately; otherwise holds it back.
+    /// Submits an effect. Returns it if it can be performed immediately; otherwise holds it back.
     pub fn offer(&mut self, effect: Effect) -> Option<Effect> {
         let waits_for_nothing = matches!(effect, Effect::Send { now: true, .. });
         if waits_for_nothing || (self.held.is_empty() && self.durable == self.written) {

@@ -10,7 +10,7 @@ use labrpc::{End, decode};
 /// The RPCs between Raft servers (Figure 2).
 #[tarpc::service]
 pub trait RaftRpc {
-    /// Invoked by servers that consider starting an election, to find out whether they could win it (thesis §9.6).
+    /// Invoked by servers that are about to start an election, to find out whether they could win it (thesis §9.6).
     async fn pre_vote(args: VoteArgs) -> VoteReply;
     /// Invoked by candidates to gather votes (§5.2).
     async fn request_vote(args: VoteArgs) -> VoteReply;
@@ -18,10 +18,10 @@ pub trait RaftRpc {
     async fn append_entries(args: AppendArgs) -> AppendReply;
     /// Invoked by leaders to send chunks of a snapshot to a follower that is too far behind (§7).
     async fn install_snapshot(args: InstallArgs) -> InstallReply;
-    /// Invoked by a leader that transfers its leadership (thesis §3.10).
+    /// Invoked by a leader to transfer its leadership (thesis §3.10).
     async fn timeout_now(args: TimeoutArgs) -> TimeoutReply;
-    /// Invoked by a candidate to which the leader transfers leadership: a RequestVote that voters handle even though
-    /// the leader is alive.
+    /// Invoked by the target of a leadership transfer: a RequestVote that voters handle even though the leader is
+    /// alive.
     async fn request_vote_now(args: VoteArgs) -> VoteReply;
 }
 

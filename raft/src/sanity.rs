@@ -12,10 +12,10 @@ use crate::core::{Call, Effect, Rep, Req, Server};
 const MAX_EFFECTS: usize = 10_000;
 
 /// Checks the effects of one step of server `me`. `peers` returns whether a server is known, and `asked` returns the
-/// pending request of a call.
+/// pending request for a call.
 ///
 /// # Errors
-/// Returns a description of the first invalid effect, which completes the sentence "the core of s1 made no sense: …".
+/// Returns a description of the first invalid effect, which completes the sentence "the core of s1 returned invalid output: …".
 pub fn check<'a>(
     me: Server,
     effects: &[Effect],

@@ -12,13 +12,13 @@ use std::task::Waker;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// Receives the answer to a proposal.
+/// Reply channel for a proposal.
 pub(crate) type Proposer = oneshot::Sender<Result<(Index, Term), NotLeader>>;
-/// Receives the answer to a read.
+/// Reply channel for a read.
 pub(crate) type Reader = oneshot::Sender<Result<Index, NotLeader>>;
-/// Receives the outcome of a membership change or leadership transfer.
+/// Reply channel for a membership change or leadership transfer.
 pub(crate) type Changer = oneshot::Sender<Result<(), ChangeError>>;
-/// Receives the reply to another server's request, with the stamp of its trace record.
+/// Reply channel for another server's request. It carries the reply and the stamp of its trace record.
 pub(crate) type Caller = oneshot::Sender<(Rep, Stamp)>;
 
 /// An item in the inbox. Each variant except `Lost` and `Meet` becomes the core's input of the same name.
@@ -37,10 +37,10 @@ pub(crate) enum InboxItem {
 
 /// What a server has learned about another server from its messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct PeerInfo {
     /// The time of the last message, on the host's clock.
     pub at: Duration,
-    /// The last log index that the other server acknowledged to this one while it was the leader.
+    /// The last log index that the other server acknowledged while this server was the leader.
     pub matched: Index,
     /// The round-trip time of the last acknowledged message with entries or snapshot data.
     pub round_trip: Duration,
@@ -61,7 +61,7 @@ pub(crate) struct Shared {
     /// The size in bytes of the snapshot's data.
     pub(crate) snapshot_bytes: Cell<u64>,
     /// The servers that have sent messages since this server started.
-    pub(crate) heard: RefCell<BTreeMap<Server, Heard>>,
+    pub(crate) heard: RefCell<BTreeMap<Server, PeerInfo>>,
     /// Whether the server has caught up with the cluster since it started.
     pub(crate) joined: Cell<bool>,
     /// Notified when the term, role or leader changes.

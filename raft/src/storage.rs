@@ -4,7 +4,7 @@
 //! Each write is one record in the journal. When the log is compacted, a new record contains the complete state, and
 //! the disk may delete all earlier records.
 //!
-//! Never: decides when to write, or waits for a sync.
+//! Never: decides when to write, or blocks on a sync.
 
 use crate::core::{Durable, Saved, Snap, Write};
 use labrpc::{Disk, LocalBoxFuture, decode, encode};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::rc::Rc;
 
-/// The reason why a disk cannot be used.
+/// The reason a disk cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StorageError {
     /// The disk cannot be read.
@@ -20,8 +20,8 @@ pub enum StorageError {
     Unreadable(String),
     /// A record is not valid.
     #[error(
-        "record {number} on the disk is not a valid record of this server: {why}; start with another data \
-         directory, or restore this one from a backup"
+        "record {number} on the disk is not valid for this server: {why}; use a different data directory, or \
+         restore this one from a backup"
     )]
     Foreign {
         /// The number of the record.
@@ -36,7 +36,7 @@ pub trait Store {
     /// Returns the saved state. Called once, before the first write.
     fn load(&mut self) -> Saved;
 
-    /// Writes after all earlier writes. Returns the state that is durable once a sync that starts later has completed.
+    /// Queues a write behind all earlier ones. Returns the state that will be durable once a subsequent sync completes.
     fn write(&mut self, write: Write) -> Durable;
 
     /// Completes when all previous writes are durable. After an error the server stops, because it is unknown which
@@ -105,7 +105,7 @@ impl Storage {
         self.image = saved;
     }
 
-    /// Writes to the disk. Returns the state that is durable once a later sync has completed.
+    /// Writes to the disk. Returns the state that will be durable once a subsequent sync completes.
     pub fn write(&mut self, write: Write) -> Durable {
         apply(&mut self.image, &write);
         if matches!(write, Write::Compact { .. }) {
@@ -154,13 +154,13 @@ pub fn durable(saved: &Saved) -> Durable {
     Durable { hard: saved.hard, last, snap: snap.0 }
 }
 
-/// Applies a write to the state that a disk contains.
+/// Applies a write to the saved state.
 pub fn apply(saved: &mut Saved, write: &Write) {
     match write {
         Write::Hard(hard) => saved.hard = *hard,
         Write::Log(change) => {
-            // The server may have crashed after it wrote a snapshot and before it compacted the log. It then restarted
-            // from the snapshot, so this change follows the snapshot and not the old log.
+            // The server may have crashed between writing a snapshot and compacting the log. In that case it restarted
+            // from the snapshot, so this change follows the snapshot rather than the old log.
             if let Some(snap) = saved.snap.as_ref().filter(|snap| change.from > snap.index) {
                 saved.log.compact((snap.index, snap.term));
             }

@@ -1,6 +1,6 @@
 //! Benchmarks the linearizability checker: `cargo bench -p tracecheck --bench linear [-- zones searches open]`.
 //!
-//! Each time is the CPU time of the check alone, as the best of three runs. The memory is the peak of the process
+//! Each time is the CPU time of the check alone, taking the best of three runs. Memory is the peak usage of the process
 //! during the check, including the history.
 
 #[path = "../tests/linear/maker.rs"]
@@ -21,8 +21,8 @@ const GET_PUT: Plan = Plan {
     lies: 0,
 };
 
-/// Only the verdict, without a search for the smallest set of operations that shows a violation.
-const DECIDE: Budget = Budget { steps: 10_000_000, depth_first: Some(500), explaining: 0 };
+/// A budget for the verdict alone, without minimizing the set of operations that shows a violation.
+const VERDICT_ONLY: Budget = Budget { steps: 10_000_000, depth_first: Some(500), explaining: 0 };
 
 /// Returns the CPU time of this thread, which does not include other processes.
 #[cfg(unix)]
@@ -39,11 +39,11 @@ fn now(began: Instant) -> Duration {
 
 /// Returns the best of three times, and the verdict.
 fn time(history: &History) -> (Duration, Verdict) {
-    forget_peak();
+    reset_peak_memory();
     let once = || {
         let clock = Instant::now();
         let began = now(clock);
-        let verdict = check(history, DECIDE);
+        let verdict = check(history, VERDICT_ONLY);
         (now(clock).saturating_sub(began), verdict)
     };
     let mut best = once();
@@ -56,18 +56,18 @@ fn time(history: &History) -> (Duration, Verdict) {
 }
 
 /// Resets the peak memory that the system reports, if possible.
-fn forget_peak() {
+fn reset_peak_memory() {
     let _ = std::fs::write("/proc/self/clear_refs", "5");
 }
 
-/// Returns the peak memory of this process since then, in MB, or 0 if the system does not report it.
-fn peak() -> u64 {
+/// Returns the peak memory usage of this process since the last reset, in MB, or 0 if the system does not report it.
+fn peak_memory_mb() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0) / 1000
 }
 
-fn word(verdict: &Verdict) -> &'static str {
+fn verdict_label(verdict: &Verdict) -> &'static str {
     match verdict {
         Verdict::Linearizable { .. } => "linearizable",
         Verdict::Violation(_) => "VIOLATION",
@@ -80,19 +80,19 @@ fn report(what: &str, operations: usize, (took, verdict): &(Duration, Verdict)) 
     println!(
         "{what:<52}{:>9.2} ms {rate:>8.3} M op/s  {} (peak {} MB)",
         took.as_secs_f64() * 1e3,
-        word(verdict),
-        peak()
+        verdict_label(verdict),
+        peak_memory_mb()
     );
 }
 
-fn zones() {
+fn bench_zones() {
     for operations in [10_000, 100_000, 1_000_000] {
         let history = history(&make(Plan { operations, ..GET_PUT }, 1));
         report(&format!("get/put, unique values, 100 keys, {operations}"), operations, &time(&history));
     }
 }
 
-fn searches() {
+fn bench_searches() {
     for clients in [5, 15, 50] {
         for (name, mix, values) in [
             ("cas of 5 values", [2, 1, 0, 2, 0], 5),
@@ -111,7 +111,7 @@ fn searches() {
 }
 
 /// Histories of a hundred operations on one key, some with unknown outcomes.
-fn open() {
+fn bench_open_operations() {
     const COUNT: u64 = 500;
     for (name, values) in [("unique values", 0), ("5 values", 5)] {
         for (kind, mix) in
@@ -133,7 +133,7 @@ fn open() {
                     let history = history(&make(plan, seed));
                     let clock = Instant::now();
                     let began = now(clock);
-                    let verdict = check(&history, DECIDE);
+                    let verdict = check(&history, VERDICT_ONLY);
                     let took = now(clock).saturating_sub(began);
                     longest = longest.max(took);
                     bad += u64::from(matches!(verdict, Verdict::Violation(_)));
@@ -155,7 +155,9 @@ fn open() {
 fn main() {
     let wanted: Vec<String> =
         std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
-    for (name, part) in [("zones", zones as fn()), ("searches", searches), ("open", open)] {
+    for (name, part) in
+        [("zones", bench_zones as fn()), ("searches", bench_searches), ("open", bench_open_operations)]
+    {
         if wanted.is_empty() || wanted.iter().any(|other| other == name) {
             part();
         }

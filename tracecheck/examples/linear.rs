@@ -1,4 +1,4 @@
-//! Compares the linearizability checker with a simple search through all permutations, on small random histories:
+//! Compares the linearizability checker with a brute-force search over all permutations, on small random histories:
 //! `cargo run --release -p tracecheck --example linear [HISTORIES]`. The default is a million histories.
 
 #[path = "../tests/linear/compare.rs"]
@@ -11,7 +11,7 @@ mod reference;
 fn main() {
     let wanted = std::env::args().nth(1).and_then(|text| text.parse().ok()).unwrap_or(1_000_000);
     let began = std::time::Instant::now();
-    // Different seeds than in the tests.
+    // Use seeds that the tests do not cover.
     let first = 1_000_000_000;
     let (good, bad) = compare::compare(first..first + wanted);
     println!(

@@ -4,7 +4,7 @@
 //! leaders are elected repeatedly and commit one command per round. Judges the run in memory, writes it to a file, and
 //! parses and judges that file like `tracecheck check`. The file is temporary unless FILE is given.
 
-#[allow(dead_code, unused_imports, reason = "only the tests use the rest")]
+#[allow(dead_code, unused_imports, reason = "the rest is used only by the tests")]
 #[path = "../tests/script/mod.rs"]
 mod script;
 
@@ -18,8 +18,8 @@ use tracecheck::{End, Judge, Offline, Verdicts};
 
 const SERVERS: u8 = 5;
 /// The number of commands between elections.
-const PERIOD: u64 = 50;
-/// The number of measurements, of which the best one counts.
+const COMMANDS_PER_TERM: u64 = 50;
+/// The number of measurements. Only the best is reported.
 const TRIES: u32 = 3;
 
 fn judge(header: &Header, records: &[Record]) -> Verdicts {
@@ -33,7 +33,7 @@ fn judge(header: &Header, records: &[Record]) -> Verdicts {
 }
 
 /// Returns the best of several times.
-fn best(mut run: impl FnMut() -> Verdicts) -> Duration {
+fn best_time(mut run: impl FnMut() -> Verdicts) -> Duration {
     let time = || {
         let began = Instant::now();
         let verdicts = run();
@@ -64,15 +64,15 @@ fn parse(path: &std::path::Path, mut each: impl FnMut(u64, Record)) {
     }
 }
 
-fn make(wanted: usize) -> Script {
+fn generate_run(wanted: usize) -> Script {
     let mut script = Script::started(SERVERS).real();
     let mut entries: Vec<Entry> = Vec::new();
     while script.records.len() < wanted {
         let last = entries.last().map_or((0, 0), |(index, term, _)| (*index, *term));
-        let term = last.0 / PERIOD + 1;
+        let term = last.0 / COMMANDS_PER_TERM + 1;
         let leader = u8::try_from(term % u64::from(SERVERS)).expect("there are fewer than 256 servers") + 1;
         let others = (1..=SERVERS).filter(|other| *other != leader);
-        if last.0.is_multiple_of(PERIOD) {
+        if last.0.is_multiple_of(COMMANDS_PER_TERM) {
             script.campaign(leader, term);
             for voter in others.clone() {
                 script.set(voter, |state| (state.role, state.leader_id) = (Role::Follower, None));
@@ -102,8 +102,8 @@ fn make(wanted: usize) -> Script {
 
 fn main() {
     let wanted = std::env::args().nth(1).and_then(|text| text.parse().ok()).unwrap_or(1_000_000);
-    let Script { header, records, .. } = make(wanted);
-    report("judging in memory", records.len(), best(|| judge(&header, &records)));
+    let Script { header, records, .. } = generate_run(wanted);
+    report("judging in memory", records.len(), best_time(|| judge(&header, &records)));
     let kept = std::env::args().nth(2).map(std::path::PathBuf::from);
     let temporary = || std::env::temp_dir().join(format!("raftlab-speed-{}.jsonl", std::process::id()));
     let path = kept.clone().unwrap_or_else(temporary);
@@ -123,7 +123,7 @@ fn main() {
     let began = Instant::now();
     parse(&path, |_, _| {});
     report("parsing the file", count, began.elapsed());
-    let whole = best(|| {
+    let whole = best_time(|| {
         let mut offline = Offline::new(&header);
         parse(&path, |line, record| offline.push(line, record));
         offline.finish(false).0

@@ -1,20 +1,19 @@
-//! Measures how fast a browser shows pages of runs: `cargo run -p tracecheck --example view -- PAGE.html…`
+//! Measures how fast a browser renders trace pages: `cargo run -p tracecheck --example view -- PAGE.html…`
 //!
 //! Each page is scrolled from start to end and then zoomed out until it is completely visible, with a row for every
-//! record. A browser shows at most 60 frames per second, which is one every 16.7 ms. The other example, `speed 100000
-//! run.jsonl`, writes a run with that many records.
+//! record. A browser renders at most 60 frames per second, or one every 16.7 ms. To generate input, run the `speed`
+//! example: `speed 100000 run.jsonl` writes a run with 100,000 records.
 
-#[allow(dead_code, reason = "only the tests use the rest")]
+#[allow(dead_code, reason = "the rest is used only by the tests")]
 #[path = "../tests/view/browser.rs"]
 mod browser;
 
 use browser::Browser;
 use std::fs;
 
-/// Scrolls and zooms the page. Returns the number of records, the load time in milliseconds, and the times between two
-/// frames in tenths of a millisecond: the median, the 95th percentile and the maximum, first for scrolling, then for
-/// zooming.
-const MEASURE: &str = "(async () => {
+/// Scrolls and zooms the page. Returns the number of records, the load time in milliseconds, and the frame times in
+/// tenths of a millisecond: the median, the 95th percentile and the maximum, first for scrolling, then for zooming.
+const MEASURE_SCRIPT: &str = "(async () => {
     const frame = () => new Promise(requestAnimationFrame), steps = 200;
     const time = async (change) => {
         const took = [];
@@ -49,7 +48,7 @@ fn main() {
         let path = fs::canonicalize(&page).expect("the page should exist");
         let bytes = fs::metadata(&path).expect("the page should be readable").len();
         browser.open(path.to_str().expect("the path should be valid UTF-8"));
-        let found = browser.eval(MEASURE);
+        let found = browser.eval(MEASURE_SCRIPT);
         let number = |place: usize| found[place].as_u64().unwrap_or_default();
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         let frames: Vec<String> =

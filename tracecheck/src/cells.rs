@@ -1,13 +1,13 @@
-//! Text widths in terminal cells: 名 takes two cells, and a combining accent none.
+//! Text widths in terminal cells: 名 occupies two cells, and a combining accent occupies none.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// Returns how many cells a text takes.
+/// Returns the width of `text` in cells.
 pub(crate) fn width(text: &str) -> usize {
     text.width()
 }
 
-/// Splits a text after the longest prefix that fits into `width` cells.
+/// Splits `text` after the longest prefix that fits in `width` cells.
 pub(crate) fn split(text: &str, width: usize) -> (&str, &str) {
     let mut used = 0;
     let fits = |(_, letter): &(usize, char)| {
@@ -19,8 +19,8 @@ pub(crate) fn split(text: &str, width: usize) -> (&str, &str) {
     text.split_at(end)
 }
 
-/// Shortens a text to at most `width` cells, with an ellipsis if something is omitted.
-pub(crate) fn short(text: &str, width: usize) -> String {
+/// Truncates `text` to at most `width` cells, adding an ellipsis if anything was removed.
+pub(crate) fn ellipsize(text: &str, width: usize) -> String {
     if self::width(text) <= width {
         text.to_owned()
     } else {
@@ -28,7 +28,7 @@ pub(crate) fn short(text: &str, width: usize) -> String {
     }
 }
 
-/// Pads a text with spaces to at least `width` cells.
+/// Pads `text` with spaces to at least `width` cells.
 pub(crate) fn pad(text: &str, width: usize) -> String {
     text.to_owned() + &" ".repeat(width.saturating_sub(self::width(text)))
 }

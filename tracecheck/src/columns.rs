@@ -1,7 +1,7 @@
 //! Formats a run as text: the time, followed by a column for each server.
 //!
-//! Lines have the requested width, but a column has at least eight characters. Nothing is indicated by colour alone: a
-//! row with a note starts with `>`.
+//! Lines have the requested width, except that a column is at least eight characters wide. Colour is never the only
+//! cue: a row with a note starts with `>`.
 
 use crate::cells;
 use crate::phrase::phrase_within;
@@ -16,10 +16,10 @@ pub struct ColumnOptions {
     pub color: bool,
     /// The line width in characters.
     pub width: usize,
-    /// The nodes with columns, in this order, or `None` for all nodes in the records. Records of other nodes are
-    /// omitted, except those that concern the whole run.
+    /// The nodes that get a column, in order, or `None` for every node in the records. Records from other nodes are
+    /// omitted unless they concern the whole run.
     pub nodes: Option<Vec<Node>>,
-    /// Notes on records, whose rows are marked.
+    /// Notes to attach to records. The rows of these records are marked.
     pub notes: BTreeMap<Stamp, String>,
 }
 
@@ -35,24 +35,26 @@ const MARGIN: usize = 10;
 const MIN_COLUMN_WIDTH: usize = 8;
 
 /// The position of a record in the table.
-pub(crate) enum Place {
+pub(crate) enum Placement {
     Column(Node),
     /// Across all columns.
     Row,
 }
 
-pub(crate) fn place(record: &Record) -> Place {
+pub(crate) fn placement(record: &Record) -> Placement {
     match (&record.event, record.at.node) {
         // A fault is shown in the column of the server that it affects; for a link, this is the sender.
         (Event::Crash { server_id } | Event::Pause { server_id } | Event::Resume { server_id }, _) => {
-            Place::Column((*server_id).into())
+            Placement::Column((*server_id).into())
         }
         (Event::Cut { from, .. } | Event::Heal { from, .. } | Event::Lost { from, .. }, _) => {
-            Place::Column((*from).into())
+            Placement::Column((*from).into())
         }
-        (Event::Printed { by: node @ (Node::Server(_) | Node::Client(_)), .. }, _) => Place::Column(*node),
-        (_, Node::Run | Node::Net) => Place::Row,
-        (_, node) => Place::Column(node),
+        (Event::Printed { by: node @ (Node::Server(_) | Node::Client(_)), .. }, _) => {
+            Placement::Column(*node)
+        }
+        (_, Node::Run | Node::Net) => Placement::Row,
+        (_, node) => Placement::Column(node),
     }
 }
 
@@ -72,9 +74,9 @@ pub fn columns(records: &[&Record], options: &ColumnOptions) -> String {
 
 /// Returns the nodes that need a column: clients first, then servers.
 fn nodes_of(records: &[&Record]) -> Vec<Node> {
-    let all = records.iter().filter_map(|record| match place(record) {
-        Place::Column(node) => Some(node),
-        Place::Row => None,
+    let all = records.iter().filter_map(|record| match placement(record) {
+        Placement::Column(node) => Some(node),
+        Placement::Row => None,
     });
     let mut nodes: Vec<Node> = all.collect();
     nodes.sort_unstable_by_key(|node| (!matches!(node, Node::Client(_)), *node));
@@ -88,7 +90,7 @@ pub struct Table<'a> {
     nodes: Vec<Node>,
     /// The width of a column, without the space after it.
     cell: usize,
-    /// Whether the events of clients without a column are shown in rows across all columns.
+    /// Whether events from clients that have no column are shown as full-width rows.
     clients: bool,
 }
 
@@ -99,8 +101,8 @@ impl<'a> Table<'a> {
         Table { options, cell: room.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60), nodes, clients: false }
     }
 
-    /// Shows the events of clients without a column in rows across all columns, because there may be too many clients
-    /// for separate columns.
+    /// Shows events from clients that have no column as full-width rows, because there may be too many clients to give
+    /// each a column.
     pub fn with_clients_across(mut self) -> Table<'a> {
         self.clients = true;
         self
@@ -120,12 +122,12 @@ impl<'a> Table<'a> {
     pub fn row(&self, record: &Record, out: &mut String) {
         let note = self.options.notes.get(&record.at);
         let marker = if note.is_some() { '>' } else { ' ' };
-        let time = format!("{marker}{:>w$} ", seconds(record.t_ns), w = MARGIN - 2);
+        let time = format!("{marker}{:>w$} ", format_seconds(record.t_ns), w = MARGIN - 2);
         let all = self.options.width.saturating_sub(MARGIN).max(MIN_COLUMN_WIDTH);
         let mut text = phrase_within(record, self.cell);
-        let (column, width) = match place(record) {
-            Place::Row => (None, all),
-            Place::Column(node) => match self.nodes.iter().position(|other| *other == node) {
+        let (column, width) = match placement(record) {
+            Placement::Row => (None, all),
+            Placement::Column(node) => match self.nodes.iter().position(|other| *other == node) {
                 Some(column) => (Some(column), self.cell),
                 None if self.clients && matches!(node, Node::Client(_)) => {
                     text.insert_str(0, &format!("{node}: "));
@@ -174,8 +176,8 @@ impl<'a> Table<'a> {
     }
 }
 
-/// Formats seconds with as many decimals as fit into seven characters.
-fn seconds(t_ns: u64) -> String {
+/// Formats a time in seconds, with as many decimal places as fit in seven characters.
+fn format_seconds(t_ns: u64) -> String {
     let (whole, rest) = (t_ns / 1_000_000_000, t_ns % 1_000_000_000);
     if whole < 1_000 {
         format!("{whole}.{:04}", rest / 100_000)

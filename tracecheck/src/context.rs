@@ -1,6 +1,6 @@
-//! The run up to the current record, as all rules see it.
+//! The state of the run up to the current record, shared by all rules.
 //!
-//! The judge adds each record to the context before any rule sees it. The context itself judges nothing.
+//! The judge adds each record to the context before any rule sees it. The context itself performs no checks.
 
 mod clients;
 mod commits;
@@ -11,18 +11,18 @@ mod per_server;
 mod replica;
 mod server;
 
-pub(crate) use clients::{Clients, Invoked, Work, is_client, op_of};
+pub(crate) use clients::{Clients, Invocation, LastOperation, is_client, op_of};
 pub(crate) use commits::Commit;
-pub(crate) use links::{Handled, Request};
-pub(crate) use log::{AtIndex, Log, Slot};
+pub(crate) use links::{Request, RequestLookup};
+pub(crate) use log::{EntryLookup, Log, Slot};
 pub(crate) use members::Members;
 pub(crate) use per_server::PerServer;
-pub(crate) use replica::{Image, OldDisk, Replaced, Replica, Write};
-pub(crate) use server::{OnDisk, ServerView, Step, Trigger};
+pub(crate) use replica::{Image, OldDisk, ReplacedEntries, Replica, Write};
+pub(crate) use server::{DiskState, ServerView, Step, Trigger};
 
-use crate::order::{Admission, Oddity, Order};
+use crate::order::{Admission, Order, StampError};
 use crate::quorum::ServerSet;
-use crate::words::count;
+use crate::wording::pluralize;
 use commits::Commits;
 use links::Links;
 use replica::Moment;
@@ -61,12 +61,12 @@ pub(crate) struct Context {
     pub(crate) members: Members,
     /// Whether a write counts only once it is on the disk.
     pub(crate) real_disks: bool,
-    /// Whether a cause may come after its effect, as in a file. Then missing causes are known only at the end of the
-    /// run.
+    /// Whether a cause can appear after its effect, as it can in a file. If so, missing causes are only detected at the
+    /// end of the run.
     pub(crate) causes_may_follow: bool,
     /// Whether processes may have been killed before they wrote their last records.
     pub(crate) lost_tails: bool,
-    /// The number of records so far, without RunEnd.
+    /// The number of records so far, excluding RunEnd.
     pub(crate) records: u64,
     pub(crate) run_end: Option<RunEnd>,
     pub(crate) commits: Commits,
@@ -78,15 +78,15 @@ pub(crate) struct Context {
     servers: PerServer<ServerView>,
     replicas: PerServer<Replica>,
     links: Links,
-    /// The number of crashes of each server. The network records crashes, so they are not ordered with the server's own
-    /// records; but the n-th crash ends the n-th incarnation.
+    /// The crash count of each server. Crashes are recorded by the network, so they are not ordered relative to the
+    /// server's own records, but the n-th crash always ends the n-th incarnation.
     crashes: PerServer<u32>,
     vote_requests: BTreeMap<(Term, Server), Vec<VoteRequest>>,
     /// Votes by term and candidate.
     votes: BTreeMap<(Term, Server), Vec<Vote>>,
     /// A description of the missing records, for each node with gaps.
     gaps: BTreeMap<Node, String>,
-    /// The same for records that a killed process may not have written.
+    /// Like `gaps`, for trailing records that a killed process may not have written.
     tails: BTreeMap<Node, String>,
 }
 
@@ -104,7 +104,7 @@ impl Context {
             commits: Commits::default(),
             clients: Clients::default(),
             all_servers: header.servers.clone(),
-            scripted: ServerSet::of(&header.scripted),
+            scripted: ServerSet::from_slice(&header.scripted),
             servers: PerServer::default(),
             replicas: PerServer::default(),
             links: Links::default(),
@@ -116,8 +116,9 @@ impl Context {
         }
     }
 
-    /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order; then only T1 judges it.
-    pub(crate) fn take(&mut self, record: &Record) -> bool {
+    /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order, in which case only T1 judges
+    /// it.
+    pub(crate) fn observe(&mut self, record: &Record) -> bool {
         self.now = self.order.admit(record.at, record.cause);
         match record.event {
             Event::RunEnd { records, completed } => {
@@ -128,13 +129,13 @@ impl Context {
         if self.now.oddity.is_some() || self.now.missing.is_some() {
             self.note_missing_records(record.at);
         }
-        if self.now.oddity == Some(Oddity::Repeated) {
+        if self.now.oddity == Some(StampError::Repeated) {
             return false;
         }
-        self.clients.take(record);
+        self.clients.observe(record);
         if let Some(server) = record.server() {
-            let begins_step = self.take_server(server, record);
-            self.take_replica(server, record, begins_step);
+            let begins_step = self.update_server(server, record);
+            self.update_replica(server, record, begins_step);
         } else if let Event::Crash { server_id } = record.event {
             *self.crashes.get_mut(server_id) += 1;
         }
@@ -149,25 +150,25 @@ impl Context {
             ends.entry(missing.node).or_insert_with(|| format!("{missing}, the cause of {at}"));
         }
         match now.oddity {
-            Some(Oddity::MissingIncarnation { .. }) => {
+            Some(StampError::MissingIncarnation { .. }) => {
                 ends.entry(at.node)
                     .or_insert_with(|| format!("entire incarnations of {} before {at}", at.node));
             }
-            Some(Oddity::Gap { after }) => {
-                let lost = count(at.seq - after - 1, "record");
+            Some(StampError::Gap { after }) => {
+                let lost = pluralize(at.seq - after - 1, "record");
                 gaps.entry(at.node).or_insert_with(|| format!("{lost} of {} before {at}", at.node));
             }
-            Some(Oddity::Repeated) | None => {}
+            Some(StampError::Repeated) | None => {}
         }
     }
 
     /// Updates votes, timeouts and messages from a record. Returns whether the record begins a step.
-    fn take_server(&mut self, server: Server, record: &Record) -> bool {
+    fn update_server(&mut self, server: Server, record: &Record) -> bool {
         let view = self.servers.get_mut(server);
         if self.now.opens {
             *view = ServerView::default();
         }
-        let begins_step = view.take(record);
+        let begins_step = view.observe(record);
         match record.event {
             Event::VoteRequest { term, .. } => {
                 let request = VoteRequest { at: record.at, state: record.state };
@@ -184,22 +185,22 @@ impl Context {
         begins_step
     }
 
-    /// Updates logs, disks, commits and messages with entries from a record.
-    fn take_replica(&mut self, server: Server, record: &Record, begins_step: bool) {
+    /// Updates logs, disks, commits and in-flight AppendEntries from a record.
+    fn update_replica(&mut self, server: Server, record: &Record, begins_step: bool) {
         let at = record.at;
         let now = Moment { at, position: self.now.position };
-        // The leader's commit index, and the term of the entry up to which the request is confirmed.
+        // The request's leaderCommit, and the term of the last entry being acknowledged.
         let (leader_commit, named) = match record.event {
             Event::AppendConfirm { match_index: index, .. }
             | Event::Send { kind: Kind::AppendReply, match_index: Some(index), .. } => {
-                match self.handled(server) {
-                    Some((_, Handled::Request(request))) => (request.commit, request.term_at(index)),
+                match self.current_request(server) {
+                    Some((_, RequestLookup::Request(request))) => (request.commit, request.term_at(index)),
                     _ => (0, None),
                 }
             }
             _ => (0, None),
         };
-        self.members.take(&record.event);
+        self.members.observe(&record.event);
         let replica = self.replicas.get_mut(server);
         if begins_step || self.now.opens {
             replica.begin_step();
@@ -231,19 +232,21 @@ impl Context {
             }
             Event::AppendEntry { to, term, prev_index, prev_term, ref entries, leader_commit } => {
                 let prev = (prev_index, prev_term);
-                self.links.made(server, to, Request::new(at, (term, leader_commit), prev, entries));
+                self.links.note_created(server, to, Request::new(at, (term, leader_commit), prev, entries));
             }
-            Event::Send { kind: Kind::AppendRequest, to, term, .. } => self.links.sent(server, to, term, at),
+            Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
+                self.links.note_sent(server, to, term, at)
+            }
             Event::Send { kind: Kind::AppendReply, to, term, match_index: Some(index), .. } => {
-                replica.confirmation_leaves(to, term, index);
-                // A server that is simulated by the test may not record its writes; its confirmation replaces them.
+                replica.note_confirmation_sent(to, term, index);
+                // A scripted server may not record its writes, so its acknowledgement counts as the write.
                 if self.scripted.contains(server) {
-                    replica.has_entry(named.unwrap_or(term), index, now);
+                    replica.note_entry(named.unwrap_or(term), index, now);
                 }
             }
             Event::CoordCommit { term, index, entry_term, operation } => {
                 let commit = Commit { at, server, term, index, entry_term, operation };
-                self.commits.take(commit, &self.order);
+                self.commits.add(commit, &self.order);
                 self.replicas.iter_mut().for_each(|replica| replica.forget_copies(term, index));
             }
             _ => {}
@@ -257,7 +260,7 @@ impl Context {
         );
         if writes || self.now.opens {
             let log = &self.replicas.get_mut(server).written.log;
-            self.members.follow(server, log);
+            self.members.update_from_log(server, log);
         }
     }
 
@@ -271,7 +274,7 @@ impl Context {
         record.server().filter(|server| self.is_judged(*server))
     }
 
-    /// Whether the test simulates any server. There may be no records of what such a server does.
+    /// Whether the test simulates any server. Such a server's actions may go unrecorded.
     pub(crate) fn has_scripted(&self) -> bool {
         self.scripted != ServerSet::default()
     }
@@ -299,12 +302,12 @@ impl Context {
         self.replicas.servers()
     }
 
-    /// Returns the AppendEntries that a server handles in this step, and its sender.
-    pub(crate) fn handled(&self, server: Server) -> Option<(Server, Handled<'_>)> {
+    /// Returns the AppendEntries that a server is handling in this step, and its sender.
+    pub(crate) fn current_request(&self, server: Server) -> Option<(Server, RequestLookup<'_>)> {
         match self.step(server).trigger {
             Trigger::Message { kind: Kind::AppendRequest, from, cause, .. } => {
                 let handled = |cause| self.links.find(from, server, cause);
-                Some((from, cause.map_or(Handled::Unrecorded, handled)))
+                Some((from, cause.map_or(RequestLookup::Unrecorded, handled)))
             }
             _ => None,
         }
@@ -345,8 +348,8 @@ impl Context {
         all.last().copied()
     }
 
-    /// Describes the missing records of a node. Returns `None` if none are known to be missing.
-    pub(crate) fn missing_of(&self, node: impl Into<Node>) -> Option<&str> {
+    /// Describes a node's missing records. Returns `None` if none are known to be missing.
+    pub(crate) fn missing_from(&self, node: impl Into<Node>) -> Option<&str> {
         let node = node.into();
         self.gaps.get(&node).or_else(|| self.tails.get(&node)).map(String::as_str)
     }
@@ -356,18 +359,18 @@ impl Context {
         self.gap().or_else(|| self.tails.values().next().map(String::as_str))
     }
 
-    /// Describes records that are missing although no process was killed. In that case, nothing in the trace is
-    /// certain.
+    /// Describes missing records that a killed process cannot account for. If there are any, nothing in the trace can
+    /// be trusted.
     pub(crate) fn gap(&self) -> Option<&str> {
         self.gaps.values().next().map(String::as_str)
     }
 
-    /// Whether a missing record may be one that a killed process did not write.
+    /// Whether a missing record could have been lost because its process was killed.
     pub(crate) fn may_be_lost(&self, at: Stamp) -> bool {
         self.was_killed(at) || (self.lost_tails && self.order.last(at.node).is_none_or(|last| at > last))
     }
 
-    /// Whether the incarnation of this record was killed.
+    /// Whether the incarnation that wrote this record was killed.
     pub(crate) fn was_killed(&self, at: Stamp) -> bool {
         let restarted = self.order.last(at.node).is_some_and(|last| last.inc > at.inc);
         let crashes = at.node.server().and_then(|server| self.crashes.get(server)).copied().unwrap_or(0);
@@ -375,9 +378,9 @@ impl Context {
     }
 }
 
-/// Whether a server of a real cluster wrote this record. Real clusters count time from 1970, all other runs from their
-/// start. In a simulation, the kit sets the time, so a student's code cannot fake this.
-pub fn is_of_real_cluster(record: &Record) -> bool {
+/// Whether this record comes from a real cluster. Real clusters measure time from the Unix epoch; all other runs
+/// measure it from their own start. In a simulation the kit sets the time, so a student's code cannot fake this.
+pub fn is_from_real_cluster(record: &Record) -> bool {
     const YEAR_2001_NS: u64 = 1_000_000_000_000_000_000;
     record.t_ns > YEAR_2001_NS
 }

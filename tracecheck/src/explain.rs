@@ -1,4 +1,4 @@
-//! Explains a violation to a person: the sentence, the rule, what should have happened, and the witnesses as columns.
+//! Formats a violation for the user: what happened, the rule, what should have happened, and the witnesses in columns.
 
 use crate::columns::{ColumnOptions, columns, wrap};
 use crate::verdict::Violation;
@@ -6,13 +6,13 @@ use owo_colors::OwoColorize;
 use std::fmt::Write;
 use tracecheck_schema::{Record, Stamp};
 
-/// Explains a violation in lines of at most 80 columns, without colours. `records` returns a record by its stamp; a
-/// witness without a record is listed by its stamp alone.
+/// Explains a violation in lines of at most 80 columns, without colours. `records` looks up a record by its stamp; a
+/// witness whose record is unavailable is listed by its stamp alone.
 pub fn explain_violation<'a>(v: &Violation, records: impl Fn(Stamp) -> Option<&'a Record>) -> String {
     explain_violation_with(v, records, &ColumnOptions::default())
 }
 
-/// Explains a violation with the colours and width of `options`, whose nodes and notes are ignored.
+/// Explains a violation using the colours and width from `options`. The nodes and notes in `options` are ignored.
 pub fn explain_violation_with<'a>(
     v: &Violation,
     records: impl Fn(Stamp) -> Option<&'a Record>,

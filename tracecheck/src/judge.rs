@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::rule::{End, Rule, RuleInfo, Tally, Wants};
 use crate::rules::{UnknownRule, rules};
 use crate::verdict::{Verdict, Verdicts, Violation};
-use crate::words::count;
+use crate::wording::pluralize;
 use tracecheck_schema::{Action, Header, Record};
 
 /// The judge of one run.
@@ -23,19 +23,19 @@ use tracecheck_schema::{Action, Header, Record};
 /// ```
 pub struct Judge {
     cx: Context,
-    /// The rules of this judge, in catalogue order.
-    active: Vec<Active>,
+    /// The enabled rules, in catalogue order.
+    active: Vec<ActiveRule>,
     /// For each action, the indexes in `active` of the rules that need it.
-    wanted: Vec<Vec<u8>>,
+    rules_by_action: Vec<Vec<u8>>,
 }
 
-struct Active {
+struct ActiveRule {
     info: &'static RuleInfo,
     rule: Box<dyn Rule>,
     tally: Tally,
 }
 
-impl Active {
+impl ActiveRule {
     fn violation(&self) -> Option<Violation> {
         self.tally.failure.as_ref().map(|failure| Violation::new(self.info, failure))
     }
@@ -44,7 +44,7 @@ impl Active {
 impl Judge {
     /// Creates a judge with all rules.
     pub fn new(header: &Header) -> Judge {
-        Judge::of(header, rules().iter())
+        Judge::from_rules(header, rules().iter())
     }
 
     /// Creates a judge with only these rules.
@@ -56,20 +56,20 @@ impl Judge {
         if let Some(id) = ids.iter().find(|id| crate::rule(id).is_none()) {
             return Err(UnknownRule { id: (*id).to_owned() });
         }
-        Ok(Judge::of(header, rules().iter().filter(|info| ids.contains(&info.id))))
+        Ok(Judge::from_rules(header, rules().iter().filter(|info| ids.contains(&info.id))))
     }
 
     /// Removes one rule. An unknown ID has no effect.
     pub fn without(mut self, id: &str) -> Judge {
         self.active.retain(|active| active.info.id != id);
-        self.wanted = wanted(&self.active);
+        self.rules_by_action = index_by_action(&self.active);
         self
     }
 
-    fn of(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
-        let active: Vec<Active> =
-            infos.map(|info| Active { info, rule: (info.make)(), tally: Tally::default() }).collect();
-        Judge { cx: Context::new(header), wanted: wanted(&active), active }
+    fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
+        let active: Vec<ActiveRule> =
+            infos.map(|info| ActiveRule { info, rule: (info.make)(), tally: Tally::default() }).collect();
+        Judge { cx: Context::new(header), rules_by_action: index_by_action(&active), active }
     }
 
     /// Accepts causes that come after their effects, which is possible in a file.
@@ -84,12 +84,12 @@ impl Judge {
         self
     }
 
-    /// Judges the next record. Returns the violation that it completes, or the first in catalogue order if there are
-    /// several; [`Judge::finish`] returns all of them.
+    /// Judges the next record. Returns the violation that this record completes, if any. If there are several, returns
+    /// the first in catalogue order; [`Judge::finish`] returns all of them.
     pub fn observe(&mut self, record: &Record) -> Option<Violation> {
-        let in_sequence = self.cx.take(record);
+        let in_sequence = self.cx.observe(record);
         let mut first = None;
-        for &place in &self.wanted[record.event.action() as usize] {
+        for &place in &self.rules_by_action[record.event.action() as usize] {
             let active = &mut self.active[usize::from(place)];
             if active.tally.failure.is_some() || !(in_sequence || active.rule.sees_repeats()) {
                 continue;
@@ -125,11 +125,11 @@ impl Judge {
 }
 
 /// Fail takes precedence over unknown, and unknown over pass. A truncated trace can only prove violations.
-fn verdict(cx: &Context, end: End, active: &Active) -> Verdict {
+fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     let tally = &active.tally;
     let met = || match tally.met {
         1 => "1 obligation was met".to_owned(),
-        met => format!("{} were met", count(met, "obligation")),
+        met => format!("{} were met", pluralize(met, "obligation")),
     };
     if let Some(violation) = active.violation() {
         Verdict::Fail(violation)
@@ -146,8 +146,8 @@ fn verdict(cx: &Context, end: End, active: &Active) -> Verdict {
     }
 }
 
-fn wanted(active: &[Active]) -> Vec<Vec<u8>> {
-    let wants = |active: &Active, action: &Action| match active.info.wants {
+fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
+    let wants = |active: &ActiveRule, action: &Action| match active.info.wants {
         // The output of a student's code never affects a verdict.
         _ if *action == Action::Printed => false,
         Wants::Everything => true,

@@ -11,12 +11,12 @@ use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
 pub struct Offline {
     judge: Judge,
     sequencer: Sequencer<u64>,
-    found: Vec<Found>,
+    found: Vec<LocatedViolation>,
     /// The reason for the failure, if the trace says that the run failed.
     failed: Option<Violation>,
 }
 
-/// The rule that is violated if the trace itself says that the run failed.
+/// The pseudo-rule that is reported when the trace itself says that the run failed.
 static SCENARIO: RuleInfo = RuleInfo {
     id: "run",
     lab: "1",
@@ -30,7 +30,7 @@ static SCENARIO: RuleInfo = RuleInfo {
 
 /// A violation, and the line of the record that completes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct LocatedViolation {
     /// The line number, starting at 1.
     pub line: u64,
     /// The violation.
@@ -40,36 +40,36 @@ pub struct Found {
 impl Offline {
     /// Creates a judge with all rules for a file with this header.
     pub fn new(header: &Header) -> Offline {
-        Offline::of(Judge::new(header).with_late_causes())
+        Offline::from_judge(Judge::new(header).with_late_causes())
     }
 
-    /// Creates a judge for several files of one run, each written by one process. Processes may have been killed before
-    /// they wrote their last records; everything that depends on these is unknown.
+    /// Creates a judge for the per-process files of one run. A process may have been killed before it wrote its last
+    /// records; any verdict that depends on those records is unknown.
     pub fn merging(header: &Header) -> Offline {
-        Offline::of(Judge::new(header).with_late_causes().with_lost_tails())
+        Offline::from_judge(Judge::new(header).with_late_causes().with_lost_tails())
     }
 
-    fn of(judge: Judge) -> Offline {
+    fn from_judge(judge: Judge) -> Offline {
         Offline { judge, sequencer: Sequencer::new(), found: Vec::new(), failed: None }
     }
 
-    /// Adds the record in this line.
+    /// Adds the record read from this line.
     pub fn push(&mut self, line: u64, record: Record) {
         if let Event::RunFailed { why } = &record.event {
-            self.failed = Some(scenario_failed(why, record.at));
+            self.failed = Some(scenario_violation(why, record.at));
         }
         let Offline { judge, sequencer, found, .. } = self;
         sequencer.push(line, record, |line, record| observe(judge, found, line, &record));
     }
 
-    /// Returns the verdicts, and the violations with the lines of the records that complete them. `cut` means that the
-    /// file ends in the middle of a line, so that it is truncated even if it has a RunEnd.
-    pub fn finish(mut self, cut: bool) -> (Verdicts, Vec<Found>) {
+    /// Returns the verdicts, and each violation with the line of the record that completes it. `cut` means that the
+    /// file ends in the middle of a line, in which case the trace counts as truncated even if it has a RunEnd.
+    pub fn finish(mut self, cut: bool) -> (Verdicts, Vec<LocatedViolation>) {
         let Offline { judge, sequencer, found, .. } = &mut self;
         sequencer.finish(|line, record| observe(judge, found, line, &record));
         let end = if cut { End::Truncated } else { self.judge.end() };
         let mut verdicts = self.judge.finish(end);
-        // A rule violation explains more than the scenario's message.
+        // A rule violation is more informative than the scenario's failure message.
         if let Some(failed) = self.failed.filter(|_| verdicts.failed().next().is_none()) {
             verdicts.0.insert(0, (&SCENARIO, Verdict::Fail(failed)));
         }
@@ -77,7 +77,7 @@ impl Offline {
     }
 }
 
-fn scenario_failed(why: &Failed, at: Stamp) -> Violation {
+fn scenario_violation(why: &Failed, at: Stamp) -> Violation {
     let witnesses = why.witnesses.iter().map(|(at, note)| Witness { at: *at, note: note.clone() });
     let mut witnesses: Vec<Witness> = witnesses.collect();
     if witnesses.is_empty() {
@@ -92,9 +92,9 @@ fn scenario_failed(why: &Failed, at: Stamp) -> Violation {
     }
 }
 
-fn observe(judge: &mut Judge, found: &mut Vec<Found>, line: u64, record: &Record) {
+fn observe(judge: &mut Judge, found: &mut Vec<LocatedViolation>, line: u64, record: &Record) {
     if let Some(violation) = judge.observe(record) {
-        found.push(Found { line, violation });
+        found.push(LocatedViolation { line, violation });
     }
 }
 

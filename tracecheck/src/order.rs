@@ -1,23 +1,27 @@
 //! The happened-before order of records, computed with vector clocks (Lamport 1978; Mattern 1989).
 //!
-//! The records of a node, over all its incarnations, form a chain. Each record happened after the previous one in its
-//! chain, and after its cause. Neither the time nor the order of the lines of different nodes matters.
+//! A node's records, across all its incarnations, form a chain. Each record happened after its predecessor in the chain
+//! and after its cause. Timestamps and the interleaving of different nodes' lines do not matter.
 //!
-//! A record's position in its chain includes missing records. Only the changes of the clocks are stored: a clock
-//! changes when a cause adds information about another node.
+//! Positions in a chain also count missing records. A clock is stored only when it changes, which happens when a cause
+//! adds information about another node.
 
 use std::collections::BTreeMap;
 use tracecheck_schema::{Node, Server, Stamp};
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::Oddity;
+
 /// An error in a record's stamp. Rule T1 reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Oddity {
-    /// Records are missing after number `after` of the incarnation, or its first records if `after` is 0.
+pub enum StampError {
+    /// Records are missing after sequence number `after`, or at the start of the incarnation if `after` is 0.
     Gap {
         /// The last number before the gap.
         after: u64,
     },
-    /// Incarnations are missing after this one, or the first ones if this is 0.
+    /// Incarnations are missing after incarnation `after`, or at the start if `after` is 0.
     MissingIncarnation {
         /// The last incarnation before the gap.
         after: u32,
@@ -34,8 +38,8 @@ pub struct Admission {
     /// Whether it is the first record of its incarnation.
     pub opens: bool,
     /// The error in its stamp, if there is one.
-    pub oddity: Option<Oddity>,
-    /// Its cause, if that has not been admitted.
+    pub oddity: Option<StampError>,
+    /// Its cause, if the cause has not been admitted yet.
     pub missing: Option<Stamp>,
 }
 
@@ -89,7 +93,7 @@ struct Incarnation {
     number: u32,
     /// The number of positions in the chain before it.
     base: u64,
-    /// The highest record number seen in it.
+    /// The highest sequence number seen in this incarnation.
     last: u64,
 }
 
@@ -97,7 +101,7 @@ struct Incarnation {
 #[derive(Clone, Debug)]
 struct Chain {
     node: Node,
-    /// Sorted by number. The last one is running.
+    /// Sorted by incarnation number. The last one is the current incarnation.
     incarnations: Vec<Incarnation>,
     /// Missing records: (incarnation, first, last).
     gaps: Vec<(u32, u64, u64)>,
@@ -121,14 +125,14 @@ impl Chain {
     }
 
     /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if there is one.
-    fn add(&mut self, at: Stamp) -> (bool, Option<Oddity>) {
+    fn add(&mut self, at: Stamp) -> (bool, Option<StampError>) {
         let running = self.incarnations.last().copied();
         let after = running.map_or(0, |incarnation| incarnation.number);
         if let Some(running) = self.incarnations.last_mut()
             && running.number >= at.inc
         {
             if running.number > at.inc || at.seq <= running.last {
-                return (false, Some(Oddity::Repeated));
+                return (false, Some(StampError::Repeated));
             }
             let after = std::mem::replace(&mut running.last, at.seq);
             return (false, self.note_gap(at, after));
@@ -137,18 +141,18 @@ impl Chain {
         self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
         let gap = self.note_gap(at, 0);
         let skipped = at.inc != after.saturating_add(1);
-        (true, if skipped { Some(Oddity::MissingIncarnation { after }) } else { gap })
+        (true, if skipped { Some(StampError::MissingIncarnation { after }) } else { gap })
     }
 
-    fn note_gap(&mut self, at: Stamp, after: u64) -> Option<Oddity> {
+    fn note_gap(&mut self, at: Stamp, after: u64) -> Option<StampError> {
         if at.seq == after.saturating_add(1) {
             return None;
         }
         if at.seq == 0 {
-            return Some(Oddity::Repeated);
+            return Some(StampError::Repeated);
         }
         self.gaps.push((at.inc, after + 1, at.seq - 1));
-        Some(Oddity::Gap { after })
+        Some(StampError::Gap { after })
     }
 
     fn position(&self, at: Stamp) -> Option<u64> {
@@ -177,8 +181,8 @@ impl Chain {
         &self.clocks[self.changes[index].1..end]
     }
 
-    /// Returns the first position at which the clock contains at least this count for another node.
-    fn first_counting(&self, slot: usize, count: u64) -> Option<u64> {
+    /// Returns the first position at which the clock's entry for another node reaches `count`.
+    fn first_reaching(&self, slot: usize, count: u64) -> Option<u64> {
         let (mut low, mut high) = (0, self.changes.len());
         // The entries of a clock never decrease, so a binary search works.
         while low < high {
@@ -228,14 +232,14 @@ impl Order {
         let position = self.chains[to].position(at).unwrap_or(at.seq);
         let admission = Admission { position, opens, oddity, missing };
         if let (Some(cause), None) = (cause, missing)
-            && oddity != Some(Oddity::Repeated)
+            && oddity != Some(StampError::Repeated)
         {
             self.merge(to, position, cause);
         }
         admission
     }
 
-    /// Everything that happened before `cause` now also happened before this position of a chain.
+    /// Merges the clock of `cause` into the clock of chain `to` at this position.
     fn merge(&mut self, to: usize, position: u64, cause: Stamp) {
         let Some(from) = self.slots.get(cause.node).filter(|from| *from != to) else { return };
         let Some(seen) = self.chains[from].position(cause) else { return };
@@ -284,7 +288,7 @@ impl Order {
         nodes
     }
 
-    /// Whether `a` happened before `b`. A record did not happen before itself, nor before one that was not admitted.
+    /// Whether `a` happened before `b`. Returns `false` if they are the same record or if `b` was not admitted.
     pub fn happens_before(&self, a: Stamp, b: Stamp) -> bool {
         let (Some(first), Some(second)) = (self.position(a), self.position(b)) else { return false };
         if a.node == b.node {
@@ -312,11 +316,12 @@ impl Order {
             return Some(place);
         }
         let from = self.slots.get(at.node)?;
-        self.chains.get(self.slots.get(node)?)?.first_counting(from, place)
+        self.chains.get(self.slots.get(node)?)?.first_reaching(from, place)
     }
 
-    /// Returns the vector clock of a record: for each node, the number of its records that happened before this one,
-    /// including the record itself. Sorted by node, without zeros. `None` if the record was not admitted.
+    /// Returns a record's vector clock, or `None` if the record was not admitted. For each node, the clock counts the
+    /// records that happened before this record, including this record itself. Sorted by node; zero entries are
+    /// omitted.
     pub fn clock(&self, at: Stamp) -> Option<Vec<(Node, u64)>> {
         let slot = self.slots.get(at.node)?;
         let position = self.chains[slot].position(at)?;

@@ -3,8 +3,8 @@
 //!
 //! The output is one OTLP/JSON message for the whole run, so any tool that accepts OTLP over HTTP can show it.
 //!
-//! The spans are created from the events that servers record anyway. Separate instrumentation in every server was
-//! rejected because it would contain less information and slow down every request.
+//! The spans are derived from events that the servers already record. Instrumenting every server separately would yield
+//! less information and slow down every request.
 
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub struct Spans {
     /// The server that committed each operation, by the digest of its entry.
     committed: BTreeMap<u64, Server>,
     /// The operation in each entry, by digest.
-    holds: BTreeMap<u64, Op>,
+    operations_by_digest: BTreeMap<u64, Op>,
     last_ns: u64,
 }
 
@@ -86,7 +86,7 @@ impl Spans {
                 }
             }
             Event::Executed { operation, op, .. } => {
-                self.holds.insert(*operation, *op);
+                self.operations_by_digest.insert(*operation, *op);
             }
             _ => {}
         }
@@ -108,7 +108,7 @@ impl Spans {
     pub fn finish(mut self) -> (String, usize) {
         for (operation, disks) in std::mem::take(&mut self.stored) {
             // If no server executed an entry, its operation is unknown.
-            let Some(op) = self.holds.get(&operation).copied() else { continue };
+            let Some(op) = self.operations_by_digest.get(&operation).copied() else { continue };
             let leader = self.committed.get(&operation);
             let parent = leader.and_then(|leader| self.newest.get(&(op, (*leader).into()))).copied();
             for (server, from, to) in disks {
@@ -119,20 +119,20 @@ impl Spans {
         }
         let mut nodes: BTreeMap<Node, Vec<message::Span>> = BTreeMap::new();
         for (place, span) in self.spans.iter().enumerate() {
-            nodes.entry(span.node).or_default().push(self.message(place, span));
+            nodes.entry(span.node).or_default().push(self.to_otlp_span(place, span));
         }
         let resource_spans = nodes.into_iter().map(|(node, spans)| message::ResourceSpans::new(node, spans));
         let message = message::Message { resource_spans: resource_spans.collect() };
         (serde_json::to_string(&message).expect("spans can always be serialized"), self.spans.len())
     }
 
-    fn message(&self, place: usize, span: &Span) -> message::Span {
+    fn to_otlp_span(&self, place: usize, span: &Span) -> message::Span {
         let id = |place: usize| format!("{:016x}", place + 1);
         let mut attributes = vec![message::Attribute::new("operation", span.op.to_string())];
         let outcome = span.outcome.as_ref();
         attributes.extend(outcome.map(|outcome| message::Attribute::new("outcome", outcome.to_string())));
         let failed = match (span.to, outcome) {
-            (None, _) => Some("the trace ends before this operation"),
+            (None, _) => Some("the trace ends before this operation completes"),
             (_, Some(KvOutcome::Failed {})) => Some("failed without effect"),
             (_, Some(KvOutcome::Unknown {})) => Some("outcome unknown"),
             _ => None,

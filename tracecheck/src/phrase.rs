@@ -1,9 +1,9 @@
 //! A short phrase for each event, for tables and columns.
 
-use crate::words::{server_or_none, short, timer, visible};
+use crate::wording::{ellipsize, escape_control, server_or_none, timer_name};
 use tracecheck_schema::{EntryId, Event, Index, Record, RejectReason, Says, Server};
 
-/// The default width of a phrase, in characters. A narrow column breaks it into several lines.
+/// The default width of a phrase, in characters. Phrases wrap in narrower columns.
 const DEFAULT_WIDTH: usize = 60;
 
 /// Describes an event in a few words, without its node and time.
@@ -26,7 +26,7 @@ pub(crate) fn phrase_within(record: &Record, room: usize) -> String {
             format!("would vote for {candidate_server_id} t{term}")
         }
         Event::PreVoteReject { candidate_server_id, term, reason, .. } => {
-            format!("would not vote for {candidate_server_id} t{term}: {}", why(*reason))
+            format!("would not vote for {candidate_server_id} t{term}: {}", format_reason(*reason))
         }
         Event::Proposal { term, .. } => format!("candidate t{term}"),
         Event::VoteRequest { term, .. } => format!("requests votes t{term}"),
@@ -34,24 +34,24 @@ pub(crate) fn phrase_within(record: &Record, room: usize) -> String {
             format!("votes for {candidate_server_id} t{term}")
         }
         Event::VoteReject { candidate_server_id, term, reason, .. } => {
-            format!("refuses to vote for {candidate_server_id} t{term}: {}", why(*reason))
+            format!("refuses to vote for {candidate_server_id} t{term}: {}", format_reason(*reason))
         }
         Event::ProposalAccepted { term, .. } => format!("won t{term}"),
         Event::ProposalRejected { term, .. } => format!("lost t{term}"),
         Event::CoordElected { term, .. } => format!("LEADER t{term}"),
         Event::CoordStepDown { term, .. } => format!("steps down as leader t{term}"),
-        Event::TimerFired { timer: fired } => format!("{} fires", timer(*fired)),
-        other => {
-            log(other).or_else(|| service(other, room.max(DEFAULT_WIDTH))).unwrap_or_else(|| traffic(other))
-        }
+        Event::TimerFired { timer: fired } => format!("{} fires", timer_name(*fired)),
+        other => log_phrase(other)
+            .or_else(|| service_phrase(other, room.max(DEFAULT_WIDTH)))
+            .unwrap_or_else(|| network_phrase(other)),
     }
 }
 
-/// Events of clients and of the service that they use.
-fn service(event: &Event, room: usize) -> Option<String> {
+/// Describes client and service events.
+fn service_phrase(event: &Event, room: usize) -> Option<String> {
     let fitting = |head: String, text: String| {
         let room = room.saturating_sub(head.chars().count());
-        head + &short(&visible(&text), room)
+        head + &ellipsize(&escape_control(&text), room)
     };
     Some(match event {
         Event::ServerFail { server_id } => format!("declares {server_id} failed"),
@@ -73,12 +73,12 @@ fn service(event: &Event, room: usize) -> Option<String> {
         Event::GetResult { op, outcome } => fitting(format!("responds to get {op}: "), outcome.to_string()),
         Event::Executed { index, op, call, outcome, .. } => {
             let head = format!("executes {index}, {op}: ");
-            let (call, outcome) = (visible(&call.to_string()), visible(&outcome.to_string()));
+            let (call, outcome) = (escape_control(&call.to_string()), escape_control(&outcome.to_string()));
             let [of_call, of_outcome] = [&call, &outcome].map(|text| text.chars().count());
-            // Each may take half of the space, plus what the other leaves unused.
+            // Each of the two gets half of the space, plus whatever the other does not use.
             let room = room.saturating_sub(head.chars().count() + 2);
-            let call = short(&call, (room / 2).max(room.saturating_sub(of_outcome)));
-            let outcome = short(&outcome, (room - room / 2).max(room.saturating_sub(of_call)));
+            let call = ellipsize(&call, (room / 2).max(room.saturating_sub(of_outcome)));
+            let outcome = ellipsize(&outcome, (room - room / 2).max(room.saturating_sub(of_call)));
             format!("{head}{call}: {outcome}")
         }
         Event::StateSaved { index, .. } => format!("saves its state up to {index}"),
@@ -97,15 +97,15 @@ fn service(event: &Event, room: usize) -> Option<String> {
     })
 }
 
-/// Events of logs, disks and snapshots.
-fn log(event: &Event) -> Option<String> {
+/// Describes log, disk and snapshot events.
+fn log_phrase(event: &Event) -> Option<String> {
     let vote = |to: &Option<Server>| to.map_or("-".to_owned(), |to| to.to_string());
     Some(match event {
         Event::AppendEntry { to, term, entries, prev_index, leader_commit, .. } => {
             match (entries.is_empty(), prev_index) {
                 (true, 0) => format!("heartbeat to {to} t{term}"),
                 (true, prev) => format!("sends {to} commit index {leader_commit}, after {prev} t{term}"),
-                (false, _) => format!("sends {} to {to} t{term}", span(entries)),
+                (false, _) => format!("sends {} to {to} t{term}", format_indexes(entries)),
             }
         }
         Event::AppendConfirm { to, match_index, term } => {
@@ -121,7 +121,7 @@ fn log(event: &Event) -> Option<String> {
             format!("writes t{term} vote {}", server_or_none(*voted_for))
         }
         Event::LogWrite { entries, from, .. } if entries.is_empty() => format!("truncates from {from}"),
-        Event::LogWrite { entries, .. } => format!("appends {}", terms(entries)),
+        Event::LogWrite { entries, .. } => format!("appends {}", format_entries(entries)),
         Event::CoordCommit { index, entry_term, .. } => format!("commits {index} (t{entry_term})"),
         Event::ServerCommit { index, entry_term, .. } => format!("learns commit {index} (t{entry_term})"),
         Event::Apply { index, .. } => format!("applies {index}"),
@@ -134,17 +134,17 @@ fn log(event: &Event) -> Option<String> {
             format!("disk: t{term} vote {} log {last_index}{snapshot}", vote(voted_for))
         }
         Event::ConfigEntry { index, voters, voters_outgoing, learners, .. } => {
-            format!("entry {index}: {}", members(voters, voters_outgoing, learners))
+            format!("entry {index}: {}", format_members(voters, voters_outgoing, learners))
         }
         Event::ConfigChange { voters, voters_outgoing, learners } => {
-            format!("uses {}", members(voters, voters_outgoing, learners))
+            format!("uses {}", format_members(voters, voters_outgoing, learners))
         }
         _ => return None,
     })
 }
 
 /// Formats a configuration: `voters s1 s2 s3, old voters s1 s2, learners s4`.
-fn members(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> String {
+fn format_members(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> String {
     let part = |name: &str, servers: &[Server]| {
         let names: String = servers.iter().map(|server| format!(" {server}")).collect();
         if names.is_empty() { names } else { format!("{name}{names}") }
@@ -152,26 +152,26 @@ fn members(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> Strin
     part("voters", voters) + &part(", old voters", outgoing) + &part(", learners", learners)
 }
 
-/// Messages and faults.
-fn traffic(event: &Event) -> String {
+/// Describes messages and faults.
+fn network_phrase(event: &Event) -> String {
     match event {
-        Event::Send { kind, to, term, says, .. } => format!("→ {to} {kind} t{term}{}", said(*says)),
+        Event::Send { kind, to, term, says, .. } => format!("→ {to} {kind} t{term}{}", format_payload(*says)),
         Event::Recv { kind, from, term, armed, says } => {
-            let timers: Vec<&str> = armed.iter().map(|one| timer(*one)).collect();
+            let timers: Vec<&str> = armed.iter().map(|one| timer_name(*one)).collect();
             let armed =
                 if timers.is_empty() { String::new() } else { format!(", arms {}", timers.join(", ")) };
-            format!("← {from} {kind} t{term}{}{armed}", said(*says))
+            format!("← {from} {kind} t{term}{}{armed}", format_payload(*says))
         }
         Event::Lost { kind, from, to, why } => {
             let what = kind.map_or("a message".to_owned(), |kind| kind.to_string());
             format!("✗ lost: {from} → {to} {what} ({why})")
         }
-        Event::Cut { from, to } => link("✗ cut", *from, *to),
-        Event::Heal { from, to } => link("healed", *from, *to),
+        Event::Cut { from, to } => format_link("✗ cut", *from, *to),
+        Event::Heal { from, to } => format_link("healed", *from, *to),
         Event::Pause { .. } => "✗ paused".to_owned(),
         Event::Resume { .. } => "resumed".to_owned(),
         Event::Crash { .. } => "✗ crash".to_owned(),
-        Event::Printed { line, .. } => format!("prints: {}", visible(line)),
+        Event::Printed { line, .. } => format!("prints: {}", escape_control(line)),
         Event::RunFailed { why } => format!("✗ run failed: {}", why.sentence),
         Event::RunEnd { records, completed: true } => format!("run ends after {records} records"),
         Event::RunEnd { records, completed: false } => format!("run stopped after {records} records"),
@@ -179,8 +179,8 @@ fn traffic(event: &Event) -> String {
     }
 }
 
-/// Formats the contents of a message, to follow its name and term.
-fn said(says: Option<Says>) -> String {
+/// Formats a message's contents, which are shown after its name and term.
+fn format_payload(says: Option<Says>) -> String {
     match says {
         None => String::new(),
         Some(Says::Granted(true)) => " yes".to_owned(),
@@ -198,11 +198,11 @@ fn said(says: Option<Says>) -> String {
     }
 }
 
-fn link(what: &str, from: Server, to: Server) -> String {
+fn format_link(what: &str, from: Server, to: Server) -> String {
     format!("{what}: {from} → {to}")
 }
 
-fn why(reason: Option<RejectReason>) -> &'static str {
+fn format_reason(reason: Option<RejectReason>) -> &'static str {
     match reason {
         None => "no valid reason",
         Some(RejectReason::HigherTerm) => "own term is higher",
@@ -214,7 +214,7 @@ fn why(reason: Option<RejectReason>) -> &'static str {
 }
 
 /// Formats the indexes of entries: `3` or `3–5`.
-fn span(entries: &[EntryId]) -> String {
+fn format_indexes(entries: &[EntryId]) -> String {
     let index = |entry: Option<&EntryId>| -> Index { entry.map_or(0, |EntryId(index, _, _)| *index) };
     match (index(entries.first()), index(entries.last())) {
         (first, last) if first == last => first.to_string(),
@@ -223,10 +223,10 @@ fn span(entries: &[EntryId]) -> String {
 }
 
 /// Formats the indexes and terms of entries: `3–5 (t2)` or `3–5 (t1–t2)`.
-fn terms(entries: &[EntryId]) -> String {
+fn format_entries(entries: &[EntryId]) -> String {
     let term = |entry: Option<&EntryId>| entry.map_or(0, |EntryId(_, term, _)| *term);
     match (term(entries.first()), term(entries.last())) {
-        (first, last) if first == last => format!("{} (t{first})", span(entries)),
-        (first, last) => format!("{} (t{first}–t{last})", span(entries)),
+        (first, last) if first == last => format!("{} (t{first})", format_indexes(entries)),
+        (first, last) => format!("{} (t{first}–t{last})", format_indexes(entries)),
     }
 }

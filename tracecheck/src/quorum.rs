@@ -1,6 +1,6 @@
 //! Defines quorums: a majority of the voters, and in a joint configuration (§6) also a majority of the old voters.
 
-use crate::words::list;
+use crate::wording::join_and;
 use tracecheck_schema::Server;
 
 /// A set of servers.
@@ -8,7 +8,7 @@ use tracecheck_schema::Server;
 pub(crate) struct ServerSet([u64; 4]);
 
 impl ServerSet {
-    pub(crate) fn of(servers: &[Server]) -> ServerSet {
+    pub(crate) fn from_slice(servers: &[Server]) -> ServerSet {
         let mut set = ServerSet::default();
         servers.iter().for_each(|server| set.insert(*server));
         set
@@ -27,15 +27,15 @@ impl ServerSet {
     }
 
     /// Returns how many servers are in exactly one of the two sets.
-    pub(crate) fn differences(&self, other: &ServerSet) -> u32 {
-        self.count() + other.count() - 2 * self.common(other).count()
+    pub(crate) fn count_differences(&self, other: &ServerSet) -> u32 {
+        self.count() + other.count() - 2 * self.intersection(other).count()
     }
 
     fn count(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
     }
 
-    fn common(&self, other: &ServerSet) -> ServerSet {
+    fn intersection(&self, other: &ServerSet) -> ServerSet {
         ServerSet(std::array::from_fn(|index| self.0[index] & other.0[index]))
     }
 }
@@ -51,7 +51,7 @@ pub(crate) struct Configuration {
     pub(crate) learners: ServerSet,
 }
 
-/// The votes that are missing for a quorum: how many there are, how many are needed, and how many voters there are.
+/// A vote count that falls short of a quorum: the votes received, the votes needed, and the number of voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shortfall {
     pub(crate) have: u32,
@@ -59,26 +59,26 @@ pub(crate) struct Shortfall {
     pub(crate) of: u32,
     /// The voters that were counted.
     voters: ServerSet,
-    /// Which of the two sets of a joint configuration they are.
+    /// Which half of a joint configuration these voters form.
     half: Option<&'static str>,
 }
 
 impl Shortfall {
     /// Formats the count as `1 of 3 votes`. In a joint configuration, which needs two quorums, the result is `1 vote
-    /// among the new voters s1, s4 and s5`. `one` and `many` name what is counted.
-    pub(crate) fn counted(&self, one: &str, many: &str) -> String {
+    /// among the new voters s1, s4 and s5`. `one` and `many` are the singular and plural of the noun.
+    pub(crate) fn format_count(&self, one: &str, many: &str) -> String {
         let Shortfall { have, of, .. } = self;
         match self.half {
             None => format!("{have} of {of} {many}"),
             Some(half) => {
                 let what = if *have == 1 { one } else { many };
                 let voters: Vec<String> = self.voters.servers().map(|server| server.to_string()).collect();
-                format!("{have} {what} among the {half} voters {}", list(&voters))
+                format!("{have} {what} among the {half} voters {}", join_and(&voters))
             }
         }
     }
 
-    /// Whether the vote of this server was counted.
+    /// Whether this server's vote counts towards the quorum.
     pub(crate) fn counts(&self, server: Server) -> bool {
         self.voters.contains(server)
     }
@@ -86,11 +86,11 @@ impl Shortfall {
 
 impl Configuration {
     pub(crate) fn new(voters: &[Server]) -> Configuration {
-        Configuration::of(voters, &[], &[])
+        Configuration::from_sets(voters, &[], &[])
     }
 
-    pub(crate) fn of(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> Configuration {
-        let [voters, outgoing, learners] = [voters, outgoing, learners].map(ServerSet::of);
+    pub(crate) fn from_sets(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> Configuration {
+        let [voters, outgoing, learners] = [voters, outgoing, learners].map(ServerSet::from_slice);
         Configuration { voters, outgoing, learners }
     }
 
@@ -104,10 +104,10 @@ impl Configuration {
         self.voters.contains(server) || self.outgoing.contains(server)
     }
 
-    /// Returns the votes that these servers lack for a quorum, or `None` if they are a quorum.
+    /// Returns how far these servers fall short of a quorum, or `None` if they form one.
     pub(crate) fn shortfall(&self, granted: &ServerSet) -> Option<Shortfall> {
         let short = |voters: &ServerSet, half| {
-            let (have, of) = (voters.common(granted).count(), voters.count());
+            let (have, of) = (voters.intersection(granted).count(), voters.count());
             let need = of / 2 + 1;
             (have < need).then_some(Shortfall { have, need, of, voters: *voters, half })
         };

@@ -1,15 +1,19 @@
 //! Reads a trace line by line, with only one line in memory.
 //!
-//! Any input yields either a record, or a sentence that names the line and explains what to do.
+//! Any input yields either a record or an error message that gives the line number and says what to do.
 
 use crate::text::{NOT_TEXT, Text};
 use std::io::{BufRead, Read};
 use tracecheck_schema::{Header, Line, LineError, Record, SCHEMA, read_line};
 
-/// The maximum length of a line, in bytes.
-pub const LONGEST: usize = 16 << 20;
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::LONGEST;
 
-/// The reason why a trace cannot be read, and the location.
+/// The maximum length of a line, in bytes.
+pub const MAX_LINE_BYTES: usize = 16 << 20;
+
+/// An error from reading a trace, with its location.
 #[derive(Debug, thiserror::Error)]
 #[error("{}{problem}", if *.line == 0 { String::new() } else { format!("line {line} ") })]
 pub struct ReadError {
@@ -26,7 +30,7 @@ impl ReadError {
     }
 }
 
-/// The problem with a line, to follow `line 7 `.
+/// The problem with a line, worded to follow a prefix such as `line 7 `.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// The input is empty.
@@ -56,12 +60,14 @@ pub enum Problem {
     #[error("is not a record ({0}); the recorder uses a different schema, or the line was edited")]
     NotARecord(String),
     /// This version does not support the action.
-    #[error("has the unknown action `{0}`; use the tracecheck of the kit that recorded the trace")]
+    #[error(
+        "has an unknown action `{0}`; use the version of tracecheck from the kit that recorded the trace"
+    )]
     UnknownAction(String),
     /// The schema version is not supported.
     #[error(
-        "has schema version {0}, but this tool reads version {SCHEMA}; use the tracecheck of the kit that \
-         recorded the trace"
+        "has schema version {0}, but this tool reads version {SCHEMA}; use the version of tracecheck from the kit \
+         that recorded the trace"
     )]
     OtherVersion(u32),
     /// The file contains two runs.
@@ -112,12 +118,12 @@ impl<R: BufRead> Reader<R> {
         ReadError { line: self.line, problem }
     }
 
-    /// Reads the next line that is not blank into the buffer.
+    /// Reads the next non-blank line into the buffer.
     fn fill(&mut self) -> Result<bool, ReadError> {
         loop {
             self.buffer.clear();
             self.line += 1;
-            let limit = LONGEST as u64 + 1;
+            let limit = MAX_LINE_BYTES as u64 + 1;
             let read = (&mut self.input).take(limit).read_until(b'\n', &mut self.buffer);
             if let Err(error) = read {
                 return Err(self.error(Problem::Io(error)));
@@ -125,7 +131,7 @@ impl<R: BufRead> Reader<R> {
             if self.buffer.is_empty() {
                 return Ok(false);
             }
-            if self.buffer.len() > LONGEST {
+            if self.buffer.len() > MAX_LINE_BYTES {
                 return Err(self.error(Problem::TooLong));
             }
             if !self.buffer.trim_ascii().is_empty() {

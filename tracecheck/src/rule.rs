@@ -1,7 +1,7 @@
 //! The interface between the judge and its rules.
 //!
-//! A rule sees the records one by one, remembers what it needs, and reports to its [`Tally`]. Rules do not depend on
-//! each other or on the time.
+//! A rule sees the records one at a time, keeps whatever state it needs, and reports to its [`Tally`]. Rules do not
+//! depend on each other or on timestamps.
 
 use crate::context::Context;
 use std::fmt;
@@ -62,7 +62,7 @@ pub(crate) trait Rule {
     /// Judges a record. The context already includes it.
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally);
 
-    /// Judges what was still open when the run ended.
+    /// Judges any obligations that were still open when the run ended.
     fn finish(&mut self, _cx: &Context, _end: End, _tally: &mut Tally) {}
 
     /// Whether the rule also judges records with out-of-sequence stamps.
@@ -76,7 +76,7 @@ pub(crate) trait Rule {
 pub enum End {
     /// It completed: the trace has `RunEnd{completed: true}`, or the test that runs the judge says so.
     Complete,
-    /// It was stopped early, by a violation or a deadlock for example: `RunEnd{completed: false}`. Events that should
+    /// It was stopped early, for example by a violation or a deadlock: `RunEnd{completed: false}`. Events that should
     /// have followed may be missing.
     Stopped,
     /// The trace has no `RunEnd`, so it is unknown what else happened.
@@ -88,7 +88,7 @@ pub enum End {
 pub(crate) struct Tally {
     /// How many obligations were met.
     pub(crate) met: u64,
-    /// The reason for the first obligation that could not be judged.
+    /// Why the first undecidable obligation could not be judged.
     pub(crate) unknown: Option<String>,
     /// The first violation.
     pub(crate) failure: Option<Box<Failure>>,
@@ -110,8 +110,8 @@ impl Tally {
         self.failure.get_or_insert_with(|| Box::new(failure));
     }
 
-    /// Reports a violation, unless missing records could disprove it. `missing` describes the missing records,
-    /// `perhaps` what may be among them.
+    /// Reports a violation, unless missing records could disprove it. `missing` describes the missing records, and
+    /// `perhaps` describes what they might include.
     pub(crate) fn fail_unless_missing(
         &mut self,
         missing: Option<&str>,
@@ -127,16 +127,16 @@ impl Tally {
     }
 }
 
-/// The rules that protect confirmed data. A violation of any other rule costs time or messages, or makes the trace
+/// The rules that protect acknowledged data. Violating any other rule only wastes time or messages, or makes the trace
 /// harder to read.
-const GUARDS: [&str; 26] = [
+const DATA_SAFETY_RULES: [&str; 26] = [
     "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10", "L11",
     "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7",
 ];
 
-/// Whether a cluster that violates this rule can lose or corrupt confirmed data.
-pub(crate) fn guards_data(id: &str) -> bool {
-    GUARDS.contains(&id)
+/// Whether a cluster that violates this rule can lose or corrupt acknowledged data.
+pub(crate) fn protects_data(id: &str) -> bool {
+    DATA_SAFETY_RULES.contains(&id)
 }
 
 /// A violation as a rule reports it.
@@ -145,7 +145,7 @@ pub(crate) struct Failure {
     pub(crate) sentence: String,
     pub(crate) expected: String,
     pub(crate) witnesses: Vec<Witness>,
-    /// Whether it can lose confirmed data. `None` means that this depends only on the rule.
+    /// Whether the violation can lose acknowledged data. `None` means that the rule's default applies.
     pub(crate) loses_data: Option<bool>,
 }
 
@@ -160,8 +160,8 @@ impl Failure {
         }
     }
 
-    /// Sets whether this can lose confirmed data, if that does not depend on the rule alone.
-    pub(crate) fn losing_data(self, loses_data: bool) -> Failure {
+    /// Overrides the rule's default for whether this violation can lose acknowledged data.
+    pub(crate) fn with_data_loss(self, loses_data: bool) -> Failure {
         Failure { loses_data: Some(loses_data), ..self }
     }
 
@@ -171,7 +171,7 @@ impl Failure {
         self
     }
 
-    /// Adds records in this order.
+    /// Adds several witnesses, in order.
     pub(crate) fn shown_by_all<N: Into<String>>(
         self,
         records: impl IntoIterator<Item = (Stamp, N)>,
@@ -189,7 +189,7 @@ pub struct Witness {
     pub note: String,
 }
 
-/// Explains why a rule cannot judge a record without a state.
+/// Returns the reason to report when a rule cannot judge a record because the record has no state.
 pub(crate) fn stateless(record: &Record) -> String {
     format!("{} ({}) has no state", record.at, record.event.action().name())
 }

@@ -1,9 +1,9 @@
 //! Sorts the records of a file so that every cause precedes its effects.
 //!
-//! In a file, an effect may precede its cause, because several processes write to it and flush their buffers at
-//! different times. The records of each node are in order. So if a cause is missing, the effect and all later records
-//! of its node are held back until the cause arrives. Only these records take memory. Records whose causes never arrive
-//! are released at the end.
+//! In a file, an effect can precede its cause, because several processes write to the file and flush their buffers at
+//! different times. Each node's records are in order. If a cause is missing, the effect and all later records from its
+//! node are held back until the cause arrives. Only these records are buffered. Records whose causes never arrive are
+//! released at the end.
 
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Node, Record, Stamp};
@@ -12,16 +12,16 @@ use tracecheck_schema::{Node, Record, Stamp};
 #[derive(Debug)]
 pub struct Sequencer<T> {
     nodes: BTreeMap<Node, Stream<T>>,
-    /// The nodes that wait for each missing cause.
+    /// The nodes that are waiting for each missing cause.
     waiting: BTreeMap<Stamp, Vec<Node>>,
 }
 
 #[derive(Debug)]
 struct Stream<T> {
-    /// The number of the last released record of each incarnation.
+    /// The sequence number of the last record released for each incarnation.
     released: BTreeMap<u32, u64>,
-    /// The number of the last received record of each incarnation.
-    came: BTreeMap<u32, u64>,
+    /// The sequence number of the last record received for each incarnation.
+    received: BTreeMap<u32, u64>,
     held: VecDeque<(T, Record)>,
 }
 
@@ -42,8 +42,8 @@ impl<T> Sequencer<T> {
         let at = record.at;
         let blocked = self.blocked_by(&record);
         let stream = self.stream(at.node);
-        let opened = !stream.came.contains_key(&at.inc) && !stream.came.is_empty();
-        let last = stream.came.entry(at.inc).or_insert(0);
+        let opened = !stream.received.contains_key(&at.inc) && !stream.received.is_empty();
+        let last = stream.received.entry(at.inc).or_insert(0);
         *last = at.seq.max(*last);
         if !stream.held.is_empty() {
             stream.held.push_back((tag, record));
@@ -52,11 +52,11 @@ impl<T> Sequencer<T> {
             self.waiting.entry(cause).or_default().push(at.node);
         } else {
             release(tag, record);
-            let mut released = self.mark(at);
-            self.run(&mut released, &mut release);
+            let mut released = self.mark_released(at);
+            self.release_ready(&mut released, &mut release);
         }
         if opened {
-            self.give_up_on_lost(at, &mut release);
+            self.release_orphaned(at, &mut release);
         }
     }
 
@@ -65,8 +65,8 @@ impl<T> Sequencer<T> {
     pub fn finish(&mut self, mut release: impl FnMut(T, Record)) {
         while let Some(node) = self.first_held() {
             let mut ready = vec![node];
-            self.force(node, &mut ready, &mut release);
-            self.run(&mut ready, &mut release);
+            self.force_release(node, &mut ready, &mut release);
+            self.release_ready(&mut ready, &mut release);
         }
     }
 
@@ -75,8 +75,8 @@ impl<T> Sequencer<T> {
         self.nodes.values().map(|stream| stream.held.len()).sum()
     }
 
-    /// Selects a node whose next record is released without its cause. Prefers a record whose cause is not itself held
-    /// back, so that the records that wait for it still come after it.
+    /// Picks a node whose next record will be released without its cause. Prefers a record whose cause is not itself
+    /// held back, so that causal order is preserved wherever possible.
     fn first_held(&self) -> Option<Node> {
         let first = |stream: &Stream<T>| stream.held.front().and_then(|(_, record)| record.cause);
         let mut held = self.nodes.iter().filter(|(_, stream)| !stream.held.is_empty());
@@ -87,7 +87,7 @@ impl<T> Sequencer<T> {
     }
 
     fn stream(&mut self, node: Node) -> &mut Stream<T> {
-        let new = || Stream { released: BTreeMap::new(), came: BTreeMap::new(), held: VecDeque::new() };
+        let new = || Stream { released: BTreeMap::new(), received: BTreeMap::new(), held: VecDeque::new() };
         self.nodes.entry(node).or_insert_with(new)
     }
 
@@ -98,7 +98,7 @@ impl<T> Sequencer<T> {
 
     /// Whether a record was received but not released. A missing record is treated like its neighbours.
     fn is_held(&self, at: Stamp) -> bool {
-        let came = self.nodes.get(&at.node).and_then(|stream| stream.came.get(&at.inc));
+        let came = self.nodes.get(&at.node).and_then(|stream| stream.received.get(&at.inc));
         came.is_some_and(|last| at.seq <= *last) && !self.is_released(at)
     }
 
@@ -106,44 +106,44 @@ impl<T> Sequencer<T> {
         record.cause.filter(|cause| !self.is_released(*cause))
     }
 
-    /// Notes that a record was released. Returns the nodes that waited for it.
-    fn mark(&mut self, at: Stamp) -> Vec<Node> {
+    /// Marks a record as released. Returns the nodes that were waiting for it.
+    fn mark_released(&mut self, at: Stamp) -> Vec<Node> {
         let last = self.stream(at.node).released.entry(at.inc).or_insert(0);
         *last = at.seq.max(*last);
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        // The cause itself may be missing from the file, but no record up to this one can arrive any more.
+        // The cause itself may be missing from the file, but no record up to this one can still arrive.
         let upto: Vec<Stamp> =
             self.waiting.range(Stamp { seq: 0, ..at }..=at).map(|(cause, _)| *cause).collect();
         upto.iter().filter_map(|cause| self.waiting.remove(cause)).flatten().collect()
     }
 
     /// Releases the next record of a node, with or without its cause.
-    fn force(&mut self, node: Node, ready: &mut Vec<Node>, release: &mut impl FnMut(T, Record)) {
+    fn force_release(&mut self, node: Node, ready: &mut Vec<Node>, release: &mut impl FnMut(T, Record)) {
         if let Some((tag, record)) = self.stream(node).held.pop_front() {
             let at = record.at;
             release(tag, record);
-            ready.extend(self.mark(at));
+            ready.extend(self.mark_released(at));
         }
     }
 
-    /// Releases all records of these nodes whose causes have been released, and the records that wait for them.
-    fn run(&mut self, ready: &mut Vec<Node>, release: &mut impl FnMut(T, Record)) {
+    /// Releases every record from these nodes whose cause has been released, and any records that this unblocks.
+    fn release_ready(&mut self, ready: &mut Vec<Node>, release: &mut impl FnMut(T, Record)) {
         while let Some(node) = ready.pop() {
             while let Some((_, first)) = self.nodes.get(&node).and_then(|stream| stream.held.front()) {
                 if let Some(cause) = self.blocked_by(first) {
                     self.waiting.entry(cause).or_default().push(node);
                     break;
                 }
-                self.force(node, ready, release);
+                self.force_release(node, ready, release);
             }
         }
     }
 
-    /// Releases the records that wait for missing records of older incarnations, which cannot arrive any more after a
-    /// new incarnation has begun.
-    fn give_up_on_lost(&mut self, opened: Stamp, release: &mut impl FnMut(T, Record)) {
+    /// Releases the records that are waiting for missing records from older incarnations. Those can no longer arrive
+    /// once a new incarnation has begun.
+    fn release_orphaned(&mut self, opened: Stamp, release: &mut impl FnMut(T, Record)) {
         let node = opened.node;
         let range = Stamp { inc: 0, seq: 0, node }..Stamp { inc: opened.inc, seq: 0, node };
         let waited: Vec<Stamp> = self.waiting.range(range).map(|(cause, _)| *cause).collect();
@@ -153,8 +153,8 @@ impl<T> Sequencer<T> {
             }
             for waiter in self.waiting.remove(&cause).unwrap_or_default() {
                 let mut ready = vec![waiter];
-                self.force(waiter, &mut ready, release);
-                self.run(&mut ready, release);
+                self.force_release(waiter, &mut ready, release);
+                self.release_ready(&mut ready, release);
             }
         }
     }

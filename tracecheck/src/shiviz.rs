@@ -1,8 +1,8 @@
 //! Exports a trace for ShiViz: each record becomes a line with its node and vector clock, and a line with its
 //! description.
 //!
-//! The first line is the regular expression for the following ones. ShiViz requires that a node's own counter increases
-//! by one with each of its records, so records are renumbered.
+//! The first line is the regular expression that parses the rest. ShiViz requires a node's own counter to increase by
+//! one with each of its records, so records are renumbered.
 
 use crate::order::Order;
 use crate::phrase::phrase;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use tracecheck_schema::{Node, Record, Stamp};
 
-/// The regular expression with which ShiViz parses the log.
+/// The regular expression that ShiViz uses to parse the log.
 pub const PARSER: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)";
 
 /// Formats records, which must arrive in causal order.
@@ -19,12 +19,12 @@ pub struct Shiviz {
     order: Order,
     /// The number of records of each node.
     counts: BTreeMap<Node, u64>,
-    /// The stamp of each record in the log, without gaps and incarnations.
-    places: BTreeMap<Stamp, Stamp>,
+    /// Each record's renumbered stamp, which has no gaps or incarnations.
+    renumbered: BTreeMap<Stamp, Stamp>,
 }
 
 impl Shiviz {
-    /// Returns the start of the log: the expression, and an empty line, which means that there is only one run.
+    /// Returns the log's preamble: the regular expression, followed by an empty line to indicate a single run.
     pub fn head() -> String {
         format!("{PARSER}\n\n")
     }
@@ -35,8 +35,8 @@ impl Shiviz {
         let count = self.counts.entry(node).or_default();
         *count += 1;
         let at = Stamp { node, inc: 1, seq: *count };
-        let cause = record.cause.and_then(|cause| self.places.get(&cause)).copied();
-        self.places.insert(record.at, at);
+        let cause = record.cause.and_then(|cause| self.renumbered.get(&cause)).copied();
+        self.renumbered.insert(record.at, at);
         self.order.admit(at, cause);
         let mut text = format!("{node} {{");
         for (number, (node, count)) in self.order.clock(at).unwrap_or_default().iter().enumerate() {

@@ -1,6 +1,6 @@
-//! Statistics of a run: events, elections, leaders, commits and messages.
+//! Run statistics: events, elections, leaders, commits and messages.
 //!
-//! Memory grows with the number of elections, not of records.
+//! Memory use grows with the number of elections, not with the number of records.
 
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term};
@@ -24,7 +24,7 @@ pub struct Stats {
     pub highest_term: Term,
     /// The number of candidacies.
     pub attempts: u64,
-    /// The leaders, in the order of their elections.
+    /// The leaders, in the order in which they were elected.
     pub leaders: Vec<Reign>,
     /// The number of indexes that were committed.
     pub commits: u64,
@@ -34,7 +34,7 @@ pub struct Stats {
     pub applied: BTreeMap<Server, (Index, u64)>,
     /// Messages by kind.
     pub messages: BTreeMap<Kind, Traffic>,
-    /// The operations of clients, by outcome.
+    /// Client operations, by outcome.
     pub operations: Operations,
     /// Messages of the key/value service by kind. The trace does not show which of them were lost.
     pub kv_messages: BTreeMap<KvKind, Traffic>,
@@ -57,7 +57,7 @@ pub struct Reign {
     pub until_ns: Option<u64>,
 }
 
-/// The number of client operations.
+/// Client operation counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Operations {
     /// Invoked.
@@ -70,7 +70,7 @@ pub struct Operations {
     pub unknown: u64,
 }
 
-/// The number of messages of one kind.
+/// Message counts for one kind of message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Sent.
@@ -81,7 +81,7 @@ pub struct Traffic {
     pub lost: u64,
 }
 
-/// The start and end of a period without a certain event, in nanoseconds since the start of the run.
+/// The start and end of a period in which some event did not occur, in nanoseconds since the start of the run.
 pub type Gap = (u64, u64);
 
 impl Stats {
@@ -199,7 +199,7 @@ impl Stats {
     }
 
     /// Returns the longest period without a new commit.
-    pub fn commitless(&self) -> Gap {
+    pub fn longest_commit_gap(&self) -> Gap {
         longer(self.commit_gap, (self.last_commit, self.end_ns))
     }
 }

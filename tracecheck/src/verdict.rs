@@ -2,7 +2,7 @@
 //!
 //! Each verdict concerns one rule in one complete run. An unknown verdict is never a pass.
 
-use crate::rule::{Failure, RuleInfo, Witness, guards_data};
+use crate::rule::{Failure, RuleInfo, Witness, protects_data};
 use std::fmt;
 
 /// A violation of a rule.
@@ -16,14 +16,14 @@ pub struct Violation {
     pub witnesses: Vec<Witness>,
     /// What should have happened.
     pub expected: Option<String>,
-    /// Whether a cluster that does this can lose or corrupt confirmed data.
+    /// Whether a cluster with this violation can lose or corrupt acknowledged data.
     pub loses_data: bool,
 }
 
 impl Violation {
     pub(crate) fn new(rule: &'static RuleInfo, failure: &Failure) -> Violation {
         let Failure { sentence, expected, witnesses, loses_data } = failure.clone();
-        let loses_data = loses_data.unwrap_or_else(|| guards_data(rule.id));
+        let loses_data = loses_data.unwrap_or_else(|| protects_data(rule.id));
         Violation { rule, sentence, witnesses, expected: Some(expected), loses_data }
     }
 }

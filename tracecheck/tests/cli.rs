@@ -1,32 +1,32 @@
 //! The command line: exit codes, and a one-line error for every file that cannot be judged.
 
-use crate::cases::broken;
-use crate::command::{Cli, Ran};
+use crate::cases::violating_trace;
+use crate::command::{Cli, CliOutput};
 use crate::script::{Script, get, op, s};
 use std::io::Read;
 use std::process::Stdio;
 use tracecheck::rules;
 use tracecheck::schema::Node;
 
-fn good() -> Script {
+fn passing_trace() -> Script {
     Script::started(3).election(1, 2, 1).heartbeat(1, 2, 1).end()
 }
 
-fn bad() -> Script {
-    broken("E3")
+fn failing_trace() -> Script {
+    violating_trace("E3")
 }
 
 /// Returns the text without its last `cut` bytes.
-fn cut(text: &str, cut: usize) -> &str {
+fn truncate(text: &str, cut: usize) -> &str {
     &text[..text.len() - cut]
 }
 
 #[test]
 fn exit_codes_match_the_verdicts() {
     let cli = Cli::new();
-    let pass = cli.file("pass.jsonl", good().text());
-    let fail = cli.file("fail.jsonl", bad().text());
-    let unknown = cli.file("unknown.jsonl", cut(&good().text(), 20));
+    let pass = cli.file("pass.jsonl", passing_trace().text());
+    let fail = cli.file("fail.jsonl", failing_trace().text());
+    let unknown = cli.file("unknown.jsonl", truncate(&passing_trace().text(), 20));
     let codes = |files: &[&str]| cli.run(&[&["check", "--quiet"], files].concat()).code;
     assert_eq!(codes(&[&pass]), 0);
     assert_eq!(codes(&[&fail]), 1);
@@ -47,8 +47,8 @@ fn exit_codes_match_the_verdicts() {
 #[test]
 fn check_lists_every_rule_and_explains_failures() {
     let cli = Cli::new();
-    let fail = cli.file("fail.jsonl", bad().text());
-    let Ran { code, out, err } = cli.run(&["check", &fail]);
+    let fail = cli.file("fail.jsonl", failing_trace().text());
+    let CliOutput { code, out, err } = cli.run(&["check", &fail]);
     assert_eq!((code, err.as_str()), (1, ""));
     for info in rules() {
         assert!(
@@ -62,7 +62,7 @@ fn check_lists_every_rule_and_explains_failures() {
     assert!(out.contains(">  0.0180 votes for s3 t4\n>         ^ second vote, for s3"), "{out}");
     let quiet = cli.run(&["check", "--quiet", &fail]).out;
     assert_eq!(quiet, format!("{fail}: fail: E3: s2 voted twice in term 4: first for s1, then for s3.\n"));
-    let piped = cli.run_with_input(&["check", "-"], &bad().text());
+    let piped = cli.run_with_input(&["check", "-"], &failing_trace().text());
     assert_eq!(piped.code, 1);
     assert!(piped.out.contains("standard input, line 19:"), "{}", piped.out);
     assert!(piped.out.contains("  s2#6: second vote, for s3"), "{}", piped.out);
@@ -71,8 +71,8 @@ fn check_lists_every_rule_and_explains_failures() {
 #[test]
 fn check_prints_json() {
     let cli = Cli::new();
-    let fail = cli.file("fail.jsonl", bad().text());
-    let pass = cli.file("pass.jsonl", good().text());
+    let fail = cli.file("fail.jsonl", failing_trace().text());
+    let pass = cli.file("pass.jsonl", passing_trace().text());
     let ran = cli.run(&["check", "--format", "json", &fail, &pass, "missing.jsonl"]);
     assert_eq!(ran.code, 1);
     let values = ran.json();
@@ -91,7 +91,7 @@ fn check_prints_json() {
 #[test]
 fn unreadable_files_produce_a_one_line_error() {
     let cli = Cli::new();
-    let text = good().text();
+    let text = passing_trace().text();
     let second = text.lines().nth(1).expect("a record");
     let header = text.lines().next().expect("a header");
     let long = format!("{header}\n{}\n", "x".repeat(17 << 20));
@@ -102,7 +102,7 @@ fn unreadable_files_produce_a_one_line_error() {
         ("old", text.replacen("\"schema\":1", "\"schema\":7", 1).into(), "line 1 has schema version 7, but"),
         ("headless", format!("{second}\n").into(), "line 1 is not a trace header"),
         ("other", b"{\"a\":1}\n".to_vec(), "line 1 is not a trace header"),
-        ("action", text.replace("CoordFail", "CoordNap").into(), "line 5 has the unknown action `CoordNap`"),
+        ("action", text.replace("CoordFail", "CoordNap").into(), "line 5 has an unknown action `CoordNap`"),
         ("field", text.replacen("\"seq\":1,", "\"seq\":1,\"sec\":1,", 1).into(), "line 2 is not a record"),
         ("broken", text.replacen("\"seq\":1,", "\"seq\":,", 1).into(), "line 2 is not valid JSON"),
         ("twice", format!("{text}{text}").into(), "is a second header, but a file must contain only one run"),
@@ -112,7 +112,7 @@ fn unreadable_files_produce_a_one_line_error() {
     for (name, content, sentence) in files {
         let path = cli.file(name, content);
         for command in ["check", "log"] {
-            let Ran { code, err, .. } = cli.run(&[command, &path]);
+            let CliOutput { code, err, .. } = cli.run(&[command, &path]);
             assert_eq!(code, 2, "{name}: {err}");
             assert!(err.contains(&path) && err.contains(sentence), "{name}: {err}");
             assert_eq!(err.lines().count(), 1, "{name}: {err}");
@@ -120,7 +120,7 @@ fn unreadable_files_produce_a_one_line_error() {
     }
     for (path, sentence) in [("nowhere.jsonl", "nowhere.jsonl does not exist"), (".", ". is a directory")] {
         for command in ["check", "log"] {
-            let Ran { code, err, .. } = cli.run(&[command, path]);
+            let CliOutput { code, err, .. } = cli.run(&[command, path]);
             assert_eq!((code, err.lines().count()), (2, 1), "{err}");
             assert!(err.contains(sentence), "{err}");
         }
@@ -130,18 +130,18 @@ fn unreadable_files_produce_a_one_line_error() {
 #[test]
 fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     let cli = Cli::new();
-    let (text, broken) = (good().text(), bad().text());
+    let (text, broken) = (passing_trace().text(), failing_trace().text());
     let lines = text.lines().count();
     let whole_line = cli.file("whole_line.jsonl", text.rsplit_once("{").expect("a last line").0);
-    let middle = cli.file("middle.jsonl", cut(&text, 20));
-    let no_newline = cli.file("no_newline.jsonl", cut(&text, 1));
+    let middle = cli.file("middle.jsonl", truncate(&text, 20));
+    let no_newline = cli.file("no_newline.jsonl", truncate(&text, 1));
     let header = cli.file("header.jsonl", &text[..30]);
     let no_events = cli.file("no_events.jsonl", text.split_inclusive('\n').next().expect("a header"));
-    let fails = cli.file("fails.jsonl", cut(&broken, 20));
+    let fails = cli.file("fails.jsonl", truncate(&broken, 20));
     let mut bytes = text.clone().into_bytes();
     bytes.extend_from_slice(b"{\"node\":\"\xc3");
     let letter = cli.file("letter.jsonl", bytes);
-    let Ran { code, err, out } = cli.run(&["check", &middle]);
+    let CliOutput { code, err, out } = cli.run(&["check", &middle]);
     assert_eq!(code, 3);
     assert!(
         err.contains(&format!("middle.jsonl: line {lines} is cut off, so the trace is truncated")),
@@ -151,11 +151,11 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     assert_eq!(cli.run(&["check", &whole_line]).code, 3, "no RunEnd");
     assert_eq!(cli.run(&["check", &no_newline]).code, 0, "only the newline is missing");
     assert_eq!(cli.run(&["check", &header]).code, 3);
-    let Ran { code, err, out } = cli.run(&["check", &no_events]);
+    let CliOutput { code, err, out } = cli.run(&["check", &no_events]);
     assert_eq!((code, out.lines().count()), (3, 1), "{out}");
     assert!(err.contains("the file contains only a header: the run recorded no events"), "{err}");
     assert_eq!(cli.run(&["check", &letter]).code, 3);
-    let Ran { code, out, .. } = cli.run(&["check", &fails]);
+    let CliOutput { code, out, .. } = cli.run(&["check", &fails]);
     assert_eq!(code, 1, "a truncated trace can still fail");
     assert!(out.contains("s2 voted twice"), "{out}");
     assert_eq!(cli.run(&["log", &middle]).code, 3);
@@ -167,10 +167,10 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
 #[test]
 fn wrong_clocks_are_reported_with_their_line() {
     let cli = Cli::new();
-    let mut script = good();
+    let mut script = passing_trace();
     script.records[4].clock = Some(vec![(Node::from(s(9)), 4)]);
     let path = cli.file("clock.jsonl", script.text());
-    let Ran { code, out, .. } = cli.run(&["check", &path]);
+    let CliOutput { code, out, .. } = cli.run(&["check", &path]);
     assert_eq!(code, 1);
     assert!(out.contains("clock.jsonl, line 6:\nT3 The vector clock of s1#3 contains"), "{out}");
 }
@@ -178,8 +178,8 @@ fn wrong_clocks_are_reported_with_their_line() {
 #[test]
 fn log_hides_heartbeats() {
     let cli = Cli::new();
-    let path = cli.file("good.jsonl", good().text());
-    let Ran { code, out, .. } = cli.run(&["log", &path]);
+    let path = cli.file("good.jsonl", passing_trace().text());
+    let CliOutput { code, out, .. } = cli.run(&["log", &path]);
     assert_eq!(code, 0);
     assert!(out.contains("LEADER t1") && !out.contains("AppendRequest"), "{out}");
     assert!(out.contains("(2 heartbeat records are hidden; use --all to show them)"), "{out}");
@@ -195,7 +195,7 @@ fn log_hides_heartbeats() {
     for wrong in [["--node", "s0x"], ["--trace", "xtrace"], ["--from", "soon"], ["--to", "-1"]] {
         assert_eq!(cli.run(&[&["log"], &wrong[..], &[&path]].concat()).code, 2, "{wrong:?}");
     }
-    assert!(cli.run_with_input(&["log", "-"], &good().text()).out.contains("LEADER t1"));
+    assert!(cli.run_with_input(&["log", "-"], &passing_trace().text()).out.contains("LEADER t1"));
 }
 
 #[test]
@@ -213,16 +213,16 @@ fn log_shows_clients_as_rows() {
 #[test]
 fn rules_are_listed_and_explained() {
     let cli = Cli::new();
-    let Ran { code, out, .. } = cli.run(&["rules"]);
+    let CliOutput { code, out, .. } = cli.run(&["rules"]);
     assert_eq!(code, 0);
     for info in rules() {
         assert!(out.contains(&format!("{:<4} lab {}", info.id, info.lab)), "{out}");
-        let Ran { code, out, err } = cli.run(&["explain", &info.id.to_lowercase()]);
+        let CliOutput { code, out, err } = cli.run(&["explain", &info.id.to_lowercase()]);
         assert_eq!(code, 0, "{err}");
         assert!(out.contains("Violation: ") && out.contains("\n>"), "{out}");
         assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     }
-    let Ran { code, err, .. } = cli.run(&["explain", "E11"]);
+    let CliOutput { code, err, .. } = cli.run(&["explain", "E11"]);
     assert_eq!(code, 2);
     assert!(err.contains("unknown rule `E11`; did you mean E1, "), "{err}");
 }

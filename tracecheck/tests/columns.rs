@@ -1,6 +1,6 @@
 //! The printed columns and explanations.
 
-use crate::cases::{all, broken};
+use crate::cases::{all, violating_trace};
 use crate::script::{Script, c, done, get, op, put, s, value};
 use std::collections::BTreeMap;
 use tracecheck::columns::Table;
@@ -161,7 +161,7 @@ fn service_events_have_phrases() {
     assert_eq!(words, expected);
 }
 
-/// Clients have columns if all nodes are shown. In a table of servers they appear as rows, if requested.
+/// Clients get columns when all nodes are shown. In a servers-only table, they can be shown as rows instead.
 #[test]
 fn clients_appear_as_columns_or_rows() {
     let mut script = Script::clerk();
@@ -240,7 +240,7 @@ fn colour_does_not_change_the_text() {
 
 #[test]
 fn violations_are_explained() {
-    let script = broken("E3");
+    let script = violating_trace("E3");
     let (_, verdicts) = judge_text(&script.text()).expect("the script is a valid trace");
     let Some(Verdict::Fail(violation)) = verdicts.get("E3") else { panic!("E3 does not fail") };
     let text = explain_violation(violation, |at| script.records.iter().find(|record| record.at == at));

@@ -1,4 +1,4 @@
-//! Runs the program on the files of a test.
+//! Runs the `tracecheck` binary on files that a test creates.
 
 use std::fs;
 use std::io::Write;
@@ -12,13 +12,13 @@ pub(crate) struct Cli {
 }
 
 /// The exit code and output of the program.
-pub(crate) struct Ran {
+pub(crate) struct CliOutput {
     pub(crate) code: i32,
     pub(crate) out: String,
     pub(crate) err: String,
 }
 
-impl Ran {
+impl CliOutput {
     /// Returns the JSON value of each line.
     pub(crate) fn json(&self) -> Vec<serde_json::Value> {
         self.out.lines().map(|line| serde_json::from_str(line).expect("each line is valid JSON")).collect()
@@ -42,11 +42,11 @@ impl Cli {
         command
     }
 
-    pub(crate) fn run(&self, args: &[&str]) -> Ran {
-        Cli::ran(&self.command(args).output().expect("the program runs"))
+    pub(crate) fn run(&self, args: &[&str]) -> CliOutput {
+        Cli::parse_output(&self.command(args).output().expect("the program runs"))
     }
 
-    pub(crate) fn run_with_input(&self, args: &[&str], input: &str) -> Ran {
+    pub(crate) fn run_with_input(&self, args: &[&str], input: &str) -> CliOutput {
         let mut command = self.command(args);
         let mut child = command
             .stdin(Stdio::piped())
@@ -55,12 +55,12 @@ impl Cli {
             .spawn()
             .expect("the program runs");
         child.stdin.take().expect("piped").write_all(input.as_bytes()).expect("the program reads its input");
-        Cli::ran(&child.wait_with_output().expect("the program exits"))
+        Cli::parse_output(&child.wait_with_output().expect("the program exits"))
     }
 
-    fn ran(output: &Output) -> Ran {
+    fn parse_output(output: &Output) -> CliOutput {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let ran = Ran {
+        let ran = CliOutput {
             code: output.status.code().expect("the program was not killed by a signal"),
             out: text(&output.stdout),
             err: text(&output.stderr),

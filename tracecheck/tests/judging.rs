@@ -75,7 +75,7 @@ fn each_rule_keeps_its_first_violation() {
     assert_eq!(verdicts.failed().map(|one| one.rule.id).collect::<Vec<_>>(), ["S3", "E6"]);
 }
 
-/// A judge that sees every record as it happens has every cause in time.
+/// An online judge sees every cause before its effect, so a missing cause is an immediate failure.
 #[test]
 fn missing_causes_fail_immediately_online() {
     let mut script = Script::started(3);
@@ -87,7 +87,7 @@ fn missing_causes_fail_immediately_online() {
     assert_eq!((found[0].rule.id, found[0].witnesses[0].at), ("T2", recv));
 }
 
-/// A judge that receives every record as it is created always has the cause before the effect.
+/// A gap in the sequence numbers fails T1 and makes every other rule unknown.
 #[test]
 fn gaps_make_every_rule_unknown() {
     let script = Script::started(3).skip(s(3), 1).election(1, 2, 1).heartbeat(1, 3, 1).end();
@@ -100,7 +100,7 @@ fn gaps_make_every_rule_unknown() {
     }
 }
 
-/// Whatever happens to the bytes of a trace, the result is verdicts or an error.
+/// However a trace's bytes are corrupted, the result is either verdicts or an error.
 #[test]
 fn arbitrary_input_does_not_panic() {
     let mut state = 7_u64;
@@ -159,7 +159,7 @@ fn arbitrary_stamps_do_not_panic() {
 
 /// A restarted server applies a long log in one step, before its service executes any of it.
 #[test]
-fn long_logs_may_be_applied_in_one_step() {
+fn long_logs_can_be_applied_in_one_step() {
     let mut script = Script::coordinated();
     let (last, call) = (1_500, put("x", "a"));
     script.each(2..=last, |script, index| script.apply(1, index, index));

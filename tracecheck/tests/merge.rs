@@ -1,6 +1,6 @@
 //! `tracecheck check --merge`: the files of one run, one per process.
 
-use crate::command::{Cli, Ran};
+use crate::command::{Cli, CliOutput};
 use crate::script::{Script, s};
 use std::collections::BTreeMap;
 use tracecheck::schema::{Header, Node, Record, RunId, write_header, write_record};
@@ -25,7 +25,7 @@ fn split(cli: &Cli, script: &Script) -> Vec<String> {
     processes.into_iter().map(file).collect()
 }
 
-fn merge(cli: &Cli, files: &[String], more: &[&str]) -> Ran {
+fn merge(cli: &Cli, files: &[String], more: &[&str]) -> CliOutput {
     let mut args = vec!["check", "--merge"];
     args.extend(more);
     args.extend(files.iter().map(String::as_str));
@@ -47,7 +47,7 @@ fn files_of_one_run_are_judged_together() {
     let mut files = split(&cli, &script.heartbeat(1, 2, 1).learn(2, 1, &[(1, 1, 0)]).end());
     for _ in 0..files.len() {
         files.rotate_left(1);
-        let Ran { code, out, err } = merge(&cli, &files, &[]);
+        let CliOutput { code, out, err } = merge(&cli, &files, &[]);
         assert_eq!((code, err.as_str()), (0, ""), "{out}");
         assert!(out.contains("L3  pass            2") && out.contains("L4  pass            1"), "{out}");
     }
@@ -58,7 +58,7 @@ fn files_of_one_run_are_judged_together() {
 fn violations_are_reported_with_their_file() {
     let cli = Cli::new();
     let files = split(&cli, &Script::led().write(1, &[(1, 1, 0)]).commit(1, 1, &[(1, 1, 0)]).end());
-    let Ran { code, out, .. } = merge(&cli, &files, &[]);
+    let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 1);
     assert!(out.contains("s1-1.jsonl, line 12:\nL3 s1 committed entry 1"), "{out}");
     let values = merge(&cli, &files, &["--format", "json"]).json();
@@ -84,26 +84,26 @@ fn headers_must_agree() {
         let mut header = script.header.clone();
         change(&mut header);
         let other = cli.file("other.jsonl", text(&header, []));
-        let Ran { code, err, .. } = cli.run(&["check", "--merge", &first, &other]);
+        let CliOutput { code, err, .. } = cli.run(&["check", "--merge", &first, &other]);
         assert_eq!((code, err.lines().count()), (2, 1), "{err}");
         assert!(err.contains(&format!("other.jsonl: its {what} differs from that of")), "{err}");
     }
-    let Ran { code, err, .. } = cli.run(&["check", "--merge", &first, "nowhere.jsonl"]);
+    let CliOutput { code, err, .. } = cli.run(&["check", "--merge", &first, "nowhere.jsonl"]);
     assert_eq!(code, 2, "{err}");
 }
 
-/// The records of a killed process are sufficient if nothing depends on the missing ones.
+/// A killed process's file is sufficient if nothing depends on its missing records.
 #[test]
 fn files_of_killed_processes_may_be_incomplete() {
     let cli = Cli::new();
     let files = split(&cli, &killed());
     let first = files.iter().position(|path| path.ends_with("s1-1.jsonl")).expect("s1 has a first file");
-    let Ran { code, out, .. } = merge(&cli, &files, &[]);
+    let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 0, "{out}");
-    // The last line was cut off without any other sign.
+    // The file ends with a truncated line, but no complete record is missing.
     let content = std::fs::read_to_string(&files[first]).expect("the file exists");
     cli.file("s1-1.jsonl", format!("{content}{{\"node\":\"s1\",\"inc\""));
-    let Ran { code, out, err } = merge(&cli, &files, &[]);
+    let CliOutput { code, out, err } = merge(&cli, &files, &[]);
     assert_eq!(code, 0, "{out}");
     assert!(err.contains("is incomplete: its process was killed while writing it"), "{err}");
     // Now the records of messages that s2 received are missing. Rules that depend on them are unknown, and none fails.
@@ -112,13 +112,13 @@ fn files_of_killed_processes_may_be_incomplete() {
         "s1-1.jsonl",
         format!("{}\n{}", lines[..lines.len() - 3].join("\n"), &lines[lines.len() - 3][..30]),
     );
-    let Ran { code, out, .. } = merge(&cli, &files, &[]);
+    let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 3, "{out}");
     assert!(out.contains("T2  unknown") && out.contains("L4  unknown") && out.contains("E4  pass"), "{out}");
     assert!(!out.contains("FAIL"), "{out}");
     // A process that was killed immediately wrote nothing.
     cli.file("s1-1.jsonl", "");
-    let Ran { code, out, err } = merge(&cli, &files, &[]);
+    let CliOutput { code, out, err } = merge(&cli, &files, &[]);
     assert_eq!(code, 3, "{out}");
     assert!(err.contains("has no complete header") && !out.contains("FAIL"), "{err}{out}");
 }
@@ -132,7 +132,7 @@ fn several_files_produce_one_page() {
     for command in ["view", "export"] {
         let mut args = vec![command, "--output", &page];
         args.extend(files.iter().map(String::as_str));
-        let Ran { code, out, err } = cli.run(&args);
+        let CliOutput { code, out, err } = cli.run(&args);
         assert_eq!(code, 0, "{out}{err}");
         let all = killed().records.len();
         assert!(out.contains(&format!(" {all} events")), "expected {all} events: {out}");
@@ -151,7 +151,7 @@ fn unrecorded_writes_on_disk_are_not_violations() {
         1,
         "in a single file, no record can have been lost"
     );
-    let Ran { code, out, .. } = merge(&cli, &split(&cli, &script), &[]);
+    let CliOutput { code, out, .. } = merge(&cli, &split(&cli, &script), &[]);
     assert_eq!(code, 3, "{out}");
     assert!(out.contains("L9  unknown") && !out.contains("FAIL"), "{out}");
 }
@@ -162,7 +162,7 @@ fn runs_without_the_controller_are_truncated() {
     let cli = Cli::new();
     let files: Vec<String> =
         split(&cli, &killed()).into_iter().filter(|path| !path.contains("run-")).collect();
-    let Ran { code, out, .. } = merge(&cli, &files, &["--quiet"]);
+    let CliOutput { code, out, .. } = merge(&cli, &files, &["--quiet"]);
     assert_eq!(code, 3);
     assert!(out.contains("the trace ends without RunEnd"), "{out}");
 }

@@ -3,7 +3,7 @@
 use crate::cases::all;
 use crate::script::{FRESH, Script, s};
 use tracecheck::judge_text;
-use tracecheck::order::{Admission, Oddity, Order};
+use tracecheck::order::{Admission, Order, StampError};
 use tracecheck::schema::{Kind, Node, Record, Stamp};
 use tracecheck::sequence::Sequencer;
 
@@ -76,7 +76,7 @@ fn clocks_agree_with_reachability() {
         }
         for record in records {
             for node in order.nodes() {
-                // Returns the node's first record that is this one, or that happened after it.
+                // Finds the node's first record that is either this record or happened after it.
                 let after = |other: &&Record| {
                     other.at.node == node
                         && (other.at == record.at || order.happens_before(record.at, other.at))
@@ -94,13 +94,13 @@ fn stamps_out_of_sequence_are_classified() {
     let node = Node::from(s(1));
     let mut admit = |inc, seq| order.admit(Stamp { node, inc, seq }, None).oddity;
     assert_eq!(admit(1, 1), None);
-    assert_eq!(admit(1, 1), Some(Oddity::Repeated));
-    assert_eq!(admit(1, 4), Some(Oddity::Gap { after: 1 }));
-    assert_eq!(admit(3, 1), Some(Oddity::MissingIncarnation { after: 1 }));
-    assert_eq!(admit(2, 1), Some(Oddity::Repeated));
-    assert_eq!(admit(4, 0), Some(Oddity::Repeated));
-    assert_eq!(admit(4, u64::MAX), Some(Oddity::Gap { after: 0 }));
-    assert_eq!(admit(u32::MAX, u64::MAX), Some(Oddity::MissingIncarnation { after: 4 }));
+    assert_eq!(admit(1, 1), Some(StampError::Repeated));
+    assert_eq!(admit(1, 4), Some(StampError::Gap { after: 1 }));
+    assert_eq!(admit(3, 1), Some(StampError::MissingIncarnation { after: 1 }));
+    assert_eq!(admit(2, 1), Some(StampError::Repeated));
+    assert_eq!(admit(4, 0), Some(StampError::Repeated));
+    assert_eq!(admit(4, u64::MAX), Some(StampError::Gap { after: 0 }));
+    assert_eq!(admit(u32::MAX, u64::MAX), Some(StampError::MissingIncarnation { after: 4 }));
     assert!(!order.contains(Stamp { node, inc: 1, seq: 3 }), "the order contains a missing record");
     let missing = Stamp { node, inc: 9, seq: 1 };
     let Admission { missing: found, .. } =
@@ -112,8 +112,8 @@ fn stamps_out_of_sequence_are_classified() {
 #[test]
 fn the_order_of_lines_does_not_matter() {
     for case in all() {
-        // A repeated line is wrong because of its position. Concurrent client operations keep the order in which they
-        // were recorded, which no message determines.
+        // A repeated line is only wrong because of its position. Concurrent client operations are ordered by when they
+        // were recorded, not by any message.
         if case.name == "a repeated line" || ["C1", "K6"].contains(&case.rule) {
             continue;
         }

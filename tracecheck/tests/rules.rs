@@ -1,6 +1,6 @@
 //! Every case of every rule, and requirements for the catalogue.
 
-use crate::cases::{Case, Expect, all, broken};
+use crate::cases::{Case, Expect, all, violating_trace};
 use crate::script::Script;
 use std::collections::BTreeSet;
 use tracecheck::{End, Judge, Verdict, Verdicts, judge_text, rule, rules};
@@ -33,7 +33,7 @@ fn describe(verdict: Option<&Verdict>) -> String {
     }
 }
 
-fn agrees(expect: &Expect, verdict: Option<&Verdict>) -> bool {
+fn is_expected(expect: &Expect, verdict: Option<&Verdict>) -> bool {
     match (expect, verdict) {
         (Expect::Pass(met), Some(Verdict::Pass(found))) => met == found,
         (Expect::Vacuous, Some(Verdict::Vacuous)) => true,
@@ -52,7 +52,7 @@ fn every_case_has_the_expected_verdict() {
     let mut wrong = Vec::new();
     for Case { rule, name, script, expect } in all() {
         let verdicts = judge_file(&script);
-        if !agrees(&expect, verdicts.get(rule)) {
+        if !is_expected(&expect, verdicts.get(rule)) {
             wrong
                 .push(format!("{rule}, {name}:\n  want {expect:?}\n  got  {}", describe(verdicts.get(rule))));
         }
@@ -70,9 +70,9 @@ fn online_and_offline_verdicts_agree() {
     }
 }
 
-/// Cases that also violate a second rule. If a disk loses its term or vote, the server violates the rules about these
-/// as well, and a server whose entry changed has replaced it.
-const ALSO: [(&str, &str); 4] = [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11")];
+/// Pairs of rules that a single case may violate together. A server whose disk loses its term or vote also violates the
+/// term and vote rules, and a server whose entry changed has also replaced that entry.
+const OVERLAPPING_RULES: [(&str, &str); 4] = [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11")];
 
 /// A failing trace violates only its own rule.
 #[test]
@@ -80,7 +80,7 @@ fn failing_traces_violate_only_their_own_rule() {
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let verdicts = judge(&script, Some(rule));
         assert!(verdicts.get(rule).is_none(), "{rule} was judged although it is disabled");
-        let alone = |one: &&tracecheck::Violation| !ALSO.contains(&(rule, one.rule.id));
+        let alone = |one: &&tracecheck::Violation| !OVERLAPPING_RULES.contains(&(rule, one.rule.id));
         let others: Vec<String> = verdicts.failed().filter(alone).map(ToString::to_string).collect();
         assert!(others.is_empty(), "{rule}, {name}: also {others:?}");
     }
@@ -119,7 +119,7 @@ fn violations_are_returned_as_soon_as_they_are_complete() {
     }
 }
 
-/// Distinguishes violations that lose data from others, because they cost students more points.
+/// Violations that lose data are flagged, because they cost students more points.
 #[test]
 fn violations_indicate_whether_data_can_be_lost() {
     let loses = |rule: &str, name: &str| {
@@ -171,7 +171,7 @@ fn every_rule_has_traces_that_pass_fail_and_are_unknown() {
 #[test]
 fn every_example_violates_its_rule_and_no_other() {
     for info in rules() {
-        let text = broken(info.id).text();
+        let text = violating_trace(info.id).text();
         if std::env::var_os("UPDATE_EXAMPLES").is_some() {
             let path = format!("{}/src/rules/examples/{}.jsonl", env!("CARGO_MANIFEST_DIR"), info.id);
             std::fs::write(&path, &text).expect("the example can be written");

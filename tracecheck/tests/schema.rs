@@ -1,4 +1,4 @@
-//! Lines of the trace format: they are equal after they have been written and read.
+//! Round-trip tests for the trace format.
 
 use crate::script::{FRESH, Script, s};
 use std::collections::BTreeSet;
@@ -84,7 +84,7 @@ fn every_event() -> Vec<Event> {
     events
 }
 
-/// Returns events of clients and the service, with every call, every outcome and every kind of message.
+/// Returns client and service events that cover every call, outcome and kind of message.
 fn service_events() -> Vec<Event> {
     let (server_id, op) = (s(1), Op { client_id: 100_000, op_id: 1_000_000 });
     let absurd = Op { client_id: u32::MAX, op_id: u64::MAX };

@@ -1,6 +1,6 @@
 //! `tracecheck stats`.
 
-use crate::command::{Cli, Ran};
+use crate::command::{Cli, CliOutput};
 use crate::script::{FRESH, Script, done, op, put, s};
 use tracecheck::schema::{Event, Kind, KvOutcome, Node, State};
 
@@ -20,7 +20,7 @@ fn run() -> Script {
 fn stats_are_printed_as_text() {
     let cli = Cli::new();
     let path = cli.file("run.jsonl", run().text());
-    let Ran { code, out, err } = cli.run(&["stats", &path]);
+    let CliOutput { code, out, err } = cli.run(&["stats", &path]);
     assert_eq!((code, err.as_str()), (0, ""));
     assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     let expected = "
@@ -60,7 +60,7 @@ fn stats_include_clients() {
     script.answer_forward(1, 2, first).answers(first, &call, 2, done());
     script.invoke(op(1, 2), &call).back(op(1, 2), KvOutcome::Unknown {}).read_point(1, 2);
     let path = cli.file("clients.jsonl", script.closed().text());
-    let Ran { code, out, .. } = cli.run(&["stats", &path]);
+    let CliOutput { code, out, .. } = cli.run(&["stats", &path]);
     assert_eq!(code, 0);
     for line in [
         "  operations 2 by 1 client: 1 succeeded, 0 failed, 1 unknown\n",
@@ -100,17 +100,17 @@ fn incomplete_and_unreadable_traces_are_reported() {
     let cut = cli.file("cut.jsonl", &text[..text.len() - 20]);
     let broken = cli.file("broken.jsonl", text.replace("CoordFail", "CoordNap"));
     let empty = cli.file("empty.jsonl", Script::of(3).text());
-    let Ran { code, out, err } = cli.run(&["stats", &cut]);
+    let CliOutput { code, out, err } = cli.run(&["stats", &cut]);
     assert_eq!(code, 3);
     assert!(err.contains("is cut off") && out.contains("the trace has no RunEnd"), "{err}{out}");
-    let Ran { code, err, .. } = cli.run(&["stats", &broken]);
+    let CliOutput { code, err, .. } = cli.run(&["stats", &broken]);
     assert_eq!((code, err.lines().count()), (2, 1), "{err}");
-    let Ran { code, out, .. } = cli.run(&["stats", &empty]);
+    let CliOutput { code, out, .. } = cli.run(&["stats", &empty]);
     assert_eq!(code, 0);
     assert!(out.contains("applied    nothing") && !out.contains("leader     term"), "{out}");
     assert_eq!(cli.run(&["stats", "nowhere.jsonl"]).code, 2);
     assert_eq!(cli.run(&["stats"]).code, 2);
-    let Ran { code, out, .. } = cli.run_with_input(&["stats", "-"], &text);
+    let CliOutput { code, out, .. } = cli.run_with_input(&["stats", "-"], &text);
     assert_eq!(code, 0);
     assert!(out.starts_with("standard input: run example, seed 1\n"), "{out}");
 }

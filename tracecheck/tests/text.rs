@@ -7,8 +7,8 @@ use rand_pcg::Pcg64Mcg;
 use std::io::{BufReader, Read};
 use tracecheck::text::{Text, decode};
 
-/// Returns a text as different programs save it.
-pub(crate) fn saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
+/// Returns `text` in each encoding that common programs save it in.
+pub(crate) fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| {
         format!("{mark}{text}").encode_utf16().flat_map(bytes).collect::<Vec<u8>>()
     };
@@ -32,7 +32,7 @@ fn every_encoding_produces_the_same_text() {
         let count = random.random_range(0..40);
         let text: String = (0..count).map(|_| letters[random.random_range(0..letters.len())]).collect();
         let text = format!("x{text}");
-        for (name, bytes) in saved(&text).into_iter().take(6) {
+        for (name, bytes) in encodings(&text).into_iter().take(6) {
             // The bytes may arrive in parts of any size.
             let mut input = Text::new(BufReader::with_capacity(random.random_range(1..9), &bytes[..]));
             let mut found = String::new();
@@ -44,7 +44,7 @@ fn every_encoding_produces_the_same_text() {
 }
 
 #[test]
-fn other_bytes_are_refused_with_their_line() {
+fn invalid_bytes_are_rejected_with_a_line_number() {
     for bytes in [&b"a\nb\ncaf\xe9\n"[..], b"\xff\xfea\0\n\0b\0\n\0\0\xdc\n\0"] {
         let error = decode(bytes).expect_err("the bytes are not valid text").to_string();
         assert!(error.starts_with("line 3 is not valid UTF-8 or UTF-16"), "{error}");
@@ -64,12 +64,12 @@ fn histories_and_traces_are_read_in_every_encoding() {
         ("linearizable", good, 0),
         ("linearizable", &bad, 1),
     ] {
-        for (name, bytes) in saved(text) {
+        for (name, bytes) in encodings(text) {
             let ran = cli.run(&[command, &cli.file("file", bytes)]);
             assert_eq!((ran.code, ran.err.as_str()), (code, ""), "{command}, {name}: {}", ran.out);
         }
     }
-    let (_, half) = saved(&trace).swap_remove(2);
+    let (_, half) = encodings(&trace).swap_remove(2);
     let ran = cli.run(&["check", &cli.file("half", &half[..half.len() - 31])]);
     assert_eq!(ran.code, 3, "{}", ran.err);
 }

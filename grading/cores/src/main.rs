@@ -2,7 +2,7 @@
 //! like `raft`'s test program with the same arguments, but builds in a fraction of the time. It is built once per
 //! submission.
 
-// The exploration itself belongs to the tests. This program only needs its replies.
+// The exploration logic belongs to the tests. This program only needs its replies.
 #[allow(dead_code, reason = "only the test program uses the rest")]
 #[path = "../../../raft/tests/labs/explore/engine/mod.rs"]
 mod explore;

@@ -2,15 +2,15 @@
 
 use crate::cli::AdjustArguments;
 use crate::kit::Kit;
-use crate::people::{self, Added, Adjustment, Adjustments};
-use crate::record::{Points, lab, number};
+use crate::people::{self, Adjustment, Adjustments, AppendOutcome};
+use crate::record::{Points, format_points, lab};
 use crate::store::Store;
 use crate::{show, summary};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-/// The name for the total of all parts.
+/// The pseudo-part name that refers to the overall total.
 const TOTAL: &str = "total";
 
 /// Runs the command.
@@ -19,23 +19,23 @@ const TOTAL: &str = "total";
 /// Returns an error if the student or part is unknown or the points are not a number.
 pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    // The name of a group stands for all its members.
+    // A group name refers to all of its members.
     let ids: Vec<String> =
         show::rows(&store, &arguments.student)?.into_iter().map(|row| row.member.id).collect();
-    let parts: BTreeSet<String> = Kit::here()?.list.parts.into_iter().map(|part| part.lab).collect();
+    let parts: BTreeSet<String> = Kit::discover()?.list.parts.into_iter().map(|part| part.lab).collect();
     // Points can also be given for a whole lab.
     let labs = parts.iter().map(|part| lab(part).to_owned());
     let parts: Vec<String> = parts.iter().cloned().chain(labs).collect();
     let part = arguments.part.to_lowercase();
-    let points = people::points(&arguments.points).map_err(CliError::usage)?;
+    let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;
     let mut known = None;
     for id in &ids {
         let new =
             Adjustment { id: id.clone(), part: part.clone(), points, why: arguments.why.clone(), date: None };
         new.check(&ids, &parts).map_err(CliError::usage)?;
-        match Adjustments::append(&store.place, new).map_err(CliError::usage)? {
-            Added::Known(one) => known = Some(one),
-            Added::New => {}
+        match Adjustments::append(&store.path, new).map_err(CliError::usage)? {
+            AppendOutcome::Duplicate(one) => known = Some(one),
+            AppendOutcome::New => {}
         }
     }
     let book = summary::write(&store)?;
@@ -50,9 +50,12 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     let name = if part == TOTAL { "" } else { &part };
     for row in book.rows.iter().filter(|row| ids.contains(&row.member.id)) {
         let Points { points, open, .. } = row.points(name);
-        let open =
-            if open > 0.0 { format!("; {} points are not graded yet", number(open)) } else { String::new() };
-        say!("{} now has {} points for {part}{open}.", row.member.shown(), number(points));
+        let open = if open > 0.0 {
+            format!("; {} points are not graded yet", format_points(open))
+        } else {
+            String::new()
+        };
+        say!("{} now has {} points for {part}{open}.", row.member.display_name(), format_points(points));
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -29,9 +29,9 @@ use std::process::ExitCode;
 /// See [`CliError`].
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let kit = files::of_workspace(&Workspace::here()?.root).map_err(CliError::failed)?;
-    let paths = files::paths_below(&store.place).map_err(CliError::failed)?;
-    let grades = files::read(&store.place, paths).map_err(CliError::failed)?;
+    let kit = files::read_workspace(&Workspace::current()?.root).map_err(CliError::failed)?;
+    let paths = files::paths_below(&store.path).map_err(CliError::failed)?;
+    let grades = files::read(&store.path, paths).map_err(CliError::failed)?;
     let place = &arguments.file;
     write(place, &[("grades", &grades), ("kit", &kit)])
         .map_err(|why| CliError::failed(format!("cannot write {}: {why}", place.display())))?;
@@ -59,7 +59,7 @@ fn write(place: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
 }
 
 /// Unpacks an archive into the folder and opens its grades.
-fn unpacked(file: &Path, folder: &Path) -> Result<Store, CliError> {
+fn unpack(file: &Path, folder: &Path) -> Result<Store, CliError> {
     let unreadable = |why: std::io::Error| {
         CliError::usage(format!(
             "{} is not an archive written by `cargo grade archive`: {why}",
@@ -82,19 +82,18 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
     let folder = tempfile::tempdir()
         .map_err(|why| CliError::failed(format!("cannot create a temporary folder: {why}")))?;
-    let old = if class.is_dir() { Store::open(class)? } else { unpacked(class, folder.path())? };
-    if old.place.canonicalize().is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new)) {
+    let old = if class.is_dir() { Store::open(class)? } else { unpack(class, folder.path())? };
+    if old.path.canonicalize().is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new)) {
         return Err(CliError::usage(
-            "a rehearsal must not overwrite the existing grades. Name another folder \
-            with --out",
+            "a rehearsal must not overwrite the existing grades. Choose a different folder with --out",
         ));
     }
     let new = Store::create(&arguments.out)?;
     // Only the kit should differ from the original run.
     for name in [PEOPLE, RUBRIC, people::ADJUSTMENTS, decisions::FILE] {
-        let file = naming::file(&old.place, name).map_err(CliError::usage)?;
+        let file = naming::find_file(&old.path, name).map_err(CliError::usage)?;
         if let Some(Ok(bytes)) = file.map(std::fs::read) {
-            new.write(&new.place.join(name), &bytes)?;
+            new.write(&new.path.join(name), &bytes)?;
         }
     }
     let options = Options {
@@ -103,7 +102,7 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
         sandbox: arguments.sandbox,
         ..Options::default()
     };
-    let book = Regrade::of(&old, &old.students()?)?.grade(&new, options)?;
+    let book = Regrade::load(&old, &old.students()?)?.grade(&new, options)?;
     summary::report(&new, &book);
     let mut before = Gradebook::load(&old)?;
     if !arguments.part.is_empty() {

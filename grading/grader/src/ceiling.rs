@@ -1,15 +1,15 @@
 //! Limits the points of a part whose code can lose acknowledged data.
 //!
-//! - A part has a ceiling, half of its points by default, as soon as one of its tests reveals such a bug. A store that
+//! - A part is capped, by default at half of its points, as soon as one of its tests reveals such a bug. A store that
 //!   loses acknowledged writes is unusable, yet a single test out of 25 may be the only one that triggers the bug.
 //! - Each cause counts only in the first part that reveals it. Later parts build on the same code, and no student
 //!   should be penalized twice for one bug.
 
-use crate::record::{Ceiling, PartResult, Status, Student, number};
+use crate::record::{Ceiling, PartResult, Status, Student, format_points};
 use std::collections::BTreeSet;
 
-/// The default share of a part's points that remains.
-const SHARE: f64 = 0.5;
+/// The fraction of a part's points that a student can still earn by default.
+const DEFAULT_CEILING_FRACTION: f64 = 0.5;
 
 impl Student {
     /// Sets the ceilings of all parts from their results. `share` is the course's setting, if any.
@@ -19,20 +19,21 @@ impl Student {
             let shows = part.results.iter().filter(|one| one.status == Status::Failed && one.loses_data);
             let new: Vec<_> = shows.filter(|one| !known.contains(&one.cause)).cloned().collect();
             let most: f64 = part.results.iter().map(|one| one.worth).sum();
-            let ceiling = |test: String| Ceiling { points: most * share.unwrap_or(SHARE), test };
+            let ceiling =
+                |test: String| Ceiling { points: most * share.unwrap_or(DEFAULT_CEILING_FRACTION), test };
             part.ceiling =
                 new.first().map(|first| ceiling(first.test.clone())).filter(|one| one.points < most);
             known.extend(new.into_iter().map(|one| one.cause));
         }
     }
 
-    /// Returns a sentence for the student about each part that has a ceiling. Ceilings caused by `hidden` tests are
-    /// left out.
-    pub fn ceilings(&self, hidden: &BTreeSet<String>) -> Vec<String> {
+    /// Returns a message for the student about each part that has a ceiling. Ceilings caused by `hidden` tests are
+    /// omitted.
+    pub fn ceiling_messages(&self, hidden: &BTreeSet<String>) -> Vec<String> {
         let is_shown =
             |part: &&PartResult| !part.ceiling.as_ref().is_some_and(|one| hidden.contains(&one.test));
         let parts = self.parts.iter().filter(|(_, part)| is_shown(part));
-        parts.filter_map(|(name, part)| sentence(name, part)).collect()
+        parts.filter_map(|(name, part)| ceiling_message(name, part)).collect()
     }
 
     /// Returns whether a ceiling limits the points of any part.
@@ -42,13 +43,13 @@ impl Student {
 }
 
 /// Explains why the points of this part are limited.
-pub(crate) fn sentence(name: &str, part: &PartResult) -> Option<String> {
+pub(crate) fn ceiling_message(name: &str, part: &PartResult) -> Option<String> {
     let Ceiling { points, test } = part.ceiling.as_ref()?;
     let most: f64 = part.results.iter().map(|one| one.worth).sum();
     Some(format!(
         "{name} is limited to {} of its {} points because servers running this code can lose acknowledged \
          data. See {test}.",
-        number(*points),
-        number(most)
+        format_points(*points),
+        format_points(most)
     ))
 }

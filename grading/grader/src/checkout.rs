@@ -3,7 +3,7 @@
 
 use crate::cli::CheckoutArguments;
 use crate::kit::Kit;
-use crate::prepared::Prepared;
+use crate::prepared::KitArtifacts;
 use crate::record::{Student, TestResult};
 use crate::sandbox::Sandbox;
 use crate::store::Store;
@@ -19,7 +19,7 @@ use std::process::ExitCode;
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the student is unknown or the folder is in use.
+/// Returns an error if the student is unknown or the folder is not empty.
 pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let student = show::student(&store, &arguments.student)?;
@@ -27,33 +27,33 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     let is_used = std::fs::read_dir(&place).is_ok_and(|mut entries| entries.next().is_some());
     if is_used {
         return Err(CliError::usage(format!(
-            "{} is not empty. Name another folder with --out, or delete it",
+            "{} is not empty. Choose a different folder with --out, or delete it",
             place.display()
         )));
     }
-    let kit = Kit::here()?;
-    if !Prepared::judge_of(&kit).is_file() {
+    let kit = Kit::discover()?;
+    if !KitArtifacts::judge_path(&kit).is_file() {
         note!("the kit has changed since the last grading run; rebuilding it first");
         let sandbox = Sandbox::best().map_err(CliError::usage)?;
-        Prepared::of(&kit, &Workshop::free(&kit.root, &sandbox)?)?;
+        KitArtifacts::load_or_build(&kit, &Workshop::acquire(&kit.root, &sandbox)?)?;
     }
     write(&kit, &store, &student, &place)?;
-    say!("{} contains the starter with the files of {}.", place.display(), student.id);
-    if let Some(command) = student.first_problem().and_then(TestResult::again) {
+    say!("{} contains the starter code with the files submitted by {}.", place.display(), student.id);
+    if let Some(command) = student.first_problem().and_then(TestResult::replay_command) {
         let folder = place.to_string_lossy();
         say!("To reproduce the first failure:\n\n  cd {} && {command}", shell_word(&folder));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the starter with this student's files to `place`, configured so that programs run in the sandbox. Reuses what
-/// is already built there.
+/// Writes the starter with this student's files to `place`, configured so that programs run in the sandbox. Reuses
+/// existing build artifacts.
 pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, place: &Path) -> Result<(), CliError> {
     let mut own = Files::new();
     for part in student.parts.values() {
-        own.extend(store.taken(&part.files)?);
+        own.extend(store.load_files(&part.files)?);
     }
-    let mut tree = kit.fitting(&own)?.starter;
+    let mut tree = kit.for_files(&own)?.starter;
     tree.extend(own);
     std::fs::create_dir_all(place)
         .map_err(|why| CliError::usage(format!("cannot create {}: {why}", place.display())))?;
@@ -65,7 +65,10 @@ pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, place: &Path) -
     let path = serde_json::to_string(&target.to_string_lossy()).unwrap_or_default();
     std::fs::write(
         &config,
-        format!("{text}\n[build]\ntarget-dir = {path}\n{}", locked::settings(&Prepared::judge_of(kit))?),
+        format!(
+            "{text}\n[build]\ntarget-dir = {path}\n{}",
+            locked::cargo_config(&KitArtifacts::judge_path(kit))?
+        ),
     )
     .map_err(|why| CliError::failed(format!("cannot write {}: {why}", config.display())))
 }

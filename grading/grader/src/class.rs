@@ -5,18 +5,18 @@ use crate::delivery::machines;
 use crate::diff;
 use crate::dry_run;
 use crate::gradebook::{self, Gradebook};
-use crate::intake::{self, Found};
+use crate::intake::{self, ClassContents};
 use crate::kit::Kit;
 use crate::naming;
 use crate::original_tests::OriginalTests;
-use crate::people::{self, ClassList, Linked, Rubric};
-use crate::prepared::Prepared;
+use crate::people::{self, ClassList, MatchedClass, Rubric};
+use crate::prepared::KitArtifacts;
 use crate::record::Student;
 use crate::regrade::Regrade;
-use crate::seeds::{self, Choice};
-use crate::session::{Options, Ready, Work};
+use crate::seeds::{self, SeedsByPart};
+use crate::session::{Options, PreparedKit, Work};
 use crate::store::Store;
-use crate::workshop::Allowance;
+use crate::workshop::CourseLimits;
 use crate::{show, summary};
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// The optional files of a class: the class list and the course's grading rules.
+/// Names of a class's optional files: the class list and the course's grading rules.
 const CLASS_LIST: &str = "class.csv";
 const RUBRIC: &str = "rubric.toml";
 
@@ -34,65 +34,70 @@ const RUBRIC: &str = "rubric.toml";
 /// # Errors
 /// See [`CliError`].
 pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
-    let kit = Kit::here()?;
+    let kit = Kit::discover()?;
     let mut found = intake::find(&arguments.class).map_err(CliError::usage)?;
-    let list = optional(arguments.people.as_deref(), CLASS_LIST, arguments)?;
+    let list = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
     // Reports errors in the class list before anything is built.
     list.as_deref().map(ClassList::load).transpose().map_err(CliError::usage)?;
     let store = Store::planned(&arguments.out)?;
     if !arguments.dry_run {
         Store::create(&arguments.out)?;
-        machines::take_seeds(&arguments.machines, &store, arguments.is_final)?;
+        machines::import_seeds(&arguments.machines, &store, arguments.is_final)?;
     } else {
         machines::check_seeds(&arguments.machines, &store, arguments.is_final)?;
     }
-    // Unreadable grades would otherwise only stop the run at its end.
+    // Fail early: otherwise unreadable grades would not be noticed until the end of the run.
     Gradebook::load(&store)?;
-    let before = summary::written(&store)?;
+    let before = summary::load_previous(&store)?;
     let graded = store.students()?;
     let options = Options {
         parts: arguments.part.clone(),
         jobs: arguments.jobs,
-        solved: solved(arguments, &graded)?,
+        solved: last_released_part(arguments, &graded)?,
         sandbox: arguments.sandbox,
     };
-    let rubric = optional(arguments.rubric.as_deref(), RUBRIC, arguments)?;
-    // If the file has been removed, the rules of the last run still apply.
+    let rubric = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
+    // If the file has been removed, the rules from the last run still apply.
     let read = |tests: &[Listed]| match &rubric {
         Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
         None => Ok(store.read_json(gradebook::RUBRIC)?.unwrap_or_default()),
     };
     // Reports errors in the rubric before the kit is built, which takes minutes.
-    let mut tests = Prepared::in_handouts(&kit);
-    OriginalTests::of(&graded).keep(&mut tests);
+    let mut tests = KitArtifacts::tests_in_handouts(&kit);
+    OriginalTests::from_results(&graded).restore(&mut tests);
     let planned = read(&tests)?;
     if arguments.dry_run {
         options.check(&kit)?;
         return dry_run(&mut found, list.as_deref(), &planned, &kit);
     }
-    let mut ready = Ready::new(kit, options)?;
+    let mut ready = PreparedKit::new(kit, options)?;
     ready.restrict_tests(&graded);
     let mut rubric = read(&ready.prepared.listed)?;
-    ready.allowance = Allowance::of(&rubric);
+    ready.allowance = CourseLimits::from_rubric(&rubric);
     let count = rubric.seeds.unwrap_or(SEEDS);
     let seeds = match arguments.is_final {
-        true => Choice::secret(&ready.kit, &store, count)?,
-        false => Choice::open(&ready.kit, count),
+        true => SeedsByPart::secret(&ready.kit, &store, count)?,
+        false => SeedsByPart::public(&ready.kit, count),
     };
     let (list, linked) = match_submissions(&mut found, list.as_deref(), &rubric)?;
     if let Some(list) = list {
         rubric.semicolons = list.semicolons;
     }
-    Gradebook::note(&store, &rubric, &linked, &found.submissions, &ready.parts)?;
-    let submissions = machines::choose(&arguments.machines, &store, found.submissions)?;
+    Gradebook::save_class(&store, &rubric, &linked, &found.submissions, &ready.parts)?;
+    let submissions = machines::select_submissions(&arguments.machines, &store, found.submissions)?;
     let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
     diff::report(&store, &ready.grade(&store, seeds, &work)?, &before);
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints who submitted what, and the rules that the rubric sets. Everything that would stop a real run has been
-/// checked before this point.
-fn dry_run(found: &mut Found, list: Option<&Path>, rubric: &Rubric, kit: &Kit) -> Result<ExitCode, CliError> {
+/// Prints who submitted what, and the rules that the rubric sets. By this point, every check that could abort a real
+/// run has passed.
+fn dry_run(
+    found: &mut ClassContents,
+    list: Option<&Path>,
+    rubric: &Rubric,
+    kit: &Kit,
+) -> Result<ExitCode, CliError> {
     let (_, linked) = match_submissions(found, list, rubric)?;
     say!("{}", dry_run::table(found, &linked, &kit.list).trim_end());
     dry_run::rules(rubric).iter().for_each(|rule| say!("{rule}"));
@@ -101,10 +106,10 @@ fn dry_run(found: &mut Found, list: Option<&Path>, rubric: &Rubric, kit: &Kit) -
 
 /// Matches submissions to students, and prints notes about anything unusual in the class.
 fn match_submissions(
-    found: &mut Found,
+    found: &mut ClassContents,
     list: Option<&Path>,
     rubric: &Rubric,
-) -> Result<(Option<ClassList>, Linked), CliError> {
+) -> Result<(Option<ClassList>, MatchedClass), CliError> {
     rubric.notes.iter().for_each(|note| note!("{note}"));
     let zone = rubric.time_zone();
     let zoneless = found.submissions.iter_mut().map(|one| one.set_zone(&zone)).filter(|one| *one).count();
@@ -123,12 +128,12 @@ fn match_submissions(
     Ok((list, linked))
 }
 
-/// Returns the last part whose solution students know. An earlier run's `--solved` still counts: a released solution
-/// stays known.
+/// Returns the last part whose solution has been released. An earlier run's `--solved` still applies, because a release
+/// cannot be undone.
 ///
 /// # Errors
-/// Returns an error if this run would replace grades of a final run with grades from open seeds.
-pub fn solved(arguments: &RunArguments, graded: &[Student]) -> Result<Option<String>, CliError> {
+/// Returns an error if this run would replace final grades with grades based on public seeds.
+pub fn last_released_part(arguments: &RunArguments, graded: &[Student]) -> Result<Option<String>, CliError> {
     let is_meant = |part: &str| {
         arguments.part.is_empty() || arguments.part.iter().any(|meant| part.starts_with(meant.as_str()))
     };
@@ -137,8 +142,8 @@ pub fn solved(arguments: &RunArguments, graded: &[Student]) -> Result<Option<Str
     {
         if result.terms.seeds.secret && !arguments.is_final {
             return Err(CliError::usage(format!(
-                "{} contains final grades for {part}, which this run would replace. Add --final, grade \
-                 other parts with --part, or name another folder with --out",
+                "{} contains final grades for {part}, which this run would replace. Add --final, grade other parts \
+                 with --part, or choose a different folder with --out",
                 arguments.out.display()
             )));
         }
@@ -146,8 +151,8 @@ pub fn solved(arguments: &RunArguments, graded: &[Student]) -> Result<Option<Str
     }
     if let Some(part) = solved.as_ref().filter(|_| solved != arguments.solved) {
         note!(
-            "an earlier run recorded that students know the solution up to {part}; continuing with \
-            --solved {part}"
+            "an earlier run recorded that the solution has been released up to {part}; continuing with --solved \
+             {part}"
         );
     }
     Ok(solved)
@@ -155,12 +160,20 @@ pub fn solved(arguments: &RunArguments, graded: &[Student]) -> Result<Option<Str
 
 /// Returns the file given on the command line, or else the file with this name next to the submissions or in the grades
 /// folder.
-fn optional(named: Option<&Path>, name: &str, arguments: &RunArguments) -> Result<Option<PathBuf>, CliError> {
+fn find_optional_file(
+    named: Option<&Path>,
+    name: &str,
+    arguments: &RunArguments,
+) -> Result<Option<PathBuf>, CliError> {
     if let Some(named) = named {
         return Ok(Some(named.to_owned()));
     }
-    let beside = naming::file(&arguments.class, name).map_err(CliError::usage)?;
-    if beside.is_some() { Ok(beside) } else { naming::file(&arguments.out, name).map_err(CliError::usage) }
+    let beside = naming::find_file(&arguments.class, name).map_err(CliError::usage)?;
+    if beside.is_some() {
+        Ok(beside)
+    } else {
+        naming::find_file(&arguments.out, name).map_err(CliError::usage)
+    }
 }
 
 /// Runs `rerun`: regrades the stored submissions of these students with the same seeds.
@@ -178,12 +191,12 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     }
     let students: Vec<Student> = students.into_values().collect();
     let options = Options { parts: arguments.part.clone(), sandbox: arguments.sandbox, ..Options::default() };
-    let before = summary::written(&store)?;
-    diff::report(&store, &Regrade::of(&store, &students)?.grade(&store, options)?, &before);
+    let before = summary::load_previous(&store)?;
+    diff::report(&store, &Regrade::load(&store, &students)?.grade(&store, options)?, &before);
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs `publish`: shows students the reasons and the formerly secret seeds of a final run.
+/// Runs `publish`: reveals the failure reasons and secret seeds of a final run to students.
 ///
 /// # Errors
 /// See [`CliError`].
@@ -202,7 +215,7 @@ pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
     summary::write(&store)?;
     say!(
         "The reports in {} now include the seeds of {}.",
-        store.place.join("reports").display(),
+        store.path.join("reports").display(),
         parts.join(", ")
     );
     Ok(ExitCode::SUCCESS)

@@ -13,7 +13,7 @@ use std::path::PathBuf;
     name = "cargo grade",
     bin_name = "cargo grade",
     version,
-    about = "Grade a class: from submissions to grades, reports and explanations."
+    about = "Grade a class's submissions and produce grades, reports and explanations."
 )]
 pub struct Cli {
     /// The subcommand.
@@ -62,7 +62,7 @@ pub enum Command {
         after_help = "Examples:\n  cargo grade rehearse grades\n  cargo grade rehearse class-2026.tar.gz"
     )]
     Rehearse(RehearseArguments),
-    /// Write questions about each student's own code for a short interview.
+    /// Generate questions about each student's own code for a short interview.
     #[command(
         after_help = "Examples:\n  cargo grade interview lab2b\n  cargo grade interview lab2b --student \
             alice\n\nThis takes about 15 seconds per student, because the code is built with many small \
@@ -79,7 +79,7 @@ pub enum Command {
     Publish(PublishArguments),
     /// Check how well this machine isolates students' programs, and how to improve the isolation.
     Doctor,
-    /// Grade submissions that try to cheat, and report any that succeeds.
+    /// Grade submissions that try to cheat, and report any that succeed.
     Selftest(crate::selftest::SelftestArguments),
     #[command(flatten)]
     #[allow(missing_docs)]
@@ -100,7 +100,7 @@ pub struct PublishArguments {
 /// Arguments of `example`.
 #[derive(Debug, Args)]
 pub struct ExampleArguments {
-    /// The folder to create. It must be empty or missing.
+    /// The folder to create. It must be empty or not exist yet.
     #[arg(long, value_name = "DIR", default_value = "class")]
     pub out: PathBuf,
 }
@@ -111,7 +111,7 @@ pub struct ShowArguments {
     /// The student, as named in the grades.
     #[arg(value_name = "STUDENT")]
     pub student: String,
-    /// The test, or the start of its name [default: the first that failed].
+    /// The test name or a prefix of it [default: the first failed test].
     #[arg(value_name = "TEST")]
     pub test: Option<String>,
     #[command(flatten)]
@@ -125,7 +125,7 @@ pub struct CheckoutArguments {
     /// The student, as named in the grades.
     #[arg(value_name = "STUDENT")]
     pub student: String,
-    /// The folder to write [default: the student's name].
+    /// Output folder [default: the student's name].
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -145,13 +145,13 @@ pub struct ExamArguments {
     /// Seed for the choice of bugs. The same seed selects the same bugs.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     pub seed: u64,
-    /// Time for each student.
+    /// Time limit for each student, in minutes.
     #[arg(long, value_name = "MINUTES", default_value = "60")]
     pub minutes: u32,
     /// Extra time for a student, for example alice=15. Repeatable.
     #[arg(long, value_name = "STUDENT=MINUTES", value_parser = extra)]
     pub extra: Vec<(String, u32)>,
-    /// Include all crates, for machines without network access.
+    /// Vendor all dependencies, for machines without network access.
     #[arg(long)]
     pub vendor: bool,
     /// The folder to distribute. The solutions are written to DIR-solutions next to it.
@@ -190,7 +190,7 @@ pub struct InterviewArguments {
     /// Seed for the choice of questions. The same seed selects the same questions.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     pub seed: u64,
-    /// The folder to write.
+    /// Output folder.
     #[arg(long, value_name = "DIR", default_value = "interviews")]
     pub out: PathBuf,
     #[command(flatten)]
@@ -221,7 +221,7 @@ pub struct RunArguments {
     /// The folder with the submissions: one folder, archive or repository per student.
     #[arg(value_name = "CLASS")]
     pub class: PathBuf,
-    /// The folder for the grades. An interrupted run resumes from it.
+    /// Output folder for the grades. An interrupted run resumes where it left off.
     #[arg(long, value_name = "DIR", default_value = "grades")]
     pub out: PathBuf,
     /// Grade only this part, for example lab2b, or lab2 for all its parts. Other grades are kept. Repeatable.
@@ -264,7 +264,7 @@ pub struct SettleArguments {
     /// The decision.
     #[arg(value_name = "VERDICT", value_enum)]
     pub verdict: Verdict,
-    /// The reason, for the student to read.
+    /// The reason, which is shown to the student.
     #[arg(long, value_name = "REASON")]
     pub why: Option<String>,
     /// Only this part, for example lab2b. Repeatable.
@@ -292,7 +292,7 @@ pub struct DiffArguments {
 /// Arguments of `archive`.
 #[derive(Debug, Args)]
 pub struct ArchiveArguments {
-    /// The file to write, for example class-2026.tar.gz.
+    /// Output file, for example class-2026.tar.gz.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     #[command(flatten)]
@@ -332,7 +332,7 @@ pub struct AdjustArguments {
     /// The points to add or deduct, for example +5 or -2.5.
     #[arg(value_name = "POINTS", allow_hyphen_values = true)]
     pub points: String,
-    /// The reason, for the student to read.
+    /// The reason, which is shown to the student.
     #[arg(long, value_name = "REASON")]
     pub why: String,
     #[command(flatten)]

@@ -1,6 +1,6 @@
 //! The program that runs each core of a student's Raft in its own process while a submission is graded.
 
-use crate::sandbox::{Purpose, Work};
+use crate::sandbox::{Job, Purpose};
 use crate::workshop::Workshop;
 use labs::error::CliError;
 use labs::targets::Binary;
@@ -9,20 +9,20 @@ use std::process::{Child, Stdio};
 
 /// The running program. It is killed on drop.
 #[derive(Debug)]
-pub struct Cores {
+pub struct CoresProcess {
     process: Child,
     socket: PathBuf,
 }
 
-impl Cores {
+impl CoresProcess {
     /// Starts the program.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
-    pub fn start(program: &Binary, workshop: &Workshop) -> Result<Cores, CliError> {
+    pub fn start(program: &Binary, workshop: &Workshop) -> Result<CoresProcess, CliError> {
         let folder = workshop.empty_folder("cores")?;
         let socket = folder.join("socket");
-        let mut command = workshop.sandbox.command(&Work {
+        let mut command = workshop.sandbox.command(&Job {
             program: program.path(),
             directory: &folder,
             readable: &[],
@@ -34,7 +34,7 @@ impl Cores {
         let process = command
             .spawn()
             .map_err(|why| CliError::failed(format!("cannot start {}: {why}", program.path().display())))?;
-        Ok(Cores { process, socket })
+        Ok(CoresProcess { process, socket })
     }
 
     /// Returns the path of the socket on which the program accepts connections.
@@ -43,7 +43,7 @@ impl Cores {
     }
 }
 
-impl Drop for Cores {
+impl Drop for CoresProcess {
     fn drop(&mut self) {
         // The process may already have exited.
         let _ = self.process.kill();

@@ -1,6 +1,7 @@
 //! Decisions by staff about submissions that were held for review.
 //!
-//! A decision applies only to the files that were reviewed. If a student submits other files, they need another review.
+//! A decision applies only to the files that were reviewed. If a student submits different files, they need a new
+//! review.
 
 use crate::record::{PartResult, Status, Student};
 use crate::store::{Store, hash};
@@ -10,7 +11,7 @@ use labs::files::Files;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The file with the decisions, in the grades folder.
+/// The file in the grades folder that stores the decisions.
 pub(crate) const FILE: &str = "settled.json";
 
 /// The decision about a submission that was held for review.
@@ -19,7 +20,7 @@ pub(crate) const FILE: &str = "settled.json";
 pub enum Verdict {
     /// Nothing is wrong: run the tests.
     Grade,
-    /// Tests that are not graded get no points.
+    /// Award zero points for the ungraded tests.
     Zero,
 }
 
@@ -33,12 +34,12 @@ pub struct Decision {
     pub part: Option<String>,
     /// The hash of the files that were reviewed.
     pub files: String,
-    /// The notes about the files that were reviewed. They identify a submission without readable files.
+    /// The notes about the files that were reviewed. They identify a submission that has no readable files.
     #[serde(default)]
     pub notes: Vec<String>,
     /// The decision.
     pub verdict: Verdict,
-    /// The reason, for the student to read.
+    /// The reason, which is shown to the student.
     #[serde(default)]
     pub why: String,
 }
@@ -56,7 +57,7 @@ impl Decisions {
         Ok(Decisions(store.read_json(FILE)?.unwrap_or_default()))
     }
 
-    /// Merges the decisions of several grades folders into another one.
+    /// Merges the decisions from several grades folders into `to`.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
@@ -67,12 +68,12 @@ impl Decisions {
                 Decisions::load(folder)?.0.into_iter().filter(|one| !all.contains(one)).collect();
             all.extend(new);
         }
-        if all.is_empty() { Ok(()) } else { to.write_json(&to.place.join(FILE), &all) }
+        if all.is_empty() { Ok(()) } else { to.write_json(&to.path.join(FILE), &all) }
     }
 
-    /// Returns the latest decision about exactly these files. Notes only matter if there are none, because their wording
-    /// can change between versions.
-    fn about(&self, submission: &str, part: &str, files: &str, notes: &[String]) -> Option<&Decision> {
+    /// Returns the latest decision about exactly these files. Notes are compared only if there are no files, because
+    /// their wording can change between versions.
+    fn latest_for(&self, submission: &str, part: &str, files: &str, notes: &[String]) -> Option<&Decision> {
         let is_empty = files.is_empty() || files == hash(&Files::new());
         self.0.iter().rev().find(|one| {
             one.submission == submission
@@ -83,7 +84,7 @@ impl Decisions {
     }
 
     /// Returns the held parts that are to be graded, because staff reviewed exactly these files and approved them.
-    pub fn to_grade<'a>(
+    pub fn approved_parts<'a>(
         &self,
         submission: &str,
         parts: impl Iterator<Item = &'a String>,
@@ -91,35 +92,35 @@ impl Decisions {
         notes: &[String],
     ) -> BTreeSet<String> {
         let is_settled = |part: &&String| {
-            self.about(submission, part, files, notes).is_some_and(|one| one.verdict == Verdict::Grade)
+            self.latest_for(submission, part, files, notes).is_some_and(|one| one.verdict == Verdict::Grade)
         };
         parts.filter(is_settled).cloned().collect()
     }
 
-    /// Applies `zero` decisions: tests that are not graded become failed tests.
+    /// Applies `zero` decisions by marking ungraded tests as failed.
     pub(crate) fn apply(&self, student: &mut Student) {
         for (name, part) in &mut student.parts {
             let PartResult { files, notes, results, .. } = part;
-            let Some(settled) = self.about(&student.id, name, files, notes) else { continue };
+            let Some(settled) = self.latest_for(&student.id, name, files, notes) else { continue };
             let open = results.iter_mut().filter(|one| one.status == Status::NotGraded);
             for result in open.filter(|_| settled.verdict == Verdict::Zero) {
                 let was = result.reason.take().unwrap_or_default();
                 result.status = Status::Failed;
                 result.reason = Some(match settled.why.as_str() {
-                    "" => format!("An instructor reviewed this and gave no points: {was}"),
-                    why => format!("An instructor reviewed this and gave no points: {why}"),
+                    "" => format!("An instructor reviewed this and awarded no points: {was}"),
+                    why => format!("An instructor reviewed this and awarded no points: {why}"),
                 });
             }
         }
     }
 
-    /// Adds decisions to the stored ones.
+    /// Appends new decisions to those already stored.
     ///
     /// # Errors
     /// Returns an error if they cannot be written.
     pub(crate) fn add(store: &Store, new: impl IntoIterator<Item = Decision>) -> Result<(), CliError> {
         let mut all = Decisions::load(store)?.0;
         all.extend(new);
-        store.write_json(&store.place.join(FILE), &all)
+        store.write_json(&store.path.join(FILE), &all)
     }
 }

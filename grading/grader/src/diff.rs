@@ -1,12 +1,12 @@
 //! `cargo grade diff`: shows which grades changed between two runs, and why.
 //!
-//! Invariant: every lower grade is marked at the start of its line, and makes the exit code 1.
+//! Invariant: every grade that dropped is marked at the start of its line and results in exit code 1.
 
 use crate::ceiling;
 use crate::cli::DiffArguments;
 use crate::delivery::text;
 use crate::gradebook::{Gradebook, Row};
-use crate::record::{PartResult, Status, TestResult, number};
+use crate::record::{PartResult, Status, TestResult, format_points};
 use crate::store::Store;
 use crate::summary;
 use labs::error::CliError;
@@ -38,7 +38,7 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
     for id in ids {
         match (old.get(id), new.get(id)) {
-            (Some(before), Some(after)) => match person(before, after) {
+            (Some(before), Some(after)) => match student_changes(before, after) {
                 None => same += 1,
                 Some((text, is_lower)) => {
                     out.push_str(&text);
@@ -72,12 +72,12 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
 pub fn report(store: &Store, book: &Gradebook, before: &[Row]) {
     summary::report(store, book);
     if !before.is_empty() {
-        say!("\n{}", since(before, &book.rows).trim_end_matches('\n'));
+        say!("\n{}", changes_since(before, &book.rows).trim_end_matches('\n'));
     }
 }
 
 /// Describes whose points changed since the last run, with the old and new totals and the first few reasons.
-pub fn since(before: &[Row], after: &[Row]) -> String {
+pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     const MAX_REASONS: usize = 5;
     let mut out = String::new();
     for old in before {
@@ -85,19 +85,19 @@ pub fn since(before: &[Row], after: &[Row]) -> String {
             let _ = writeln!(
                 out,
                 "! {}: {} → no longer in the class",
-                old.member.shown(),
-                number(old.points("").points)
+                old.member.display_name(),
+                format_points(old.points("").points)
             );
             continue;
         };
         let parts = || old.student.parts.keys().chain(new.student.parts.keys());
-        // A part whose open points became a zero has also changed.
+        // A part also counts as changed if its ungraded points turned into a zero.
         let is_changed = |part: &str| {
             let [old, new] = [old, new].map(|row| row.points(part));
             differs(old.points, new.points) || differs(old.open, new.open)
         };
         let Some((text, _)) =
-            person(old, new).filter(|_| is_changed("") || parts().any(|part| is_changed(part)))
+            student_changes(old, new).filter(|_| is_changed("") || parts().any(|part| is_changed(part)))
         else {
             continue;
         };
@@ -118,13 +118,13 @@ pub fn since(before: &[Row], after: &[Row]) -> String {
 }
 
 /// Describes what changed for one student, and returns whether a grade is lower.
-fn person(before: &Row, after: &Row) -> Option<(String, bool)> {
+fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     let mut reasons = String::new();
     let [old, new] = [before, after].map(|row| row.member.submission.as_deref());
     if let (true, Some(new)) = (old != new, new) {
         let _ = writeln!(
             reasons,
-            "      the submission that counts is now {new}; before, it was {}",
+            "      the submission that counts is now {new}, previously {}",
             old.unwrap_or("nothing")
         );
     }
@@ -134,18 +134,18 @@ fn person(before: &Row, after: &Row) -> Option<(String, bool)> {
             continue;
         };
         if differs(part.points().points, previous.points().points) {
-            reasons.push_str(&circumstances(previous, part));
+            reasons.push_str(&condition_changes(previous, part));
         }
         for result in &part.results {
             let earlier = previous.results.iter().find(|earlier| earlier.test == result.test);
-            reasons.push_str(&test(earlier, result).unwrap_or_default());
+            reasons.push_str(&test_change(earlier, result).unwrap_or_default());
         }
         let is_left = |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
         for gone in previous.results.iter().filter(|earlier| !is_left(earlier)) {
             let _ = writeln!(reasons, "      {}: this test no longer exists", gone.test);
         }
         let [old, new] =
-            [previous, part].map(|part| part.ceiling.as_ref().map(|_| ceiling::sentence(name, part)));
+            [previous, part].map(|part| part.ceiling.as_ref().map(|_| ceiling::ceiling_message(name, part)));
         if old != new {
             let text = new.flatten().unwrap_or_else(|| format!("{name} is no longer limited."));
             let _ = writeln!(reasons, "      {text}");
@@ -161,8 +161,8 @@ fn person(before: &Row, after: &Row) -> Option<(String, bool)> {
             let _ = writeln!(
                 reasons,
                 "      {name}: the late penalty is {} points; it was {}",
-                number(new),
-                number(old)
+                format_points(new),
+                format_points(old)
             );
         }
     }
@@ -172,7 +172,7 @@ fn person(before: &Row, after: &Row) -> Option<(String, bool)> {
             let _ = writeln!(
                 reasons,
                 "      {word}{sign}{} for {}: {}",
-                number(gift.points),
+                format_points(gift.points),
                 gift.part,
                 gift.why
             );
@@ -182,15 +182,18 @@ fn person(before: &Row, after: &Row) -> Option<(String, bool)> {
         if !differs(before.points("").points, after.points("").points) {
             return None;
         }
-        reasons.push_str("      The course's rules for points have changed.\n");
+        reasons.push_str("      The course's grading rules have changed.\n");
     }
-    // Marks a lower part even if newly graded parts raise the total. Points that became open are not lost yet, but need
-    // attention.
+    // Flags a part whose points dropped even if newly graded parts raise the total. Points that are now ungraded are
+    // not lost yet, but need attention.
     let falls = |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
     let is_lower = falls("") || parts.iter().any(|name| falls(name));
     let mark = if is_lower { "!" } else { " " };
-    let [old, new] = [before, after].map(|row| row.points("").short());
-    Some((format!("{mark} {}: {old} → {new}\n{reasons}", text::line(&after.member.shown())), is_lower))
+    let [old, new] = [before, after].map(|row| row.points("").format_short());
+    Some((
+        format!("{mark} {}: {old} → {new}\n{reasons}", text::single_line(&after.member.display_name())),
+        is_lower,
+    ))
 }
 
 /// Returns whether points differ by more than a rounding error.
@@ -198,8 +201,8 @@ fn differs(one: f64, other: f64) -> bool {
     (one - other).abs() > MIN_DIFFERENCE
 }
 
-/// Describes why a test counts differently than before.
-fn test(before: Option<&TestResult>, after: &TestResult) -> Option<String> {
+/// Describes how a test's contribution to the grade has changed.
+fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String> {
     let word = |status| match status {
         Status::Passed => "passed",
         Status::Failed => "failed",
@@ -207,7 +210,7 @@ fn test(before: Option<&TestResult>, after: &TestResult) -> Option<String> {
     };
     let line = |what: String| Some(format!("      {}: {what}\n", after.test));
     let reason = |result: &TestResult| match &result.reason {
-        Some(reason) => format!(" ({})", text::line(reason)),
+        Some(reason) => format!(" ({})", text::single_line(reason)),
         None => String::new(),
     };
     match before {
@@ -216,15 +219,17 @@ fn test(before: Option<&TestResult>, after: &TestResult) -> Option<String> {
             let why = if after.status == Status::Passed { reason(before) } else { reason(after) };
             line(format!("{} → {}{why}", word(before.status), word(after.status)))
         }
-        Some(before) if before.worth != after.worth => {
-            line(format!("now worth {} points, previously {}", number(after.worth), number(before.worth)))
-        }
+        Some(before) if before.worth != after.worth => line(format!(
+            "now worth {} points, previously {}",
+            format_points(after.worth),
+            format_points(before.worth)
+        )),
         Some(_) => None,
     }
 }
 
 /// Describes how the conditions of the two runs differed.
-fn circumstances(before: &PartResult, after: &PartResult) -> String {
+fn condition_changes(before: &PartResult, after: &PartResult) -> String {
     let mut all = Vec::new();
     if before.files != after.files {
         all.push("different files were submitted");

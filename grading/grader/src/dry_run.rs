@@ -1,15 +1,15 @@
 //! `cargo grade run --dry-run`: lists who submitted what, without building or grading anything.
 
-use crate::delivery::text::line as one_line;
-use crate::intake::{self, Found, Submission};
-use crate::people::{Linked, MatchedStudent, Person, Rubric};
+use crate::delivery::text::single_line as one_line;
+use crate::intake::{self, ClassContents, Submission};
+use crate::people::{MatchedClass, MatchedStudent, Person, Rubric};
 use jiff::Timestamp;
 use labs::student_files::StudentFiles;
 use std::collections::BTreeMap;
 use unicode_width::UnicodeWidthStr;
 
 /// Returns one line for each student, and one for each submission that matches no student.
-pub fn table(found: &Found, linked: &Linked, list: &StudentFiles) -> String {
+pub fn table(found: &ClassContents, linked: &MatchedClass, list: &StudentFiles) -> String {
     let unmatched = linked.unmatched.iter().map(|id| MatchedStudent {
         person: Person { id: "?".to_owned(), ..Person::default() },
         submission: Some(id.clone()),
@@ -19,7 +19,7 @@ pub fn table(found: &Found, linked: &Linked, list: &StudentFiles) -> String {
     let widest = all.iter().map(|one| who(one).width()).max().unwrap_or(0);
     let line = |one: &MatchedStudent| {
         let submission = found.submissions.iter().find(|other| Some(&other.id) == one.submission.as_ref());
-        let what = submission.map_or_else(|| "nothing".to_owned(), |submission| about(submission, list));
+        let what = submission.map_or_else(|| "nothing".to_owned(), |submission| describe(submission, list));
         let who = who(one);
         format!("{who}{}  {what}\n", " ".repeat(widest - who.width()))
     };
@@ -45,12 +45,12 @@ pub fn rules(rubric: &Rubric) -> Vec<String> {
 }
 
 /// Describes a submission: its name, time and contents.
-fn about(submission: &Submission, list: &StudentFiles) -> String {
-    let taken = intake::take(submission, list);
+fn describe(submission: &Submission, list: &StudentFiles) -> String {
+    let taken = intake::extract(submission, list);
     let name = submission.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let time = submission.handed_in.map(|time| format!(", {}", time.strftime("%Y-%m-%d %H:%M UTC")));
+    let time = submission.submitted_at.map(|time| format!(", {}", time.strftime("%Y-%m-%d %H:%M UTC")));
     let late = if submission.marked_late { ", late" } else { "" };
-    let files = match (&taken.refused, taken.files.len()) {
+    let files = match (&taken.review_reason, taken.files.len()) {
         (Some(why), _) => format!("held: {why}"),
         (None, 1) => "1 file".to_owned(),
         (None, count) => format!("{count} files"),

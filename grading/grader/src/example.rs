@@ -1,7 +1,7 @@
 //! `cargo grade example`: creates a small class for trying out the grader.
 //!
-//! The submissions are derived from the course's own solution, so they always fit the kit. Each planted bug replaces a
-//! fragment that occurs exactly once; a test checks this.
+//! The submissions are derived from the course's own solution, so they always match the kit. Each planted bug replaces
+//! a fragment that occurs exactly once; a test checks this.
 
 use crate::cli::ExampleArguments;
 use crate::kit::Kit;
@@ -16,16 +16,16 @@ const HALF_SOLVED_PART: &str = "lab2b";
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the folder is in use or cannot be written.
+/// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
     let place = &arguments.out;
     if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(format!(
-            "{} is not empty. Name another folder with --out",
+            "{} is not empty. Choose a different folder with --out",
             place.display()
         )));
     }
-    let kit = Kit::here()?;
+    let kit = Kit::discover()?;
     let class = submissions(&kit).map_err(CliError::failed)?;
     for (name, files) in &class {
         let folder = place.join(name);
@@ -44,7 +44,7 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
 /// Returns the names and files of the submissions.
 ///
 /// # Errors
-/// Returns an error if a planted bug no longer fits the solution.
+/// Returns an error if a planted bug no longer applies to the solution.
 pub fn submissions(kit: &Kit) -> Result<Vec<(String, Files)>, String> {
     let stubs: Files = kit
         .reference

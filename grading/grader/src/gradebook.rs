@@ -6,8 +6,8 @@
 use crate::decisions::Decisions;
 use crate::intake::Submission;
 use crate::late_days::{self, LateDays, LateParts};
-use crate::people::{Adjustment, Adjustments, Index, Late, Linked, Person, Rubric, lateness_in};
-use crate::record::{Points, Status, Student, lab, number};
+use crate::people::{Adjustment, Adjustments, Index, Lateness, MatchedClass, Person, Rubric, lateness_in};
+use crate::record::{Points, Status, Student, format_points, lab};
 use crate::store::Store;
 use jiff::Timestamp;
 use labs::error::CliError;
@@ -16,9 +16,9 @@ use labs::targets::Workspace;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The members of the class and the submissions that count for them, as of the last run.
+/// The file that lists the class members and their submissions, as of the last run.
 pub(crate) const PEOPLE: &str = "people.json";
-/// The rubric of the last run, as it was parsed.
+/// The file that stores the parsed rubric from the last run.
 pub(crate) const RUBRIC: &str = "rubric.json";
 
 /// A student in the class.
@@ -43,14 +43,14 @@ pub struct Member {
     pub also: Vec<String>,
     /// The submission that counts for them; `None` if they submitted nothing.
     pub submission: Option<String>,
-    /// The parts for which another submission counts, with its ID. These parts were graded before the student's group,
-    /// or the name of their submission, changed.
+    /// The parts for which a different submission counts, each with that submission's ID. These parts were graded
+    /// before the student's group or submission name changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier: BTreeMap<String, String>,
     /// The parts that were submitted late, and by how many seconds if the platform reports it.
     #[serde(default)]
     pub late: BTreeMap<String, Option<i64>>,
-    /// The deadlines of these parts at that time.
+    /// The deadlines that applied to the late parts when they were graded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub due: BTreeMap<String, Timestamp>,
 }
@@ -88,7 +88,7 @@ impl Gradebook {
     /// Returns an error if one of its files cannot be read.
     pub fn load(store: &Store) -> Result<Gradebook, CliError> {
         let rubric: Rubric = store.read_json(RUBRIC)?.unwrap_or_default();
-        let adjustments = Adjustments::load(&store.place).map_err(CliError::usage)?;
+        let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
         let mut students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();
         let decisions = Decisions::load(store)?;
@@ -102,8 +102,8 @@ impl Gradebook {
         }
         students.values_mut().for_each(|student| student.set_ceilings(rubric.data_loss));
         let mut members: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
-        // A submission that counts for nobody, but has the ID of a student with a different submission, is an earlier
-        // one of theirs.
+        // An unassigned submission whose ID belongs to a student with a different submission is an earlier submission
+        // by that student.
         let listed = |id: &String| {
             let is_known = |member: &Member| {
                 member.submissions().any(|one| one == id) || (member.id == *id && member.submission.is_some())
@@ -128,16 +128,16 @@ impl Gradebook {
                 // The combined results no longer correspond to a single submission.
                 student.id.clone_from(&member.id);
             }
-            // An adjustment names a student, or the submission of a whole group. If a student and a submission have the
-            // same ID, it means the student.
-            let is_own = |one: &&Adjustment| match index.meant(&one.id) {
+            // An adjustment refers to a student or to a whole group's submission. If a student and a submission have
+            // the same ID, the student takes precedence.
+            let is_own = |one: &&Adjustment| match index.resolve_id(&one.id) {
                 Some(people) => people.contains(&at),
                 None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&one.id)),
             };
             let known = adjustments.all.iter().filter(|one| is_part(&parts, &one.part));
             let own = known.filter(is_own).cloned().collect();
-            let late = late_days::costs(member.late_parts(), &student, &rubric);
-            let late_days = late_days::account(member.late_parts(), &rubric);
+            let late = late_days::penalties(member.late_parts(), &student, &rubric);
+            let late_days = late_days::balance(member.late_parts(), &rubric);
             Row { member, student, adjustments: own, late, late_days }
         };
         let rows: Vec<Row> = members.into_iter().enumerate().map(row).collect();
@@ -146,14 +146,14 @@ impl Gradebook {
         Ok(Gradebook { rows, rubric, unmatched })
     }
 
-    /// Stores the members of the class and the rubric, for everything that is written later.
+    /// Stores the class members and the rubric, from which all later output is generated.
     ///
     /// # Errors
     /// Returns an error if they cannot be written.
-    pub fn note(
+    pub fn save_class(
         store: &Store,
         rubric: &Rubric,
-        linked: &Linked,
+        linked: &MatchedClass,
         submissions: &[Submission],
         parts: &[String],
     ) -> Result<(), CliError> {
@@ -174,7 +174,7 @@ impl Gradebook {
                 due.retain(|part, _| late.contains_key(part));
                 for part in parts {
                     let deadline = rubric.deadlines.get(part).copied();
-                    if let Some(Late { by }) =
+                    if let Some(Lateness { by }) =
                         submission.and_then(|one| lateness_in(&zone, one, person.extra_days, deadline))
                     {
                         late.insert(part.clone(), by.map(|by| by.as_secs()));
@@ -182,7 +182,7 @@ impl Gradebook {
                     }
                 }
                 let earlier = match (known, &standing.submission) {
-                    (Some(known), Some(now)) => earlier(store, known, now, parts, linked)?,
+                    (Some(known), Some(now)) => earlier_submissions(store, known, now, parts, linked)?,
                     (Some(known), None) => known.earlier.clone(),
                     _ => BTreeMap::new(),
                 };
@@ -192,7 +192,7 @@ impl Gradebook {
                     email: person.email.clone(),
                     section: person.section.clone(),
                     group: person.group.clone(),
-                    also: person.also.clone(),
+                    also: person.other_ids.clone(),
                     submission: standing.submission.clone().or_else(|| known?.submission.clone()),
                     earlier,
                     late,
@@ -207,18 +207,19 @@ impl Gradebook {
         };
         let gone: Vec<Member> = before.iter().filter(|one| is_gone(one)).cloned().collect();
         members.extend(gone);
-        store.write_json(&store.place.join(PEOPLE), &members)?;
-        store.write_json(&store.place.join(RUBRIC), rubric)
+        store.write_json(&store.path.join(PEOPLE), &members)?;
+        store.write_json(&store.path.join(RUBRIC), rubric)
     }
 }
 
 impl Gradebook {
     /// Returns a note about late submissions for which no penalty was applied, because the platform does not report how
     /// late they were.
-    pub fn unpenalized(&self) -> Option<String> {
+    pub fn unpenalized_note(&self) -> Option<String> {
         let rule = String::from(self.rubric.late?);
         let is_unknown = |row: &&Row| row.member.late.values().any(Option::is_none);
-        let who: Vec<String> = self.rows.iter().filter(is_unknown).map(|row| row.member.shown()).collect();
+        let who: Vec<String> =
+            self.rows.iter().filter(is_unknown).map(|row| row.member.display_name()).collect();
         (!who.is_empty()).then(|| {
             format!(
                 "The platform marks submissions as late but does not say by how much, so `late = \
@@ -231,7 +232,7 @@ impl Gradebook {
 
 /// Returns the parts of the course. The list is empty where the course tree is unavailable, for example on a platform.
 fn parts() -> Vec<String> {
-    let course = Workspace::here().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
+    let course = Workspace::current().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
     course.map(|list| list.parts.into_iter().map(|part| part.lab).collect()).unwrap_or_default()
 }
 
@@ -241,12 +242,12 @@ fn is_part(parts: &[String], name: &str) -> bool {
 }
 
 /// Returns the parts that this run does not grade and for which a submission other than `now` counted.
-fn earlier(
+fn earlier_submissions(
     store: &Store,
     known: &Member,
     now: &str,
     parts: &[String],
-    linked: &Linked,
+    linked: &MatchedClass,
 ) -> Result<BTreeMap<String, String>, CliError> {
     let graded = store.student(now)?.unwrap_or_default().parts;
     let mut earlier = BTreeMap::new();
@@ -254,8 +255,8 @@ fn earlier(
         let is_others = linked.people.iter().any(|one| one.submission.as_ref() == Some(id));
         for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
             let counted = known.earlier.get(&part).or(known.submission.as_ref()) == Some(id);
-            // If the submission now belongs to another student, it was matched to this one by mistake. It is kept only
-            // if there is no other result.
+            // If the submission now belongs to another student, it was matched to this student by mistake. It is kept
+            // only if there is no other result.
             let is_mismatch = is_others && graded.contains_key(&part);
             if counted && !parts.contains(&part) && !is_mismatch {
                 earlier.insert(part, id.clone());
@@ -273,18 +274,18 @@ impl Member {
             name: self.name.clone(),
             email: self.email.clone(),
             group: self.group.clone(),
-            also: self.also.clone(),
+            other_ids: self.also.clone(),
             ..Person::default()
         }
     }
 
-    /// Returns the parts that they submitted late.
+    /// Returns the parts that this student submitted late.
     pub(crate) fn late_parts(&self) -> LateParts<'_> {
-        LateParts { by: &self.late, due: &self.due }
+        LateParts { delays: &self.late, due: &self.due }
     }
 
-    /// Returns their ID and, if known, their name, for messages to instructors.
-    pub fn shown(&self) -> String {
+    /// Returns the student's ID and, if known, name, for messages to instructors.
+    pub fn display_name(&self) -> String {
         if self.name.is_empty() || self.name == self.id {
             self.id.clone()
         } else {
@@ -292,7 +293,7 @@ impl Member {
         }
     }
 
-    /// Returns every submission that counts for them in at least one part.
+    /// Returns every submission that counts for this student in at least one part.
     pub fn submissions(&self) -> impl Iterator<Item = &String> {
         self.submission.iter().chain(self.earlier.values())
     }
@@ -310,7 +311,7 @@ impl Row {
         points
     }
 
-    /// Removes the results of all parts whose names start with none of these prefixes.
+    /// Keeps only the results of parts whose names start with one of these prefixes.
     pub fn keep_parts(&mut self, prefixes: &[String]) {
         let is_meant = |part: &String| prefixes.iter().any(|one| part.starts_with(one.as_str()));
         self.student.parts.retain(|part, _| is_meant(part));
@@ -320,10 +321,10 @@ impl Row {
     /// Describes how late each late part was, in one sentence.
     pub fn lateness(&self) -> Option<String> {
         let late = |(part, by): (&String, &Option<i64>)| {
-            let late = Late { by: by.map(jiff::SignedDuration::from_secs) };
+            let late = Lateness { by: by.map(jiff::SignedDuration::from_secs) };
             let cost = self.late.get(part).filter(|cost| **cost > 0.0);
-            let cost =
-                cost.map_or_else(String::new, |cost| format!(", which costs {} points", number(*cost)));
+            let cost = cost
+                .map_or_else(String::new, |cost| format!(", which costs {} points", format_points(*cost)));
             format!("{part} was {late}{cost}")
         };
         let mut all: Vec<String> = self.member.late.iter().map(late).collect();
@@ -341,48 +342,48 @@ impl Row {
         if self.member.submission.is_none() {
             all.push("Nothing was submitted.".to_owned());
         }
-        all.extend(self.student.ceilings(&BTreeSet::new()));
+        all.extend(self.student.ceiling_messages(&BTreeSet::new()));
         all.extend(self.lateness());
         all.extend(self.adjustments.iter().map(|one| {
             let sign = if one.points < 0.0 { "" } else { "+" };
-            format!("{sign}{} points for {}: {}", number(one.points), one.part, one.why)
+            format!("{sign}{} points for {}: {}", format_points(one.points), one.part, one.why)
         }));
         all
     }
 
     /// Returns whether any result still needs review.
-    pub fn is_open(&self) -> bool {
+    pub fn needs_review(&self) -> bool {
         self.student.results().any(|result| result.status == Status::NotGraded && result.worth > 0.0)
     }
 }
 
 impl Points {
-    /// Returns whether nothing is graded yet.
-    pub fn is_unknown(&self) -> bool {
+    /// Returns whether nothing has been graded yet.
+    pub fn is_ungraded(&self) -> bool {
         self.open > 0.0 && self.open >= self.most && self.points == 0.0
     }
 
     /// Returns the points for a table cell, with `?` for points that are not graded yet.
-    pub fn short(&self) -> String {
+    pub fn format_short(&self) -> String {
         match self.open {
-            0.0 => number(self.points),
-            _ if self.is_unknown() => "?".to_owned(),
-            _ => format!("{}?", number(self.points)),
+            0.0 => format_points(self.points),
+            _ if self.is_ungraded() => "?".to_owned(),
+            _ => format!("{}?", format_points(self.points)),
         }
     }
 
-    /// Returns the points as text for people. No number is shown before anything is graded.
-    pub fn shown(&self) -> String {
+    /// Returns the points in human-readable form. No number is shown until something has been graded.
+    pub fn format_long(&self) -> String {
         match self.open {
-            0.0 => format!("{} of {}", number(self.points), number(self.most)),
-            _ if self.is_unknown() => {
-                format!("not graded yet (out of {})", number(self.most))
+            0.0 => format!("{} of {}", format_points(self.points), format_points(self.most)),
+            _ if self.is_ungraded() => {
+                format!("not graded yet (out of {})", format_points(self.most))
             }
             open => format!(
                 "{} of {}; {} points are not graded yet",
-                number(self.points),
-                number(self.most),
-                number(open)
+                format_points(self.points),
+                format_points(self.most),
+                format_points(open)
             ),
         }
     }

@@ -11,15 +11,15 @@ use starter::Handout;
 use std::path::{Path, PathBuf};
 use toml_edit::DocumentMut;
 
-/// The directory with Raft's files.
-const RAFT: &str = "raft/src/";
+/// The directory that contains Raft's source files.
+const RAFT_DIR: &str = "raft/src/";
 
-/// Parts that are graded only on request, so the labs before them keep their total of 300 points.
-pub const EXTRA: [&str; 3] = ["lab4a", "lab4b", "lab5"];
+/// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
+pub const OPTIONAL_PARTS: [&str; 3] = ["lab4a", "lab4b", "lab5"];
 
 /// The folder with the ready-made starter in a bundle (`cargo grade bundle`). A bundle has no solution from which to
 /// generate a starter.
-pub const BUNDLED: &str = "starter";
+pub const BUNDLED_STARTER_DIR: &str = "starter";
 
 /// A course's kit.
 #[derive(Clone, Debug)]
@@ -43,16 +43,16 @@ impl Kit {
     ///
     /// # Errors
     /// Returns an error if this is not a course tree or the tree is damaged.
-    pub fn here() -> Result<Kit, CliError> {
-        Kit::of(&Workspace::here()?.root)
+    pub fn discover() -> Result<Kit, CliError> {
+        Kit::load(&Workspace::current()?.root)
     }
 
     /// Loads the kit of the course at `root`.
     ///
     /// # Errors
-    /// See [`Kit::here`].
-    pub fn of(root: &Path) -> Result<Kit, CliError> {
-        let bundled = root.join(BUNDLED);
+    /// See [`Kit::current`].
+    pub fn load(root: &Path) -> Result<Kit, CliError> {
+        let bundled = root.join(BUNDLED_STARTER_DIR);
         let is_bundle = bundled.is_dir();
         let starter = if is_bundle {
             files::paths_below(&bundled).and_then(|paths| files::read(&bundled, paths))
@@ -60,7 +60,7 @@ impl Kit {
             starter::generate(root, &Handout::default())
         };
         let starter = starter.map_err(CliError::usage)?;
-        let cores = cores(root, &starter)?;
+        let cores = cores_package(root, &starter)?;
         let list = StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
         let own = list.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
         let reference = files::read(root, own).map_err(CliError::failed)?;
@@ -68,12 +68,12 @@ impl Kit {
         Ok(Kit { root: root.to_owned(), starter, cores, list, reference, version })
     }
 
-    /// Returns the kit that fits these files: this one, or its open style if the submission has a core of the student's
-    /// own design. The reference solution never replaces such a core.
+    /// Returns the kit to use for these files: this one, or its open-style version if the submission has a core of the
+    /// student's own design. The reference solution never replaces such a core.
     ///
     /// # Errors
     /// Returns an error if the starter lacks a file that the open style replaces.
-    pub fn fitting(&self, files: &Files) -> Result<Kit, CliError> {
+    pub fn for_files(&self, files: &Files) -> Result<Kit, CliError> {
         let mut kit = self.clone();
         if files.contains_key(OWN_CORE) {
             kit.list = starter::open::convert(&mut kit.starter).map_err(CliError::failed)?;
@@ -83,10 +83,10 @@ impl Kit {
 
     /// Returns the files that the tests of this part need: its own, and those of the earlier parts on which its program
     /// depends.
-    pub fn needs(&self, lab: &str) -> Vec<&str> {
+    pub fn required_files(&self, lab: &str) -> Vec<&str> {
         let upto = self.list.position(lab).map_or(0, |position| position + 1);
         let parts = &self.list.parts[..upto];
-        let is_raft = |file: &&str| file.starts_with(RAFT);
+        let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
         let own = parts.last().into_iter().flat_map(own_files);
         let needs_only_raft = own.clone().all(|file| is_raft(&file));
         let mut all: Vec<&str> = parts.iter().flat_map(own_files).collect();
@@ -98,7 +98,7 @@ impl Kit {
 
     /// Returns whether this part depends only on Raft's files.
     pub fn needs_only_raft(&self, lab: &str) -> bool {
-        self.needs(lab).iter().all(|file| file.starts_with(RAFT))
+        self.required_files(lab).iter().all(|file| file.starts_with(RAFT_DIR))
     }
 
     /// Returns the solution's version of the Raft files of all parts up to `solved`.
@@ -108,21 +108,22 @@ impl Kit {
     pub fn released_raft(&self, solved: Option<&str>) -> Result<Files, CliError> {
         let Some(last) = solved else { return Ok(Files::new()) };
         let last = self.list.position(last).map_err(CliError::usage)?;
-        let files = self.list.parts[..=last].iter().flat_map(own_files).filter(|file| file.starts_with(RAFT));
+        let files =
+            self.list.parts[..=last].iter().flat_map(own_files).filter(|file| file.starts_with(RAFT_DIR));
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
 
-    /// Describes the first item that the kit expects in a student's file and that the file no longer offers.
-    pub fn lacks(&self, path: &str, text: &str) -> Option<String> {
+    /// Describes the first item that the kit requires but that a student's file no longer provides.
+    pub fn missing_item(&self, path: &str, text: &str) -> Option<String> {
         let stub = String::from_utf8_lossy(self.starter.get(path)?).into_owned();
-        let (wanted, given) = (signatures::offered(&stub).ok()?, signatures::offered(text).ok()?);
+        let (wanted, given) = (signatures::interface(&stub).ok()?, signatures::interface(text).ok()?);
         signatures::missing(&wanted, &given).into_iter().next()
     }
 }
 
 /// Returns the package `grading/cores`, and a starter manifest that lists it as a workspace member.
-fn cores(root: &Path, starter: &Files) -> Result<Files, CliError> {
+fn cores_package(root: &Path, starter: &Files) -> Result<Files, CliError> {
     let files = ["grading/cores/Cargo.toml", "grading/cores/src/main.rs"].map(str::to_owned);
     let mut cores = files::read(root, files).map_err(CliError::failed)?;
     let manifest = String::from_utf8_lossy(&starter["Cargo.toml"]).into_owned();

@@ -1,20 +1,20 @@
 //! Grades a class: reads untrusted submissions, runs them in a sandbox, and explains each grade.
 //!
-//! Modules, in the order of the work:
+//! Modules, in processing order:
 //! - `intake` finds submissions and extracts the students' files; `people` reads the class list, the rubric and the
 //!   adjustments
-//! - `kit` contains what submissions are graded with, and `prepared` what is built from it once; `workshop` is a folder
-//!   in which submissions are built one after another; `sandbox` isolates compilers and students' programs
-//! - `submission` grades one submission (`trial` runs its tests, `pace` limits their time, `cores` runs its servers);
-//!   `session` grades many
+//! - `kit` contains what submissions are graded against, and `prepared` its one-time build artifacts; `workshop` is a
+//!   folder in which submissions are built one after another; `sandbox` isolates compilers and students' programs
+//! - `submission` grades one submission (`test_runner` runs its tests, `time_budget` limits their time, `cores` runs
+//!   its servers); `session` grades many
 //! - `record` and `store` define and store the results; `ceiling` limits the points for code that loses data;
 //!   `late_days` calculates late penalties; `regrade` regrades stored submissions; `gradebook` combines everything into
 //!   grades, which `summary`, `spreadsheet` and `page` write
-//! - `adjust` and `settle` record decisions by staff; `decisions` stores those about held submissions
+//! - `adjust` and `settle` record staff decisions; `decisions` stores the decisions about held submissions
 //! - `delivery` exports the grades and the grader; `selftest` runs hostile submissions
 //!
 //! Invariants: in lab 2 the process that judges a submission contains no student code. In labs 1 and 3 student code
-//! cannot reach the results. Faults of the kit or the machine lead to *not graded*, never to a zero.
+//! cannot access the results. If the kit or the machine fails, the result is *not graded*, never a zero.
 
 #[macro_use]
 mod say;
@@ -40,7 +40,6 @@ pub mod late_days;
 pub mod locked;
 mod naming;
 pub mod original_tests;
-pub mod pace;
 pub mod page;
 pub mod people;
 mod planted_bugs;
@@ -57,6 +56,7 @@ mod spreadsheet;
 pub mod store;
 pub mod submission;
 pub mod summary;
+pub mod test_runner;
+pub mod time_budget;
 pub mod toolchain;
-pub mod trial;
 pub mod workshop;

@@ -2,9 +2,9 @@
 //! uses this command as its runner, so `cargo test` and `cargo labs` never run a student's code with the instructor's
 //! privileges.
 
-use crate::sandbox::{Limits, Outcome, Purpose, Sandbox, Work};
+use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use labs::error::CliError;
-use labs::targets::RESULTS;
+use labs::targets::RESULTS_DIR_VAR;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
@@ -13,15 +13,15 @@ use std::time::Duration;
 /// The name of the command.
 pub const COMMAND: &str = "locked";
 /// The kit's own programs that cargo starts in a checkout. They contain no student code and start the other programs.
-const KIT: [&str; 2] = ["launch", "labs"];
+const TRUSTED_PROGRAMS: [&str; 2] = ["launch", "labs"];
 /// Prefixes of the environment variables that the lab programs read.
-const VARIABLES: [&str; 6] =
+const ENV_PREFIXES: [&str; 6] =
     ["RAFTLAB_", "CARGO_MANIFEST_DIR", "CARGO_TARGET_DIR", "RUST_BACKTRACE", "TERM", "NO_COLOR"];
-/// The variable with the command that starts students' programs.
-const LAUNCHER: &str = "RAFTLAB_LAUNCHER";
-/// The variable with the path of the program that judges lab 2.
-const JUDGE: &str = "RAFTLAB_JUDGE";
-/// Time limit for such a program.
+/// The environment variable that holds the command for starting students' programs.
+const LAUNCHER_VAR: &str = "RAFTLAB_LAUNCHER";
+/// The environment variable that holds the path of the program that judges lab 2.
+const JUDGE_VAR: &str = "RAFTLAB_JUDGE";
+/// Time limit for a program that runs through this command.
 const RUN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
 /// Runs the program and exits with its exit code.
@@ -36,13 +36,13 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
         ));
     };
     let program = Path::new(program);
-    if program.file_stem().is_some_and(|name| KIT.iter().any(|own| name == *own)) {
+    if program.file_stem().is_some_and(|name| TRUSTED_PROGRAMS.iter().any(|own| name == *own)) {
         let status = std::process::Command::new(program).args(arguments).status();
         return status
-            .map(|status| code(status.code().unwrap_or(1)))
-            .map_err(|why| not_started(program, &why));
+            .map(|status| exit_code(status.code().unwrap_or(1)))
+            .map_err(|why| spawn_error(program, &why));
     }
-    let here = std::env::current_dir().map_err(|why| not_started(program, &why))?;
+    let here = std::env::current_dir().map_err(|why| spawn_error(program, &why))?;
     let root = here
         .ancestors()
         .filter(|place| place.join("Cargo.lock").is_file())
@@ -51,24 +51,26 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
         .to_owned();
     // Traces and the last results are stored next to the built programs.
     let target = program.ancestors().find(|place| place.ends_with("debug") || place.ends_with("release"));
-    let results = std::env::var_os(RESULTS).map(PathBuf::from);
+    let results = std::env::var_os(RESULTS_DIR_VAR).map(PathBuf::from);
     let results = results.unwrap_or_else(|| target.and_then(Path::parent).unwrap_or(&root).join("raftlab"));
-    std::fs::create_dir_all(&results).map_err(|why| not_started(program, &why))?;
+    std::fs::create_dir_all(&results).map_err(|why| spawn_error(program, &why))?;
     let mut writable = vec![results.clone()];
     // With `--apart`, the servers' cores listen on a socket.
     let after =
         |word: &str| arguments.iter().position(|one| one == word).and_then(|at| arguments.get(at + 1));
     writable.extend(after("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())));
-    if let (Some(_), Some(judge)) = (after("--cores"), std::env::var_os(JUDGE)) {
+    if let (Some(_), Some(judge)) = (after("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
         let status = std::process::Command::new(&judge).args(arguments).status();
         let judge = Path::new(&judge);
-        return status.map(|status| code(status.code().unwrap_or(1))).map_err(|why| not_started(judge, &why));
+        return status
+            .map(|status| exit_code(status.code().unwrap_or(1)))
+            .map_err(|why| spawn_error(judge, &why));
     }
-    // Scripts may be stored anywhere.
+    // The script can be anywhere, so it needs its own read permission.
     let script = after("--script").map(PathBuf::from).filter(|script| script.is_file());
     let readable: Vec<PathBuf> = [root].into_iter().chain(script).collect();
-    let work = Work {
+    let work = Job {
         program,
         directory: &here,
         readable: &readable,
@@ -77,21 +79,22 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
         purpose: Purpose::Run,
     };
     let mut command = Sandbox::best().map_err(CliError::usage)?.command(&work);
-    let is_known = |name: &str| VARIABLES.iter().any(|known| name.starts_with(known)) && name != LAUNCHER;
-    command.envs(std::env::vars().filter(|(name, _)| is_known(name))).env(RESULTS, results);
+    let is_known =
+        |name: &str| ENV_PREFIXES.iter().any(|known| name.starts_with(known)) && name != LAUNCHER_VAR;
+    command.envs(std::env::vars().filter(|(name, _)| is_known(name))).env(RESULTS_DIR_VAR, results);
     let status =
-        command.args(arguments).stdin(Stdio::null()).status().map_err(|why| not_started(program, &why))?;
-    match Outcome::of(status) {
-        Outcome::Code(ended) => Ok(code(ended)),
+        command.args(arguments).stdin(Stdio::null()).status().map_err(|why| spawn_error(program, &why))?;
+    match Outcome::from_status(status) {
+        Outcome::Code(ended) => Ok(exit_code(ended)),
         other => Err(CliError::failed(format!("{}: {other}", program.display()))),
     }
 }
 
-fn code(code: i32) -> ExitCode {
+fn exit_code(code: i32) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
-fn not_started(program: &Path, why: &std::io::Error) -> CliError {
+fn spawn_error(program: &Path, why: &std::io::Error) -> CliError {
     CliError::failed(format!("cannot start {}: {why}", program.display()))
 }
 
@@ -100,26 +103,26 @@ fn not_started(program: &Path, why: &std::io::Error) -> CliError {
 /// # Errors
 /// Returns an error if the path of this executable cannot be determined.
 pub fn variables(judge: &Path) -> Result<[(&'static str, String); 2], CliError> {
-    let own = own()?;
-    Ok([(LAUNCHER, format!("{own}\n{COMMAND}")), (JUDGE, judge.to_string_lossy().into_owned())])
+    let own = current_exe_path()?;
+    Ok([(LAUNCHER_VAR, format!("{own}\n{COMMAND}")), (JUDGE_VAR, judge.to_string_lossy().into_owned())])
 }
 
 /// Returns the cargo configuration that runs every program of a checkout through this command.
 ///
 /// # Errors
 /// Returns an error if the path of this executable cannot be determined.
-pub fn settings(judge: &Path) -> Result<String, CliError> {
+pub fn cargo_config(judge: &Path) -> Result<String, CliError> {
     let text = |text: &str| serde_json::to_string(text).unwrap_or_default();
     let variables = variables(judge)?.map(|(name, value)| format!("{name} = {}\n", text(&value))).concat();
     Ok(format!(
         "\n# This is a student's code. Its programs run in the grader's \
          sandbox.\n[env]\n{variables}\n[target.'cfg(all())']\nrunner = [{}, {}]\n",
-        text(&own()?),
+        text(&current_exe_path()?),
         text(COMMAND)
     ))
 }
 
-fn own() -> Result<String, CliError> {
+fn current_exe_path() -> Result<String, CliError> {
     let own = std::env::current_exe()
         .map_err(|why| CliError::failed(format!("cannot determine the path of this executable: {why}")))?;
     Ok(own.to_string_lossy().into_owned())

@@ -44,7 +44,7 @@ fn main() -> ExitCode {
 
 fn finish(done: Result<ExitCode, CliError>) -> ExitCode {
     done.unwrap_or_else(|error| {
-        eprintln!("error: {}", delivery::text::plain(&error.to_string()));
+        eprintln!("error: {}", delivery::text::sanitize(&error.to_string()));
         error.exit_code()
     })
 }

@@ -3,30 +3,30 @@
 //! - Two names are equal if they differ only in letter case, Unicode normalization or surrounding spaces, or if the
 //!   platform itself converts one into the other when it names files (`people::file_names`).
 //! - Grades depend on this, so nothing is guessed: "Team 1-12" and "Team 11-2", "C++" and "C#", 文 and 闻 are different
-//!   names. Comparing only letters and digits would confuse them. Names that are merely similar lead to a question to
-//!   the instructor.
+//!   names. Comparing only letters and digits would confuse them. Names that are merely similar are flagged for the
+//!   instructor to resolve.
 
 use std::path::{Path, PathBuf};
 use unicase::UniCase;
 use unicode_normalization::UnicodeNormalization;
 
 /// Returns the normalized form in which names are compared.
-pub(crate) fn folded(name: &str) -> String {
+pub(crate) fn normalize(name: &str) -> String {
     let decomposed: String = name.trim().nfd().collect();
     UniCase::unicode(decomposed).to_folded_case().nfc().collect()
 }
 
-/// Returns the letters and digits of a text, transliterated to ASCII. Texts with the same result are similar, not
-/// necessarily equal.
-pub(crate) fn letters(text: &str) -> String {
+/// Returns the letters and digits of a string, transliterated to ASCII. Strings with the same result are similar, but
+/// not necessarily equal.
+pub(crate) fn fuzzy_key(text: &str) -> String {
     deunicode::deunicode(text).to_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
 /// Finds a file in a folder regardless of letter case: `class.csv` may be stored as `CLASS.CSV`.
 ///
 /// # Errors
-/// Returns an error if several files match, and asks to delete all but one.
-pub(crate) fn file(folder: &Path, name: &str) -> Result<Option<PathBuf>, String> {
+/// Returns an error if several files match. The message asks the user to delete all but one.
+pub(crate) fn find_file(folder: &Path, name: &str) -> Result<Option<PathBuf>, String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let is_meant = |path: &PathBuf| {
         path.file_name().is_some_and(|other| other.eq_ignore_ascii_case(name)) && path.is_file()

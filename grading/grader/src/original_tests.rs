@@ -1,5 +1,5 @@
-//! Keeps a class on the tests, and their points, with which its parts were first graded. A newer kit may test more than
-//! the students' starter promised.
+//! Pins a class to the tests and points with which its parts were first graded. A newer kit may test more than the
+//! students' starter promised.
 
 use crate::record::Student;
 use scenario::line::Listed;
@@ -11,7 +11,7 @@ pub struct OriginalTests<'a>(BTreeMap<&'a str, BTreeMap<&'a str, f64>>);
 
 impl<'a> OriginalTests<'a> {
     /// Collects the tests from these results.
-    pub fn of(graded: &'a [Student]) -> OriginalTests<'a> {
+    pub fn from_results(graded: &'a [Student]) -> OriginalTests<'a> {
         let mut began = OriginalTests::default();
         for (part, result) in graded.iter().flat_map(|student| &student.parts) {
             let tests: BTreeMap<&str, f64> =
@@ -28,7 +28,7 @@ impl<'a> OriginalTests<'a> {
 
     /// Removes the tests that were added later and restores the original points of the others. Returns the names of the
     /// removed tests.
-    pub fn keep(&self, tests: &mut Vec<Listed>) -> Vec<String> {
+    pub fn restore(&self, tests: &mut Vec<Listed>) -> Vec<String> {
         let mut later = Vec::new();
         tests.retain_mut(|test| {
             let Some(first) = self.0.get(test.part.as_str()) else { return true };

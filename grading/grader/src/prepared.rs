@@ -1,11 +1,11 @@
-//! What is built once per kit version and used for every submission: the program that judges lab 2, which contains no
-//! student code, and the list of tests.
+//! Artifacts that are built once per kit version and used for every submission: the program that judges lab 2, which
+//! contains no student code, and the list of tests.
 
 use crate::kit::Kit;
-use crate::pace::Times;
-use crate::record::{Terms, Test};
+use crate::record::{GradingConditions, Test};
 use crate::store::hash;
-use crate::workshop::{Allowance, SERVICE, Workshop};
+use crate::time_budget::ReferenceTimes;
+use crate::workshop::{CourseLimits, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Binary;
@@ -14,51 +14,51 @@ use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 /// The directory for these files, relative to the course root.
-const PLACE: &str = "target/grade/kits";
+const KITS_DIR: &str = "target/grade/kits";
 const JUDGE: &str = "judge";
 const TESTS: &str = "tests.json";
 
-/// The conditions under which a part was graded: its name, the terms, and the resource limits.
-pub type Conditions = (String, Terms, Allowance);
+/// The conditions under which a part was graded: its name, its grading conditions, and the resource limits.
+pub type PartConditions = (String, GradingConditions, CourseLimits);
 
-/// What is known about the reference solution.
+/// A record of the reference solution's successful runs.
 #[derive(Default, Serialize, Deserialize)]
-struct Passed {
+struct ReferenceRecord {
     /// The conditions under which it passed.
-    all: Vec<Conditions>,
+    all: Vec<PartConditions>,
     /// The time that each test took.
-    times: Times,
+    times: ReferenceTimes,
 }
 
-/// The build products of a kit.
+/// A kit's build artifacts.
 #[derive(Clone, Debug)]
-pub struct Prepared {
+pub struct KitArtifacts {
     /// The file that records the conditions under which the reference passed.
-    passed: PathBuf,
+    record_path: PathBuf,
     /// The test program of lab 2, built from the starter. It never calls its own core.
     pub judge: Binary,
     /// All graded tests, in course order.
     pub listed: Vec<Listed>,
 }
 
-impl Prepared {
+impl KitArtifacts {
     /// Returns the path of the program that judges lab 2. It exists once this kit has been used for grading.
-    pub fn judge_of(kit: &Kit) -> PathBuf {
-        kit.root.join(PLACE).join(&kit.version).join(JUDGE)
+    pub fn judge_path(kit: &Kit) -> PathBuf {
+        kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE)
     }
 
-    /// Returns the build products of this kit, building them in the workshop if necessary.
+    /// Returns this kit's build artifacts, building them in the workshop if necessary.
     ///
     /// # Errors
     /// Returns an error if the starter does not compile or a file cannot be written.
-    pub fn of(kit: &Kit, workshop: &Workshop) -> Result<Prepared, CliError> {
-        let place = kit.root.join(PLACE).join(&kit.version);
+    pub fn load_or_build(kit: &Kit, workshop: &Workshop) -> Result<KitArtifacts, CliError> {
+        let place = kit.root.join(KITS_DIR).join(&kit.version);
         let passed = place.join(format!("{}-passed.json", hash(&kit.reference)));
         let judge = Binary::at(place.join(JUDGE), place.clone());
         let tests =
             std::fs::read(place.join(TESTS)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         if let Some(listed) = tests.filter(|_| judge.path().is_file()) {
-            return Ok(Prepared { passed, judge, listed });
+            return Ok(KitArtifacts { record_path: passed, judge, listed });
         }
         let unwritable =
             |why: std::io::Error| CliError::failed(format!("cannot write {}: {why}", place.display()));
@@ -73,18 +73,18 @@ impl Prepared {
             for program in built.programs {
                 listed.extend(program.list()?);
                 if product == crate::workshop::JUDGE {
-                    program.copied(judge.path())?;
+                    program.copy_to(judge.path())?;
                 }
             }
         }
         listed.sort_by_key(|test: &Listed| kit.list.position(&test.part).unwrap_or(usize::MAX));
         let text = serde_json::to_vec(&listed).map_err(|why| CliError::failed(why.to_string()))?;
         std::fs::write(place.join(TESTS), text).map_err(unwritable)?;
-        Ok(Prepared { passed, judge, listed })
+        Ok(KitArtifacts { record_path: passed, judge, listed })
     }
 
     /// Reads the tests from the tables in the handouts, in course order. This works before anything is built.
-    pub fn in_handouts(kit: &Kit) -> Vec<Listed> {
+    pub fn tests_in_handouts(kit: &Kit) -> Vec<Listed> {
         let row = |line: &str| {
             let mut cells = line.strip_prefix("| `lab")?.split(" | ");
             let name = format!("lab{}", cells.next()?.strip_suffix('`')?);
@@ -121,24 +121,25 @@ impl Prepared {
         self.listed.iter().map(test).collect()
     }
 
-    /// Returns the times of the reference if it has passed all tests under these conditions on this machine.
-    pub fn reference_passed(&self, terms: &[Conditions]) -> Option<Times> {
-        let Passed { all, times } = self.passed();
+    /// Returns the reference's running times if it has passed all tests under these conditions on this machine.
+    pub fn reference_times(&self, terms: &[PartConditions]) -> Option<ReferenceTimes> {
+        let ReferenceRecord { all, times } = self.load_record();
         terms.iter().all(|one| all.contains(one)).then_some(times)
     }
 
     /// Records that the reference passed under these conditions, with its times.
-    pub fn note_reference(&self, terms: &[Conditions], times: &Times) {
-        let mut passed = self.passed();
-        let new: Vec<Conditions> = terms.iter().filter(|one| !passed.all.contains(one)).cloned().collect();
+    pub fn record_reference(&self, terms: &[PartConditions], times: &ReferenceTimes) {
+        let mut passed = self.load_record();
+        let new: Vec<PartConditions> =
+            terms.iter().filter(|one| !passed.all.contains(one)).cloned().collect();
         passed.all.extend(new);
         passed.times.extend(times.clone());
         // If this cannot be written, the reference is graded again next time.
-        let _ = serde_json::to_vec(&passed).map(|text| std::fs::write(&self.passed, text));
+        let _ = serde_json::to_vec(&passed).map(|text| std::fs::write(&self.record_path, text));
     }
 
-    fn passed(&self) -> Passed {
-        let bytes = std::fs::read(&self.passed).unwrap_or_default();
+    fn load_record(&self) -> ReferenceRecord {
+        let bytes = std::fs::read(&self.record_path).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
 }

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The version of this format. It only increases if a reader of the previous version would misinterpret the data.
-pub const FORMAT: u32 = 1;
+pub const FORMAT_VERSION: u32 = 1;
 
 /// The conditions under which a part was graded. They are the same for the whole class, so grades are comparable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Terms {
+pub struct GradingConditions {
     /// The version of the kit: a hash of everything that influences a run, except for students' code.
     pub kit: String,
     /// The sandbox for students' code: `full`, `contained` or `none`.
@@ -63,7 +63,7 @@ pub struct Student {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PartResult {
     /// The conditions under which it was graded.
-    pub terms: Terms,
+    pub terms: GradingConditions,
     /// The hash of the graded files, which are stored under this name.
     pub files: String,
     /// Notes about the submission for the student and the instructor.
@@ -100,7 +100,7 @@ pub struct TestResult {
     /// Why the test did not pass, in one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// An identifier for the cause, equal for all failures with the same cause in any student's code.
+    /// An identifier for the cause. It is the same for all failures with that cause, across all students.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// The failure report that the student's own kit would print. `grades.json` omits it.
@@ -109,7 +109,7 @@ pub struct TestResult {
     /// Whether the test passed only after the student's Raft was replaced by the reference's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_reference: bool,
-    /// Whether the failure shows a bug through which servers can lose acknowledged data.
+    /// Whether the failure reveals a bug that can make servers lose acknowledged data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loses_data: bool,
     /// How long the runs took on this machine. It is never stored, because it differs between runs.
@@ -149,14 +149,14 @@ impl TestResult {
 
     /// Returns the command with which a student can reproduce the failure. Raft tests run as they were graded, with one
     /// process per server.
-    pub fn again(&self) -> Option<String> {
+    pub fn replay_command(&self) -> Option<String> {
         let seed = self.seed.filter(|_| self.status == Status::Failed)?;
         let apart = if self.test.starts_with("lab2") { " --apart" } else { "" };
         Some(format!("cargo labs replay {} {seed}{apart}", self.test))
     }
 
     /// Creates the result of a test that did not pass, with the reason.
-    pub fn unpassed(test: &Test, status: Status, reason: &str) -> TestResult {
+    pub fn not_passed(test: &Test, status: Status, reason: &str) -> TestResult {
         TestResult { status, reason: Some(reason.to_owned()), ..TestResult::passed(test) }
     }
 }
@@ -169,11 +169,11 @@ pub fn lab(part: &str) -> &str {
 /// The points for a lab or part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Points {
-    /// The points of all passed tests.
+    /// The points earned from passed tests.
     pub points: f64,
-    /// The points of tests that are not graded and need review.
+    /// The points for ungraded tests, which need review.
     pub open: f64,
-    /// The points of all tests.
+    /// The maximum possible points.
     pub most: f64,
 }
 
@@ -228,7 +228,7 @@ pub fn labs<'a>(students: impl IntoIterator<Item = &'a Student>) -> Vec<&'a str>
 }
 
 /// Formats points without trailing zeros.
-pub fn number(points: f64) -> String {
+pub fn format_points(points: f64) -> String {
     let rounded = format!("{points:.2}");
     let short = rounded.trim_end_matches('0').trim_end_matches('.');
     if short == "-0" { "0".to_owned() } else { short.to_owned() }

@@ -4,11 +4,11 @@
 use crate::gradebook::{Gradebook, RUBRIC};
 use crate::kit::Kit;
 use crate::record::{Seeds, Student};
-use crate::seeds::Choice;
-use crate::session::{Options, Ready, Work};
+use crate::seeds::SeedsByPart;
+use crate::session::{Options, PreparedKit, Work};
 use crate::store::Store;
 use crate::submission::SubmittedFiles;
-use crate::workshop::Allowance;
+use crate::workshop::CourseLimits;
 use labs::error::CliError;
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ impl Regrade {
     ///
     /// # Errors
     /// Returns an error if a file cannot be read.
-    pub fn of(store: &Store, students: &[Student]) -> Result<Regrade, CliError> {
+    pub fn load(store: &Store, students: &[Student]) -> Result<Regrade, CliError> {
         let mut again = Regrade { graded: students.to_vec(), ..Regrade::default() };
         for student in students {
             let mut times: BTreeMap<(&String, &Vec<String>), Vec<String>> = BTreeMap::new();
@@ -40,9 +40,9 @@ impl Regrade {
                 times.entry((&result.files, &result.notes)).or_default().push(part.clone());
             }
             for ((hash, notes), parts) in times {
-                let files = store.taken(hash)?;
-                // If a submission was held because a file was lost, its notes contain the reason. The stored copy still
-                // lacks that file.
+                let files = store.load_files(hash)?;
+                // If a submission was held because a file could not be read, its notes contain the reason. The stored
+                // copy still lacks that file.
                 let first = student.parts[&parts[0]].results.first();
                 let why = first.and_then(|result| result.reason.clone());
                 let held = why.filter(|why| files.is_empty() || notes.contains(why));
@@ -53,7 +53,7 @@ impl Regrade {
                     held,
                     ..SubmittedFiles::default()
                 };
-                again.work.push(Work::Kept(handed, parts));
+                again.work.push(Work::Stored(handed, parts));
             }
         }
         Ok(again)
@@ -65,7 +65,7 @@ impl Regrade {
     /// # Errors
     /// Returns an error if none of the parts was graded before, or if the kit or the machine is at fault.
     pub fn grade(self, to: &Store, mut options: Options) -> Result<Gradebook, CliError> {
-        let kit = Kit::here()?;
+        let kit = Kit::discover()?;
         let is_graded = |part: &str| self.seeds.iter().any(|(one, _)| one == part);
         let is_meant = |part: &str| {
             options.parts.is_empty() || options.parts.iter().any(|meant| part.starts_with(meant.as_str()))
@@ -80,9 +80,9 @@ impl Regrade {
         }
         options.parts = parts;
         options.solved = self.solved;
-        let mut ready = Ready::new(kit, options)?;
+        let mut ready = PreparedKit::new(kit, options)?;
         ready.restrict_tests(&self.graded);
-        ready.allowance = Allowance::of(&to.read_json(RUBRIC)?.unwrap_or_default());
-        ready.grade(to, Choice::again(self.seeds), &self.work)
+        ready.allowance = CourseLimits::from_rubric(&to.read_json(RUBRIC)?.unwrap_or_default());
+        ready.grade(to, SeedsByPart::reuse(self.seeds), &self.work)
     }
 }

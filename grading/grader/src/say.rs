@@ -6,10 +6,10 @@
 
 /// Like `println!`, but replaces terminal control characters.
 macro_rules! say {
-    ($($all:tt)*) => { println!("{}", $crate::delivery::text::plain(&format!($($all)*))) };
+    ($($all:tt)*) => { println!("{}", $crate::delivery::text::sanitize(&format!($($all)*))) };
 }
 
 /// Prints a note for the instructor to standard error.
 macro_rules! note {
-    ($($all:tt)*) => { eprintln!("note: {}", $crate::delivery::text::line(&format!($($all)*))) };
+    ($($all:tt)*) => { eprintln!("note: {}", $crate::delivery::text::single_line(&format!($($all)*))) };
 }

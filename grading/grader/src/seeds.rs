@@ -13,57 +13,58 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 
-/// The file with the secret seeds.
+/// The file that stores the secret seeds.
 pub const FILE: &str = "secret-seeds.json";
-/// The upper limit for seeds. Programs that parse JSON numbers as floating point represent them exactly.
+/// The upper limit for seeds, chosen so that programs that parse JSON numbers as floating point can represent every
+/// seed exactly.
 const MAX_SEED: u64 = 1 << 52;
 
 /// The seeds of each part.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Choice(BTreeMap<String, Seeds>);
+pub struct SeedsByPart(BTreeMap<String, Seeds>);
 
 /// The secret seeds of one part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Secret {
+struct SecretSeeds {
     first: u64,
     count: u64,
     /// Whether the grades, and with them the seeds, are published.
     published: bool,
 }
 
-type Secrets = BTreeMap<String, Secret>;
+type Secrets = BTreeMap<String, SecretSeeds>;
 
-impl Choice {
+impl SeedsByPart {
     /// Returns the seeds that students also run on their own machines.
-    pub fn open(kit: &Kit, count: u64) -> Choice {
+    pub fn public(kit: &Kit, count: u64) -> SeedsByPart {
         let parts = kit.list.parts.iter().map(|part| part.lab.clone());
-        Choice(parts.map(|part| (part, Seeds { first: 0, count, secret: false })).collect())
+        SeedsByPart(parts.map(|part| (part, Seeds { first: 0, count, secret: false })).collect())
     }
 
     /// Returns the secret seeds of this grades folder, and generates missing ones.
     ///
     /// # Errors
     /// Returns an error if they cannot be read or written.
-    pub fn secret(kit: &Kit, store: &Store, count: u64) -> Result<Choice, CliError> {
+    pub fn secret(kit: &Kit, store: &Store, count: u64) -> Result<SeedsByPart, CliError> {
         let mut secrets = read(store)?;
         let before = secrets.len();
         for part in &kit.list.parts {
             // `RandomState` takes its keys from the operating system's random number generator.
             let first = || RandomState::new().hash_one(&part.lab) % (MAX_SEED - count);
-            let draw = || Secret { first: first(), count, published: false };
+            let draw = || SecretSeeds { first: first(), count, published: false };
             secrets.entry(part.lab.clone()).or_insert_with(draw);
         }
         if secrets.len() > before {
-            store.write_json(&store.place.join(FILE), &secrets)?;
+            store.write_json(&store.path.join(FILE), &secrets)?;
         }
-        let seeds = |(part, one): (String, Secret)| {
+        let seeds = |(part, one): (String, SecretSeeds)| {
             (part, Seeds { first: one.first, count: one.count, secret: true })
         };
-        Ok(Choice(secrets.into_iter().map(seeds).collect()))
+        Ok(SeedsByPart(secrets.into_iter().map(seeds).collect()))
     }
 
-    /// Returns the same seeds again. If a final run has covered only some of the students, its seeds apply to all.
-    pub fn again(seeds: impl IntoIterator<Item = (String, Seeds)>) -> Choice {
+    /// Reuses the seeds of earlier runs. If a final run covered only some of the students, its seeds apply to all.
+    pub fn reuse(seeds: impl IntoIterator<Item = (String, Seeds)>) -> SeedsByPart {
         let mut all = BTreeMap::new();
         for (part, one) in seeds {
             let known: &mut Seeds = all.entry(part).or_insert(one);
@@ -71,11 +72,11 @@ impl Choice {
                 *known = one;
             }
         }
-        Choice(all)
+        SeedsByPart(all)
     }
 
     /// Returns the seeds of this part.
-    pub fn of(&self, part: &str) -> Seeds {
+    pub fn for_part(&self, part: &str) -> Seeds {
         self.0.get(part).copied().unwrap_or(Seeds { first: 0, count: 1, secret: false })
     }
 }
@@ -85,7 +86,7 @@ impl Choice {
 ///
 /// # Errors
 /// Returns an error if one of the files cannot be read or written.
-pub fn take(store: &Store, shared: &Path) -> Result<bool, CliError> {
+pub fn import(store: &Store, shared: &Path) -> Result<bool, CliError> {
     let unreadable = |why: String| CliError::usage(format!("cannot read {}: {why}", shared.display()));
     let bytes = std::fs::read(shared).map_err(|why| unreadable(why.to_string()))?;
     let mut seeds: Secrets = serde_json::from_slice(&bytes).map_err(|why| unreadable(why.to_string()))?;
@@ -95,11 +96,11 @@ pub fn take(store: &Store, shared: &Path) -> Result<bool, CliError> {
             return Ok(true);
         }
     }
-    store.write_json(&store.place.join(FILE), &seeds).map(|()| false)
+    store.write_json(&store.path.join(FILE), &seeds).map(|()| false)
 }
 
 fn read(store: &Store) -> Result<Secrets, CliError> {
-    let path = store.place.join(FILE);
+    let path = store.path.join(FILE);
     match std::fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|why| {
             CliError::usage(format!(
@@ -116,16 +117,16 @@ fn read(store: &Store) -> Result<Secrets, CliError> {
 /// Returns the parts whose secret seeds are published.
 ///
 /// # Errors
-/// Returns an error if the file with the seeds cannot be read.
+/// Returns an error if the seeds file cannot be read.
 pub fn published(store: &Store) -> Result<Vec<String>, CliError> {
     Ok(read(store)?.into_iter().filter(|(_, one)| one.published).map(|(part, _)| part).collect())
 }
 
-/// Marks the seeds of the parts for which `is_meant` returns true as published, and returns these parts. Seeds with
-/// which nobody was graded stay secret for a later final run.
+/// Marks the seeds of the parts selected by `is_meant` as published, and returns those parts. Unused seeds stay secret
+/// for a later final run.
 ///
 /// # Errors
-/// Returns an error if the file with the seeds cannot be read or written.
+/// Returns an error if the seeds file cannot be read or written.
 pub fn publish(store: &Store, is_meant: impl Fn(&str) -> bool) -> Result<Vec<String>, CliError> {
     let mut secrets = read(store)?;
     let students = store.students()?;
@@ -141,7 +142,7 @@ pub fn publish(store: &Store, is_meant: impl Fn(&str) -> bool) -> Result<Vec<Str
         }
     }
     if !parts.is_empty() {
-        store.write_json(&store.place.join(FILE), &secrets)?;
+        store.write_json(&store.path.join(FILE), &secrets)?;
     }
     Ok(parts)
 }

@@ -3,20 +3,20 @@
 use crate::decisions::Decisions;
 use crate::gradebook::Gradebook;
 use crate::intake::Submission;
-use crate::kit::{EXTRA, Kit};
+use crate::kit::{Kit, OPTIONAL_PARTS};
 use crate::original_tests::OriginalTests;
-use crate::pace::Times;
-use crate::prepared::{Conditions, Prepared};
-use crate::record::{PartResult, Status, Student, Terms, Test, TestResult};
+use crate::prepared::{KitArtifacts, PartConditions};
+use crate::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::sandbox::{Level, Sandbox};
-use crate::seeds::Choice;
+use crate::seeds::SeedsByPart;
 use crate::store::{Store, hash};
 use crate::submission::{Grader, SubmittedFiles};
 use crate::summary;
-use crate::workshop::{Allowance, Workshop};
+use crate::time_budget::ReferenceTimes;
+use crate::workshop::{CourseLimits, Workshop};
 use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
-use labs::run::processors;
+use labs::run::default_jobs;
 use labs::suggest;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -25,11 +25,11 @@ use std::time::Duration;
 /// Options of a grading run.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Prefixes of the parts to grade. If empty, all parts except [`EXTRA`] are graded.
+    /// Prefixes of the parts to grade. If empty, all parts except [`OPTIONAL_PARTS`] are graded.
     pub parts: Vec<String>,
     /// The number of submissions to grade in parallel.
     pub jobs: Option<NonZeroUsize>,
-    /// The last part whose solution students know.
+    /// The last part whose solution has been released to students.
     pub solved: Option<String>,
     /// The sandbox; `None` for the strongest available one.
     pub sandbox: Option<Level>,
@@ -43,12 +43,12 @@ impl Options {
     pub fn check(&self, kit: &Kit) -> Result<(Vec<String>, Sandbox), CliError> {
         let known: Vec<String> = kit.list.parts.iter().map(|part| part.lab.clone()).collect();
         let begins_so = |known: &&String| match &self.parts[..] {
-            [] => !EXTRA.contains(&known.as_str()),
+            [] => !OPTIONAL_PARTS.contains(&known.as_str()),
             parts => parts.iter().any(|part| known.starts_with(part.as_str())),
         };
         let unknown = self.parts.iter().find(|part| !known.iter().any(|one| one.starts_with(part.as_str())));
         if let Some(unknown) = unknown {
-            return Err(CliError::usage(suggest::unknown(unknown, &known)));
+            return Err(CliError::usage(suggest::unknown_prefix(unknown, &known)));
         }
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|why| {
@@ -65,21 +65,21 @@ impl Options {
 pub enum Work {
     /// A new submission. Results from the same files under the same conditions are reused.
     New(Submission),
-    /// A stored submission. These parts are always graded again.
-    Kept(SubmittedFiles, Vec<String>),
+    /// A stored submission, and the parts to regrade. Earlier results are never reused.
+    Stored(SubmittedFiles, Vec<String>),
 }
 
 /// A kit that is ready for grading.
 #[derive(Debug)]
-pub struct Ready {
+pub struct PreparedKit {
     /// The kit with which submissions are graded.
     pub kit: Kit,
-    /// Its build products.
-    pub prepared: Prepared,
+    /// The kit's build artifacts.
+    pub prepared: KitArtifacts,
     /// The parts to grade.
     pub parts: Vec<String>,
     /// The resource limits for students' programs.
-    pub allowance: Allowance,
+    pub allowance: CourseLimits,
     options: Options,
     workshop: Workshop,
     bar: ProgressBar,
@@ -98,31 +98,31 @@ struct Session<'a> {
     bar: ProgressBar,
 }
 
-impl Ready {
+impl PreparedKit {
     /// Builds everything that is shared by all submissions.
     ///
     /// # Errors
     /// Returns an error if an option is invalid, or if the kit or the machine is at fault.
-    pub fn new(kit: Kit, options: Options) -> Result<Ready, CliError> {
+    pub fn new(kit: Kit, options: Options) -> Result<PreparedKit, CliError> {
         let (parts, sandbox) = options.check(&kit)?;
         let style = ProgressStyle::with_template("{bar:30} {pos}/{len} tests  {msg}");
         let bar = ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message("building the kit (this takes minutes the first time)");
         bar.enable_steady_tick(Duration::from_millis(500));
-        let workshop = Workshop::free(&kit.root, &sandbox)?;
-        let prepared = Prepared::of(&kit, &workshop)?;
-        Ok(Ready { kit, prepared, parts, allowance: Allowance::default(), options, workshop, bar })
+        let workshop = Workshop::acquire(&kit.root, &sandbox)?;
+        let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
+        Ok(PreparedKit { kit, prepared, parts, allowance: CourseLimits::default(), options, workshop, bar })
     }
 
     /// Restricts the tests to those with which these students were first graded.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
-        let later = OriginalTests::of(graded).keep(&mut self.prepared.listed);
+        let later = OriginalTests::from_results(graded).restore(&mut self.prepared.listed);
         let later: Vec<String> = later
             .into_iter()
             .filter(|name| self.parts.iter().any(|part| name.starts_with(part.as_str())))
             .collect();
         if !later.is_empty() {
-            note!("this class was first graded without {}; these tests stay excluded", later.join(", "));
+            note!("this class was first graded without {}; these tests remain excluded", later.join(", "));
         }
     }
 
@@ -130,13 +130,13 @@ impl Ready {
     ///
     /// # Errors
     /// Returns an error if the kit or the machine is at fault.
-    pub fn grade(self, store: &Store, seeds: Choice, work: &[Work]) -> Result<Gradebook, CliError> {
-        let Ready { kit, prepared, parts, allowance, options, mut workshop, bar } = self;
+    pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<Gradebook, CliError> {
+        let PreparedKit { kit, prepared, parts, allowance, options, mut workshop, bar } = self;
         workshop.allowance = allowance;
         let mut tests = prepared.tests();
         tests.retain(|test| parts.contains(&test.part));
         let sandbox = workshop.sandbox.clone();
-        let grader = Grader { kit, prepared, seeds, solved: options.solved, times: Times::new() };
+        let grader = Grader { kit, prepared, seeds, solved: options.solved, times: ReferenceTimes::new() };
         let mut session = Session {
             grader,
             sandbox,
@@ -147,7 +147,7 @@ impl Ready {
             bar,
         };
         session.grader.times = session.grade_reference(&workshop)?;
-        session.grade_all(workshop, work, options.jobs.map_or_else(processors, NonZeroUsize::get))?;
+        session.grade_all(workshop, work, options.jobs.map_or_else(default_jobs, NonZeroUsize::get))?;
         session.bar.finish_and_clear();
         summary::write(store)
     }
@@ -155,24 +155,24 @@ impl Ready {
 
 impl Session<'_> {
     /// Returns the conditions under which this part is graded.
-    fn terms(&self, part: &str) -> Terms {
-        Terms {
+    fn conditions(&self, part: &str) -> GradingConditions {
+        GradingConditions {
             kit: self.grader.kit.version.clone(),
             sandbox: self.sandbox.level().to_string(),
-            seeds: self.grader.seeds.of(part),
+            seeds: self.grader.seeds.for_part(part),
             solved: self.grader.solved.clone().filter(|_| !self.grader.kit.needs_only_raft(part)),
         }
     }
 
-    /// Fails unless the reference passes every test on this machine. Otherwise students would lose points for faults of
-    /// the kit or the machine. Returns the time that each test took.
-    fn grade_reference(&self, workshop: &Workshop) -> Result<Times, CliError> {
-        // The course's time limit does not apply to the reference, which sets the pace for students.
-        let allowance = Allowance { whole: None, ..workshop.allowance };
-        let terms = |test: &Test| (test.part.clone(), self.terms(&test.part), allowance);
-        let mut terms: Vec<Conditions> = self.tests.iter().map(terms).collect();
+    /// Fails unless the reference passes every test on this machine. Otherwise students would lose points for problems
+    /// with the kit or the machine. Returns the time that each test took.
+    fn grade_reference(&self, workshop: &Workshop) -> Result<ReferenceTimes, CliError> {
+        // The course's time limit does not apply to the reference, which is the baseline for students' time limits.
+        let allowance = CourseLimits { whole: None, ..workshop.allowance };
+        let terms = |test: &Test| (test.part.clone(), self.conditions(&test.part), allowance);
+        let mut terms: Vec<PartConditions> = self.tests.iter().map(terms).collect();
         terms.dedup();
-        if let Some(times) = self.grader.prepared.reference_passed(&terms) {
+        if let Some(times) = self.grader.prepared.reference_times(&terms) {
             return Ok(times);
         }
         self.bar.set_message("grading the reference solution first");
@@ -188,11 +188,11 @@ impl Session<'_> {
         let results = self.grader.grade(workshop, &tests, &handed, progress)?;
         let Some(failed) = results.iter().find(|result| result.status != Status::Passed) else {
             let run = |test: &Test, result: &TestResult| {
-                result.took.as_secs_f64() * 1_000.0 / self.grader.seeds.of(&test.part).count as f64
+                result.took.as_secs_f64() * 1_000.0 / self.grader.seeds.for_part(&test.part).count as f64
             };
             let times =
                 tests.iter().zip(&results).map(|(test, one)| (test.name.clone(), run(test, one))).collect();
-            self.grader.prepared.note_reference(&terms, &times);
+            self.grader.prepared.record_reference(&terms, &times);
             return Ok(times);
         };
         Err(CliError::failed(format!(
@@ -209,7 +209,7 @@ impl Session<'_> {
         self.bar.set_length((all.len() * self.tests.len()) as u64);
         let mut workshops = vec![first];
         for _ in 1..jobs.min(all.len()) {
-            let mut workshop = Workshop::free(&self.grader.kit.root, &self.sandbox)?;
+            let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.sandbox)?;
             workshop.allowance = workshops[0].allowance;
             workshop.copy_build_from(&workshops[0]);
             workshops.push(workshop);
@@ -235,20 +235,20 @@ impl Session<'_> {
     /// the same conditions.
     fn grade_one(&self, workshop: &Workshop, work: &Work) -> Result<(), CliError> {
         let (mut handed, kept) = match work {
-            Work::New(submission) => (SubmittedFiles::take(submission, &self.grader.kit), None),
-            Work::Kept(handed, parts) => (handed.clone(), Some(parts)),
+            Work::New(submission) => (SubmittedFiles::extract(submission, &self.grader.kit), None),
+            Work::Stored(handed, parts) => (handed.clone(), Some(parts)),
         };
         let student = self.store.student(&handed.id)?.unwrap_or_default();
         let files = hash(&handed.files);
         let parts = self.tests.iter().map(|test| &test.part);
-        handed.approved = self.decisions.to_grade(&handed.id, parts, &files, &handed.notes);
+        handed.approved = self.decisions.approved_parts(&handed.id, parts, &files, &handed.notes);
         let is_known = |test: &&Test| match kept {
             Some(parts) => !parts.contains(&test.part),
             None => student.parts.get(&test.part).is_some_and(|part| {
-                // Retries what was not graded, because the machine may have recovered.
+                // Retries ungraded tests, because the machine may have recovered.
                 let is_open = part.results.iter().any(|result| result.status == Status::NotGraded);
                 let is_same = part.files == files && part.notes == handed.notes;
-                !is_open && is_same && part.terms == self.terms(&test.part)
+                !is_open && is_same && part.terms == self.conditions(&test.part)
             }),
         };
         let (known, tests): (Vec<&Test>, Vec<&Test>) = self.tests.iter().partition(is_known);
@@ -257,7 +257,7 @@ impl Session<'_> {
             return Ok(());
         }
         self.bar.set_message(handed.id.clone());
-        self.store.keep(&handed.files)?;
+        self.store.save_files(&handed.files)?;
         let progress = |_: &TestResult| self.bar.inc(1);
         let results = self.grader.grade(workshop, &tests, &handed, progress)?;
         let _saving = self.saving.lock().expect("no thread panics while it holds the lock");
@@ -267,7 +267,7 @@ impl Session<'_> {
             let part = tests[0].part.clone();
             let is_of_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
             let results = results.iter().filter(is_of_part).cloned().collect();
-            let (terms, notes) = (self.terms(&part), handed.notes.clone());
+            let (terms, notes) = (self.conditions(&part), handed.notes.clone());
             student
                 .parts
                 .insert(part, PartResult { terms, files: files.clone(), notes, results, ceiling: None });

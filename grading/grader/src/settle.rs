@@ -22,7 +22,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let (mut students, mut parts) = (Vec::new(), BTreeSet::new());
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
-        let open = note(&store, &student, arguments)?;
+        let open = record_decision(&store, &student, arguments)?;
         if !open.is_empty() {
             students.push(student);
             parts.extend(open);
@@ -30,11 +30,11 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     }
     if students.is_empty() {
         return Err(CliError::usage(format!(
-            "no result of {} needs a decision. To add or deduct points, use `cargo grade adjust`",
+            "{} has no results awaiting a decision. To add or deduct points, use `cargo grade adjust`",
             arguments.student
         )));
     }
-    let before = summary::written(&store)?;
+    let before = summary::load_previous(&store)?;
     let book = match arguments.verdict {
         Verdict::Zero => summary::write(&store)?,
         Verdict::Grade => {
@@ -43,7 +43,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
                 sandbox: arguments.sandbox,
                 ..Options::default()
             };
-            Regrade::of(&store, &students)?.grade(&store, options)?
+            Regrade::load(&store, &students)?.grade(&store, options)?
         }
     };
     diff::report(&store, &book, &before);
@@ -54,7 +54,11 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if it cannot be written.
-pub fn note(store: &Store, student: &Student, arguments: &SettleArguments) -> Result<Vec<String>, CliError> {
+pub fn record_decision(
+    store: &Store,
+    student: &Student,
+    arguments: &SettleArguments,
+) -> Result<Vec<String>, CliError> {
     let is_meant = |part: &String| {
         arguments.part.is_empty() || arguments.part.iter().any(|meant| part.starts_with(meant.as_str()))
     };

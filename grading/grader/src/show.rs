@@ -1,11 +1,11 @@
 //! `cargo grade show`: prints one failure on one screen, as the student's own kit would.
 
 use crate::cli::ShowArguments;
-use crate::delivery::text::line;
+use crate::delivery::text::single_line;
 use crate::gradebook::{Gradebook, Row};
-use crate::naming::folded;
+use crate::naming::normalize;
 use crate::people::{Index, Person};
-use crate::record::{Status, Student, TestResult, labs, number};
+use crate::record::{Status, Student, TestResult, format_points, labs};
 use crate::store::Store;
 use crate::summary;
 use labs::error::CliError;
@@ -45,19 +45,19 @@ pub fn row(store: &Store, name: &str) -> Result<Row, CliError> {
 /// Returns an error if nobody matches, or if several people do. The message lists the candidates.
 pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     let book = Gradebook::load(store)?;
-    // A group's submission often has the ID of one of its members. The name then stands for the member, not for the
+    // A group's submission often has the ID of one of its members. In that case the name refers to the member, not the
     // group.
     let people: Vec<Person> = book.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
     let is_meant =
         |row: &&Row| row.member.submission.as_ref().is_some_and(|one| one.eq_ignore_ascii_case(name));
-    if index.meant(name).is_none() {
+    if index.resolve_id(name).is_none() {
         let found: Vec<Row> = book.rows.iter().filter(is_meant).cloned().collect();
         if !found.is_empty() {
             return Ok(found);
         }
     }
-    let mut found = index.called(name);
+    let mut found = index.resolve_name(name);
     if found.is_empty() {
         found = (0..book.rows.len()).filter(|at| has_name(&book.rows[*at], name)).collect();
     }
@@ -65,14 +65,16 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     match &found[..] {
         [] => {}
         [_] => return Ok(found),
-        // The name of a group stands for all its members.
-        [first, ..] if !first.member.group.is_empty() && folded(&first.member.group) == folded(name) => {
+        // A group name refers to all of its members.
+        [first, ..]
+            if !first.member.group.is_empty() && normalize(&first.member.group) == normalize(name) =>
+        {
             return Ok(found);
         }
         several => {
-            let ids: Vec<String> = several.iter().map(|row| row.member.shown()).collect();
+            let ids: Vec<String> = several.iter().map(|row| row.member.display_name()).collect();
             return Err(CliError::usage(format!(
-                "`{name}` is ambiguous: it may be {}. Name one of them",
+                "`{name}` is ambiguous: it could be {}. Specify one of them",
                 ids.join(" or ")
             )));
         }
@@ -80,7 +82,7 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     let known: Vec<String> = book.rows.into_iter().map(|row| row.member.id).collect();
     let near = suggest::nearest(name, &known).join(" or ");
     let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
-    Err(CliError::usage(format!("unknown student `{name}` in {}{hint}", store.place.display())))
+    Err(CliError::usage(format!("unknown student `{name}` in {}{hint}", store.path.display())))
 }
 
 /// Returns whether all these words occur in the student's name. Often the last name is enough.
@@ -95,7 +97,7 @@ fn has_name(row: &Row, words: &str) -> bool {
 /// Returns the results of the student named on the command line.
 ///
 /// # Errors
-/// Returns an error if nobody matches, or if nothing of theirs was graded.
+/// Returns an error if nobody matches, or if the student has no graded results.
 pub fn student(store: &Store, name: &str) -> Result<Student, CliError> {
     let row = row(store, name)?;
     if row.student.parts.is_empty() {
@@ -109,11 +111,11 @@ fn find<'a>(student: &'a Student, asked: &str) -> Result<&'a TestResult, CliErro
     let begin_so: Vec<&TestResult> =
         student.results().filter(|result| result.test.starts_with(asked)).collect();
     let whole = begin_so.iter().find(|result| result.test == asked);
-    // The name of a part stands for its first failure.
+    // A part name selects that part's first failure.
     let first = begin_so.iter().find(|result| result.status != Status::Passed).or(begin_so.first());
     whole.or(first).copied().ok_or_else(|| {
         let known: Vec<String> = student.results().map(|result| result.test.clone()).collect();
-        CliError::usage(suggest::unknown(asked, &known))
+        CliError::usage(suggest::unknown_prefix(asked, &known))
     })
 }
 
@@ -122,16 +124,19 @@ fn overview(row: &Row) -> String {
     let student = &row.student;
     let points = labs([student]).into_iter().map(|lab| {
         let points = row.points(lab);
-        let open =
-            if points.open > 0.0 { format!(" ({} not graded)", number(points.open)) } else { String::new() };
-        format!("{lab} {} of {}{open}", number(points.points), number(points.most))
+        let open = if points.open > 0.0 {
+            format!(" ({} not graded)", format_points(points.open))
+        } else {
+            String::new()
+        };
+        format!("{lab} {} of {}{open}", format_points(points.points), format_points(points.most))
     });
-    let who = row.member.shown();
+    let who = row.member.display_name();
     let mut out = format!("{who}: {}\n", points.collect::<Vec<_>>().join(", "));
     if student.parts.is_empty() {
         return format!("{who}: nothing was submitted.\n");
     }
-    row.remarks().into_iter().for_each(|note| out.push_str(&format!("note: {}\n", line(&note))));
+    row.remarks().into_iter().for_each(|note| out.push_str(&format!("note: {}\n", single_line(&note))));
     let others: Vec<&TestResult> =
         student.results().filter(|result| result.status != Status::Passed).collect();
     let Some(first) = student.first_problem().or(others.first().copied()) else {
@@ -146,8 +151,7 @@ fn overview(row: &Row) -> String {
     if let Some((part, _)) = parts.first_key_value() {
         let counts: Vec<String> = parts.iter().map(|(part, count)| format!("{count} in {part}")).collect();
         out.push_str(&format!(
-            "\nOther tests that did not pass: {}. To see the first one of a part, run `cargo grade show {} \
-             {part}`\n",
+            "\nOther tests that did not pass: {}. To see the first one in a part, run `cargo grade show {} {part}`\n",
             counts.join(", "),
             row.member.id
         ));

@@ -7,7 +7,7 @@
 //!   `="00417"` stay unchanged. `class.csv` may contain the same form.
 
 use crate::gradebook::{Gradebook, Member, Row};
-use crate::record::{Points, labs, number};
+use crate::record::{Points, format_points, labs};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 
@@ -50,7 +50,7 @@ pub(crate) fn csv(book: &Gradebook) -> Result<Vec<u8>, CliError> {
     let mut table =
         csv::WriterBuilder::new().delimiter(if has_commas { b';' } else { b',' }).from_writer(Vec::new());
     let number = |points| {
-        let number = number(points);
+        let number = format_points(points);
         if has_commas { number.replace('.', ",") } else { number }
     };
     let fault = |why: csv::Error| CliError::failed(format!("cannot write grades.csv: {why}"));
@@ -61,10 +61,11 @@ pub(crate) fn csv(book: &Gradebook) -> Result<Vec<u8>, CliError> {
         .map_err(fault)?;
     for row in &book.rows {
         let all = row.points("");
-        let who =
-            [text(&row.member.id)].into_iter().chain(columns.iter().map(|(_, of)| text(of(&row.member))));
+        let who = [text_cell(&row.member.id)]
+            .into_iter()
+            .chain(columns.iter().map(|(_, of)| text_cell(of(&row.member))));
         // The cell stays empty until there is a result. A zero would be misleading.
-        let known = |of: Points| if of.is_unknown() { String::new() } else { number(of.points) };
+        let known = |of: Points| if of.is_ungraded() { String::new() } else { number(of.points) };
         let points = labs.iter().map(|lab| known(row.points(lab)));
         let days =
             account.map(|_| row.late_days.as_ref().map_or_else(String::new, |days| days.left.to_string()));
@@ -75,28 +76,28 @@ pub(crate) fn csv(book: &Gradebook) -> Result<Vec<u8>, CliError> {
     Ok([&b"\xef\xbb\xbf"[..], &table].concat())
 }
 
-/// Explains limited points and late penalties.
+/// Explains point ceilings and late penalties.
 fn note(row: &Row) -> String {
     if row.member.submission.is_none() {
         return "no submission".to_owned();
     }
-    let all = row.student.ceilings(&BTreeSet::new()).into_iter().chain(row.lateness());
+    let all = row.student.ceiling_messages(&BTreeSet::new()).into_iter().chain(row.lateness());
     all.collect::<Vec<_>>().join(" ")
 }
 
-/// Formats a text so that spreadsheets show it unchanged.
-fn text(text: &str) -> String {
-    if is_changed(text) { format!("=\"{text}\"") } else { as_text(text) }
+/// Formats text so that spreadsheets display it unchanged.
+fn text_cell(text: &str) -> String {
+    if would_be_converted(text) { format!("=\"{text}\"") } else { escape_formula(text) }
 }
 
-/// Prevents spreadsheets from interpreting a text as a formula.
-pub(crate) fn as_text(text: &str) -> String {
+/// Prevents spreadsheets from interpreting text as a formula.
+pub(crate) fn escape_formula(text: &str) -> String {
     let begins_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
     if begins_formula { format!("'{text}") } else { text.to_owned() }
 }
 
 /// Returns whether a spreadsheet would convert this text to a number or a date.
-fn is_changed(text: &str) -> bool {
+fn would_be_converted(text: &str) -> bool {
     let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
     if is_digits {
         return text.len() > MAX_DIGITS || (text.starts_with('0') && text.len() > 1);

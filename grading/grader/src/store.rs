@@ -8,7 +8,7 @@
 //!
 //! A student's file is written as soon as the submission is graded, so an interrupted run can resume.
 
-use crate::record::{FORMAT, Student};
+use crate::record::{FORMAT_VERSION, Student};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use serde::de::DeserializeOwned;
@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct Store {
     /// Its path.
-    pub place: PathBuf,
+    pub path: PathBuf,
 }
 
 /// The file with a student's results.
@@ -30,7 +30,7 @@ struct StudentFile {
     student: Student,
 }
 
-fn unwritable(path: &Path, why: &std::io::Error) -> CliError {
+fn write_error(path: &Path, why: &std::io::Error) -> CliError {
     CliError::failed(format!("cannot write {}: {why}", path.display()))
 }
 
@@ -41,9 +41,9 @@ impl Store {
     /// Returns an error if the folder cannot be created.
     pub fn create(place: &Path) -> Result<Store, CliError> {
         for folder in ["students", "taken", "reports"].map(|name| place.join(name)) {
-            std::fs::create_dir_all(&folder).map_err(|why| unwritable(&folder, &why))?;
+            std::fs::create_dir_all(&folder).map_err(|why| write_error(&folder, &why))?;
         }
-        Ok(Store { place: place.to_owned() })
+        Ok(Store { path: place.to_owned() })
     }
 
     /// Returns the store that this folder contains or will contain, without writing anything.
@@ -51,11 +51,11 @@ impl Store {
     /// # Errors
     /// Returns an error if the folder would not be writable.
     pub fn planned(place: &Path) -> Result<Store, CliError> {
-        let absolute = std::path::absolute(place).map_err(|why| unwritable(place, &why))?;
+        let absolute = std::path::absolute(place).map_err(|why| write_error(place, &why))?;
         let nearest = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(place);
         // An unnamed temporary file, which disappears immediately.
-        tempfile::tempfile_in(nearest).map_err(|why| unwritable(place, &why))?;
-        Ok(Store { place: place.to_owned() })
+        tempfile::tempfile_in(nearest).map_err(|why| write_error(place, &why))?;
+        Ok(Store { path: place.to_owned() })
     }
 
     /// Opens an existing store.
@@ -65,17 +65,17 @@ impl Store {
     pub fn open(place: &Path) -> Result<Store, CliError> {
         // Tools that copy these folders between machines often omit empty directories.
         if place.join("students").is_dir() || place.join("grades.json").is_file() {
-            return Ok(Store { place: place.to_owned() });
+            return Ok(Store { path: place.to_owned() });
         }
         Err(CliError::usage(format!(
-            "no grades found in {0}. Grade a class first with `cargo grade run CLASS --out {0}`, or name \
-             the folder with --grades",
+            "no grades found in {0}. Grade a class first with `cargo grade run CLASS --out {0}`, or specify the \
+             folder with --grades",
             place.display()
         )))
     }
 
     fn student_file(&self, id: &str) -> PathBuf {
-        self.place.join("students").join(format!("{id}.json"))
+        self.path.join("students").join(format!("{id}.json"))
     }
 
     /// Reads the results of a student; `None` if nothing was graded yet.
@@ -97,9 +97,9 @@ impl Store {
             ))
         };
         let file: StudentFile = serde_json::from_slice(&bytes).map_err(|why| unreadable(why.to_string()))?;
-        if file.format != FORMAT {
+        if file.format != FORMAT_VERSION {
             return Err(unreadable(format!(
-                "its format version is {}, but this kit reads version {FORMAT}",
+                "its format version is {}, but this kit reads version {FORMAT_VERSION}",
                 file.format
             )));
         }
@@ -111,7 +111,7 @@ impl Store {
     /// # Errors
     /// Returns an error if a file cannot be read.
     pub fn students(&self) -> Result<Vec<Student>, CliError> {
-        let folder = self.place.join("students");
+        let folder = self.path.join("students");
         let entries = match std::fs::read_dir(&folder) {
             Ok(entries) => entries,
             Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -133,7 +133,7 @@ impl Store {
     pub fn save(&self, student: &Student) -> Result<(), CliError> {
         self.write_json(
             &self.student_file(&student.id),
-            &StudentFile { format: FORMAT, student: student.clone() },
+            &StudentFile { format: FORMAT_VERSION, student: student.clone() },
         )
     }
 
@@ -141,12 +141,12 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error if they cannot be read.
-    pub fn taken(&self, hash: &str) -> Result<Files, CliError> {
+    pub fn load_files(&self, hash: &str) -> Result<Files, CliError> {
         // A submission without files has an empty folder, which archives omit.
         if hash == self::hash(&Files::new()) {
             return Ok(Files::new());
         }
-        let place = self.place.join("taken").join(hash);
+        let place = self.path.join("taken").join(hash);
         let paths = files::paths_below(&place).map_err(CliError::failed)?;
         files::read(&place, paths).map_err(CliError::failed)
     }
@@ -155,10 +155,10 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error if they cannot be written.
-    pub fn keep(&self, files: &Files) -> Result<String, CliError> {
+    pub fn save_files(&self, files: &Files) -> Result<String, CliError> {
         let hash = hash(files);
-        let place = self.place.join("taken").join(&hash);
-        std::fs::create_dir_all(&place).map_err(|why| unwritable(&place, &why))?;
+        let place = self.path.join("taken").join(&hash);
+        std::fs::create_dir_all(&place).map_err(|why| write_error(&place, &why))?;
         labs::files::mirror(files, &place).map_err(CliError::failed)?;
         Ok(hash)
     }
@@ -168,7 +168,7 @@ impl Store {
     /// # Errors
     /// Returns an error if it cannot be read or parsed.
     pub fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, CliError> {
-        let path = self.place.join(name);
+        let path = self.path.join(name);
         let unreadable = |why: String| CliError::failed(format!("cannot read {}: {why}", path.display()));
         match std::fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|why| unreadable(why.to_string())),
@@ -185,7 +185,7 @@ impl Store {
         let mut part = path.as_os_str().to_owned();
         part.push(".part");
         let written = std::fs::write(&part, bytes).and_then(|()| std::fs::rename(&part, path));
-        written.map_err(|why| unwritable(path, &why))
+        written.map_err(|why| write_error(path, &why))
     }
 
     /// Writes a value as indented JSON.

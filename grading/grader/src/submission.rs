@@ -4,15 +4,15 @@
 //! its own process. Labs 1 and 3 are judged inside the program that contains the student's service, so code that could
 //! interfere with the judge is rejected before the build.
 
-use crate::cores::Cores;
-use crate::intake::{self, Submission, Taken};
+use crate::cores::CoresProcess;
+use crate::intake::{self, ExtractedFiles, Submission};
 use crate::kit::Kit;
-use crate::pace::{Pace, Times};
-use crate::prepared::Prepared;
+use crate::prepared::KitArtifacts;
 use crate::record::{Seeds, Status, Test, TestResult};
-use crate::seeds::Choice;
-use crate::trial;
-use crate::workshop::{Built, CompileError, Product, SERVICE, Workshop};
+use crate::seeds::SeedsByPart;
+use crate::test_runner;
+use crate::time_budget::{ReferenceTimes, TimeBudget};
+use crate::workshop::{BuildResult, CompileError, Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Binary;
@@ -35,9 +35,10 @@ pub struct SubmittedFiles {
 
 impl SubmittedFiles {
     /// Extracts the student files from a submission.
-    pub fn take(submission: &Submission, kit: &Kit) -> SubmittedFiles {
-        let Taken { files, missing, ignored, mut notes, refused } = intake::take(submission, &kit.list);
-        // Every submission also contains files of the kit. Ignoring them needs no note.
+    pub fn extract(submission: &Submission, kit: &Kit) -> SubmittedFiles {
+        let ExtractedFiles { files, missing, ignored, mut notes, review_reason: refused } =
+            intake::extract(submission, &kit.list);
+        // Every submission also contains kit files, which are ignored silently.
         let own = |path: &&String| !kit.starter.contains_key(*path);
         let added: Vec<&str> = ignored.iter().filter(own).map(String::as_str).collect();
         if !missing.is_empty() && refused.is_none() {
@@ -48,7 +49,7 @@ impl SubmittedFiles {
         }
         if !added.is_empty() {
             notes.push(format!(
-                "Ignored files: {}. Only the labs' own files are graded, so move the code into one of them.",
+                "Ignored files: {}. Only the lab files are graded, so move this code into one of them.",
                 added.join(", ")
             ));
         }
@@ -61,21 +62,21 @@ impl SubmittedFiles {
 pub struct Grader {
     /// The kit with which submissions are graded.
     pub kit: Kit,
-    /// Its build products.
-    pub prepared: Prepared,
+    /// The kit's build artifacts.
+    pub prepared: KitArtifacts,
     /// The seeds to run.
-    pub seeds: Choice,
-    /// The last part whose solution students know. Failed tests that depend on it are retried with the solution.
+    pub seeds: SeedsByPart,
+    /// The last part whose solution has been released. Failed tests that depend on it are retried with the solution.
     pub solved: Option<String>,
     /// The time that the reference took for each test; empty if unknown.
-    pub times: Times,
+    pub times: ReferenceTimes,
 }
 
 /// The kit, workshop and time limit for one submission.
-struct Place<'a> {
+struct GradingContext<'a> {
     kit: &'a Kit,
     workshop: &'a Workshop,
-    pace: Pace<'a>,
+    pace: TimeBudget<'a>,
 }
 
 /// The results so far, and a callback for each new one.
@@ -85,15 +86,15 @@ struct Results<'a> {
 }
 
 impl Results<'_> {
-    fn settle(&mut self, result: TestResult) {
+    fn record(&mut self, result: TestResult) {
         (self.progress)(&result);
         self.by_test.insert(result.test.clone(), result);
     }
 }
 
 impl Grader {
-    /// Runs these tests on the submission and calls `progress` with each result. The results have the order of the
-    /// tests.
+    /// Runs these tests on the submission and calls `progress` with each result. The results are in the same order as
+    /// the tests.
     ///
     /// # Errors
     /// Returns an error if the kit or the machine is at fault. The submission is then not graded.
@@ -109,15 +110,15 @@ impl Grader {
         let mut results = Vec::new();
         for (tests, is_approved) in [(approved, true), (others, false)] {
             if !tests.is_empty() {
-                results.extend(self.grade_some(workshop, &tests, handed, is_approved, &mut progress)?);
+                results.extend(self.grade_subset(workshop, &tests, handed, is_approved, &mut progress)?);
             }
         }
         results.sort_by_key(|result| tests.iter().position(|test| test.name == result.test));
         Ok(results)
     }
 
-    /// Runs the tests of either the approved or the other parts. Only the latter can be held for review.
-    fn grade_some(
+    /// Runs the tests for either the approved or the unapproved parts. Only the latter can be held for review.
+    fn grade_subset(
         &self,
         workshop: &Workshop,
         tests: &[&Test],
@@ -126,42 +127,45 @@ impl Grader {
         progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         if let Some(why) = handed.held.as_ref().filter(|_| !is_approved) {
-            let held = |test: &&Test| TestResult::unpassed(test, Status::NotGraded, why);
+            let held = |test: &&Test| TestResult::not_passed(test, Status::NotGraded, why);
             return Ok(tests.iter().map(held).inspect(progress).collect());
         }
-        let kit = self.kit.fitting(&handed.files)?;
+        let kit = self.kit.for_files(&handed.files)?;
         let seeded: Vec<(&Test, Seeds)> =
-            tests.iter().map(|test| (*test, self.seeds.of(&test.part))).collect();
+            tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
         let pace = match is_approved {
-            true => Pace::unlimited(&self.times),
-            false => Pace::new(&self.times, &seeded, workshop.allowance.whole),
+            true => TimeBudget::unlimited(&self.times),
+            false => TimeBudget::new(&self.times, &seeded, workshop.allowance.whole),
         };
-        let place = &mut Place { kit: &kit, workshop, pace };
+        let place = &mut GradingContext { kit: &kit, workshop, pace };
         let mut results = Results { by_test: BTreeMap::new(), progress };
-        let (files, refused) =
-            if is_approved { (handed.files.clone(), BTreeMap::new()) } else { split_refused(&handed.files) };
+        let (files, refused) = if is_approved {
+            (handed.files.clone(), BTreeMap::new())
+        } else {
+            split_held_files(&handed.files)
+        };
         let handed = &SubmittedFiles { files, ..handed.clone() };
         let is_refused = |test: &&&Test| {
-            let needs = kit.needs(&test.part);
+            let needs = kit.required_files(&test.part);
             refused.iter().find(|(path, _)| needs.contains(&path.as_str())).map(|(_, why)| why.clone())
         };
         let all = tests;
         let mut tests = Vec::new();
         for test in all {
             match is_refused(&test) {
-                Some(why) => results.settle(TestResult::unpassed(test, Status::NotGraded, &why)),
+                Some(why) => results.record(TestResult::not_passed(test, Status::NotGraded, &why)),
                 None => tests.push(*test),
             }
         }
         let (of_raft, of_service): (Vec<&Test>, Vec<&Test>) =
             tests.iter().partition(|test| kit.needs_only_raft(&test.part));
-        let mut settle = |one| results.settle(one);
+        let mut settle = |one| results.record(one);
         self.run(place, Product::Cores, &of_raft, &handed.files, &mut settle)?;
         self.run(place, SERVICE, &of_service, &handed.files, &mut settle)?;
         let mut results = results.by_test;
-        self.try_on_reference(place, &of_service, handed, &mut results)?;
+        self.retry_with_reference(place, &of_service, handed, &mut results)?;
         let result = |test: &&Test| {
-            let unknown = || TestResult::unpassed(test, Status::NotGraded, "The test returned no result.");
+            let unknown = || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
             results.remove(&test.name).unwrap_or_else(unknown)
         };
         Ok(all.iter().map(result).collect())
@@ -170,23 +174,23 @@ impl Grader {
     /// Builds the product from these files, and runs the tests with it.
     fn run(
         &self,
-        place: &mut Place<'_>,
+        place: &mut GradingContext<'_>,
         product: Product,
         tests: &[&Test],
         files: &Files,
         settle: &mut dyn FnMut(TestResult),
     ) -> Result<(), CliError> {
-        let Place { kit, workshop, pace } = place;
+        let GradingContext { kit, workshop, pace } = place;
         if tests.is_empty() {
             return Ok(());
         }
-        let Built { programs, broken, stopped } = workshop.build(kit, files, product)?;
+        let BuildResult { programs, broken, stopped } = workshop.build(kit, files, product)?;
         if let Some(why) = stopped {
-            tests.iter().for_each(|test| settle(TestResult::unpassed(test, Status::NotGraded, &why)));
+            tests.iter().for_each(|test| settle(TestResult::not_passed(test, Status::NotGraded, &why)));
             return Ok(());
         }
         let error = |test: &Test| {
-            let needs = kit.needs(&test.part);
+            let needs = kit.required_files(&test.part);
             broken.iter().find(|(path, _)| needs.contains(&path.as_str())).map(|(_, error)| error)
         };
         let mut runnable = Vec::new();
@@ -198,27 +202,28 @@ impl Grader {
         }
         let Some(program) = programs.first().filter(|_| !runnable.is_empty()) else { return Ok(()) };
         let folder = workshop.empty_folder("programs")?;
-        let program = program.copied(&folder.join("program"))?;
-        let (program, _cores) = judging(product, &program, &self.prepared.judge, workshop)?;
+        let program = program.copy_to(&folder.join("program"))?;
+        let (program, _cores) = start_judge(product, &program, &self.prepared.judge, workshop)?;
         for tests in runnable.chunk_by(|one, next| one.part == next.part) {
-            let seeds = self.seeds.of(&tests[0].part);
-            trial::run(&program, tests, seeds, workshop.allowance.silence, pace, &mut *settle)?;
+            let seeds = self.seeds.for_part(&tests[0].part);
+            test_runner::run(&program, tests, seeds, workshop.allowance.silence, pace, &mut *settle)?;
         }
         Ok(())
     }
 
     /// Retries failed tests with the reference's version of those Raft files whose solution was released. The better
     /// result counts.
-    fn try_on_reference(
+    fn retry_with_reference(
         &self,
-        place: &mut Place<'_>,
+        place: &mut GradingContext<'_>,
         tests: &[&Test],
         handed: &SubmittedFiles,
         results: &mut BTreeMap<String, TestResult>,
     ) -> Result<(), CliError> {
         let kit = place.kit;
         let released = kit.released_raft(self.solved.as_deref())?;
-        let needs_it = |test: &&&Test| kit.needs(&test.part).iter().any(|file| released.contains_key(*file));
+        let needs_it =
+            |test: &&&Test| kit.required_files(&test.part).iter().any(|file| released.contains_key(*file));
         let failed = |test: &&&Test| results.get(&test.name).is_some_and(|one| one.status == Status::Failed);
         let again: Vec<&Test> = tests.iter().filter(needs_it).filter(failed).copied().collect();
         let is_same = released.iter().all(|(path, bytes)| handed.files.get(path) == Some(bytes));
@@ -235,31 +240,32 @@ impl Grader {
     }
 }
 
-/// Returns the program that runs the tests and, for lab 2, the running program with the student's cores. The one that
+/// Returns the program that runs the tests and, for lab 2, the process that hosts the student's cores. Whichever
 /// contains student code runs in the sandbox.
 ///
 /// # Errors
 /// Returns an error if the cores cannot be started.
-pub fn judging(
+pub fn start_judge(
     product: Product,
     program: &Binary,
     judge: &Binary,
     workshop: &Workshop,
-) -> Result<(Binary, Option<Cores>), CliError> {
+) -> Result<(Binary, Option<CoresProcess>), CliError> {
     if product == Product::Cores {
-        let cores = Cores::start(program, workshop)?;
+        let cores = CoresProcess::start(program, workshop)?;
         return Ok((judge.with_cores_at(cores.socket()), Some(cores)));
     }
     let folder = program.path().parent().unwrap_or(program.path());
     Ok((workshop.sandboxed(program, folder), None))
 }
 
-/// Separates the files that use only permitted features from the others. For the others, returns what needs review.
-fn split_refused(files: &Files) -> (Files, BTreeMap<String, String>) {
+/// Splits the files into those that use only permitted features and the rest. For each of the rest, returns the reason
+/// it needs review.
+fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
     let mut refused = BTreeMap::new();
     let mut files = files.clone();
     files.retain(|path, bytes| {
-        let found = labs::refused::refused(path, &String::from_utf8_lossy(bytes));
+        let found = labs::forbidden::find_forbidden(path, &String::from_utf8_lossy(bytes));
         let Some(first) = found.first() else { return true };
         refused.insert(path.clone(), format!("held for review: {path}:{first}"));
         false
@@ -271,6 +277,6 @@ fn does_not_compile(test: &Test, error: &CompileError) -> TestResult {
     TestResult {
         report: Some(format!("The code does not compile:\n\n{}", error.full)),
         cause: Some("does not compile".to_owned()),
-        ..TestResult::unpassed(test, Status::Failed, &format!("does not compile: {}", error.sentence))
+        ..TestResult::not_passed(test, Status::Failed, &format!("does not compile: {}", error.summary))
     }
 }

@@ -3,7 +3,7 @@
 use crate::gradebook::{Gradebook, Member, Row};
 use crate::late_days::{self, LateDays};
 use crate::people::{ADJUSTMENTS, Adjustment};
-use crate::record::{FORMAT, PartResult, Points, Student, TestResult, lab, labs, number};
+use crate::record::{FORMAT_VERSION, PartResult, Points, Student, TestResult, format_points, lab, labs};
 use crate::store::Store;
 use crate::{page, seeds, spreadsheet};
 use labs::error::CliError;
@@ -17,12 +17,12 @@ pub struct Grades {
     /// The version of the format.
     pub format: u32,
     /// All students.
-    pub students: Vec<Graded>,
+    pub students: Vec<StudentGrades>,
 }
 
 /// A student's grades.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Graded {
+pub struct StudentGrades {
     /// The student.
     #[serde(flatten)]
     pub member: Member,
@@ -38,9 +38,9 @@ pub struct Graded {
 }
 
 /// The file with the grades of all students.
-const GRADES: &str = "grades.json";
+const GRADES_FILE: &str = "grades.json";
 /// The folder with the students' pages.
-pub(crate) const PAGES: &str = "reports";
+pub(crate) const PAGES_DIR: &str = "reports";
 
 /// Returns the file name of each row's page. Two IDs may differ only in characters that are not allowed in file names.
 pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
@@ -61,21 +61,21 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
 /// Returns an error if a file cannot be read or written.
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     let book = Gradebook::load(store)?;
-    let grades = Grades { format: FORMAT, students: book.rows.iter().map(graded).collect() };
-    store.write_json(&store.place.join(GRADES), &grades)?;
-    store.write(&store.place.join("grades.csv"), &spreadsheet::csv(&book)?)?;
+    let grades = Grades { format: FORMAT_VERSION, students: book.rows.iter().map(student_grades).collect() };
+    store.write_json(&store.path.join(GRADES_FILE), &grades)?;
+    store.write(&store.path.join("grades.csv"), &spreadsheet::csv(&book)?)?;
     let shown = without_hidden(&book);
-    store.write(&store.place.join("class.html"), page::class(&shown).as_bytes())?;
+    store.write(&store.path.join("class.html"), page::class(&shown).as_bytes())?;
     let names = page_names(&shown.rows);
     for (row, name) in for_students(store, &book)?.iter().zip(names) {
-        let path = store.place.join(PAGES).join(name);
+        let path = store.path.join(PAGES_DIR).join(name);
         store.write(&path, page::student(row, !book.rubric.hidden.is_empty()).as_bytes())?;
     }
     Ok(book)
 }
 
-/// Returns the grades without hidden tests. Files for students contain neither their results nor numbers from which
-/// these could be inferred.
+/// Returns the grades without hidden tests. Files for students contain neither the hidden results nor any numbers from
+/// which they could be inferred.
 fn without_hidden(book: &Gradebook) -> Gradebook {
     let mut shown = book.clone();
     for part in shown.rows.iter_mut().flat_map(|row| row.student.parts.values_mut()) {
@@ -100,7 +100,7 @@ pub(crate) fn for_students(store: &Store, book: &Gradebook) -> Result<Vec<Row>, 
             !row.student.parts.get(&one.part).is_some_and(|result| is_secret(&one.part, result))
         });
         row.student.parts.retain(|part, result| !is_secret(part, result));
-        row.late = late_days::costs(row.member.late_parts(), &row.student, &book.rubric);
+        row.late = late_days::penalties(row.member.late_parts(), &row.student, &book.rubric);
     }
     Ok(rows)
 }
@@ -112,7 +112,7 @@ pub fn file_name(id: &str) -> String {
     if name.starts_with('.') { format!("_{name}") } else { name }
 }
 
-fn graded(row: &Row) -> Graded {
+fn student_grades(row: &Row) -> StudentGrades {
     let parts = row.student.parts.keys().flat_map(|part| [part.as_str(), lab(part)]);
     let names: BTreeSet<&str> = parts.collect();
     let mut points: BTreeMap<String, Points> =
@@ -121,19 +121,19 @@ fn graded(row: &Row) -> Graded {
     let mut parts = row.student.parts.clone();
     parts.values_mut().flat_map(|part| &mut part.results).for_each(|result| result.report = None);
     let (member, adjustments) = (row.member.clone(), row.adjustments.clone());
-    Graded { member, points, adjustments, late_days: row.late_days.clone(), parts }
+    StudentGrades { member, points, adjustments, late_days: row.late_days.clone(), parts }
 }
 
-/// Returns the grades as last written, or nothing if there are none. Manual changes to other files since then are not
-/// included.
+/// Returns the grades as last written, or an empty list if there are none. Manual changes to other files since then are
+/// not included.
 ///
 /// # Errors
 /// Returns an error if they cannot be read.
-pub fn written(store: &Store) -> Result<Vec<Row>, CliError> {
+pub fn load_previous(store: &Store) -> Result<Vec<Row>, CliError> {
     // If `grades.json` is damaged, the same data can be read from the students' files.
-    let Ok(grades) = store.read_json::<Grades>(GRADES) else { return Ok(Gradebook::load(store)?.rows) };
-    let row = |graded: Graded| {
-        let Graded { member, points, adjustments, late_days, parts } = graded;
+    let Ok(grades) = store.read_json::<Grades>(GRADES_FILE) else { return Ok(Gradebook::load(store)?.rows) };
+    let row = |graded: StudentGrades| {
+        let StudentGrades { member, points, adjustments, late_days, parts } = graded;
         let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
         let mut row = Row { member, student, adjustments, late: BTreeMap::new(), late_days };
         for part in row.member.late.keys() {
@@ -145,9 +145,9 @@ pub fn written(store: &Store) -> Result<Vec<Row>, CliError> {
     Ok(grades.into_iter().flat_map(|grades| grades.students).map(row).collect())
 }
 
-/// Prevents spreadsheets from interpreting a text as a formula.
-pub fn as_text(text: &str) -> String {
-    spreadsheet::as_text(text)
+/// Prevents spreadsheets from interpreting text as a formula.
+pub fn escape_formula(text: &str) -> String {
+    spreadsheet::escape_formula(text)
 }
 
 /// Returns the table for the terminal: one line per student, with the points of each lab and the first problem.
@@ -164,15 +164,15 @@ pub fn table(book: &Gradebook) -> String {
         out.push_str(&format!("{who}{}", " ".repeat(widest - who.width())));
         for lab in &labs {
             let points = row.points(lab);
-            out.push_str(&format!("  {:>6}", points.short()));
+            out.push_str(&format!("  {:>6}", points.format_short()));
         }
         let trouble = match &row.member.submission {
             None => "no submission".to_owned(),
-            Some(_) => row.student.first_problem().map_or_else(String::new, trouble),
+            Some(_) => row.student.first_problem().map_or_else(String::new, describe_problem),
         };
         out.push_str(&format!("  {trouble}\n"));
     }
-    if book.rows.iter().any(Row::is_open) {
+    if book.rows.iter().any(Row::needs_review) {
         out.push_str(
             "\n?  Some tests could not be graded and need your review. Run `cargo grade show \
             STUDENT` to see why, and `cargo grade settle` to decide.\n",
@@ -182,7 +182,7 @@ pub fn table(book: &Gradebook) -> String {
 }
 
 /// Describes a test that did not pass, in one line.
-fn trouble(result: &TestResult) -> String {
+fn describe_problem(result: &TestResult) -> String {
     const MAX_REASON_CHARS: usize = 90;
     let reason = result.reason.as_deref().unwrap_or_default();
     let line = reason.lines().next().unwrap_or_default();
@@ -191,7 +191,7 @@ fn trouble(result: &TestResult) -> String {
     format!("{}: {cut}{rest}", result.test)
 }
 
-/// Returns a student's ID and name on a single line. A line break could fake the line of another student.
+/// Returns a student's ID and name on a single line. A line break could be used to forge another student's line.
 fn one_line(member: &Member) -> String {
     let who = format!("{}  {}", member.id, member.name);
     who.trim_end().replace(|letter: char| letter.is_control(), "\u{fffd}")
@@ -203,7 +203,7 @@ pub(crate) fn warn(book: &Gradebook) {
         note!(
             "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown student or \
              part",
-            number(one.points),
+            format_points(one.points),
             one.id,
             one.part
         );
@@ -213,7 +213,7 @@ pub(crate) fn warn(book: &Gradebook) {
 /// Prints the table of grades and the path of the grades file.
 pub fn report(store: &Store, book: &Gradebook) {
     say!("{}", table(book).trim_end_matches('\n'));
-    book.unpenalized().iter().for_each(|note| say!("\n{note}"));
+    book.unpenalized_note().iter().for_each(|note| say!("\n{note}"));
     warn(book);
-    say!("\nGrades written to {}.", store.place.join("grades.csv").display());
+    say!("\nGrades written to {}.", store.path.join("grades.csv").display());
 }

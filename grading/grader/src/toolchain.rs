@@ -1,8 +1,8 @@
 //! Runs cargo for submissions: inside the sandbox and without network access.
 
-use crate::sandbox::{Level, Limits, Purpose, Sandbox, Work};
+use crate::sandbox::{Job, Level, Limits, Purpose, Sandbox};
 use labs::error::CliError;
-use labs::targets::no_cargo;
+use labs::targets::cargo_spawn_error;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -25,12 +25,12 @@ impl Toolchain {
     ///
     /// # Errors
     /// Returns an error if there is none.
-    pub fn of(root: &Path) -> Result<Toolchain, CliError> {
+    pub fn find(root: &Path) -> Result<Toolchain, CliError> {
         let output = Command::new("rustc")
             .args(["--print", "sysroot"])
             .current_dir(root)
             .output()
-            .map_err(no_cargo)?;
+            .map_err(cargo_spawn_error)?;
         let sysroot = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
         let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
         let home = home.or_else(|| Some(std::env::home_dir()?.join(".cargo"))).unwrap_or_default();
@@ -46,8 +46,8 @@ impl Toolchain {
     /// Returns a command that runs cargo in this directory. It can write only below `place`, and is stopped after
     /// `time`.
     pub fn cargo(&self, sandbox: &Sandbox, directory: &Path, place: &Path, time: Duration) -> Command {
-        // Cargo reads the configuration of every parent directory and fails if it is not allowed to. With namespaces it
-        // does not see them.
+        // Cargo reads the configuration in every parent directory and fails if access is denied. With namespaces, those
+        // directories are not visible.
         let above = directory.ancestors().skip(1).filter(|_| sandbox.level() != Level::Full);
         let settings = above.map(|folder| folder.join(".cargo/config.toml"));
         let readable: Vec<PathBuf> =
@@ -56,7 +56,7 @@ impl Toolchain {
                 .chain(settings)
                 .filter(|path| path.exists())
                 .collect();
-        let mut command = sandbox.command(&Work {
+        let mut command = sandbox.command(&Job {
             program: &self.sysroot.join("bin/cargo"),
             directory,
             readable: &readable,

@@ -1,20 +1,20 @@
-//! A folder in which one submission after another is built: the starter with a student's files.
+//! A folder in which submissions are built one after another. It holds the starter with a student's files copied in.
 //!
-//! - The folder and its build products are reused. Only the crates that students edit are rebuilt for each submission;
+//! - The folder and its build artifacts are reused. Only the crates that students edit are rebuilt for each submission;
 //!   a full build takes ten times as long.
 //! - This is safe because no student code runs during the build: build scripts and procedural macros are never taken
 //!   from a submission.
 //!
-//! A file that does not compile is replaced by its stub, and the build is repeated. So a broken file affects only the
+//! A file that does not compile is replaced by its stub and the build is retried, so a broken file affects only the
 //! labs that depend on it.
 
 use crate::kit::Kit;
 use crate::people::Rubric;
-use crate::sandbox::{Limits, Outcome, Purpose, Sandbox, Work};
+use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use crate::toolchain::Toolchain;
 use labs::error::CliError;
 use labs::files::Files;
-use labs::targets::{Binary, no_cargo};
+use labs::targets::{Binary, cargo_spawn_error};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// The directory with all workshops, relative to the course root.
-const PLACE: &str = "target/grade";
+const WORKSHOPS_DIR: &str = "target/grade";
 
 /// Optimization levels of the packages that are rebuilt for each submission. Building takes longer than testing, so
 /// only `raft` and `cores`, where the tests spend their time, are optimized a little. Measured: a build takes 23 s of
@@ -33,33 +33,33 @@ const PLACE: &str = "target/grade";
 const OPT_LEVELS: [(&str, u8); 5] =
     [("raft", 1), ("raft-wal", 0), ("kvclient", 0), ("kvserver", 0), ("cores", 1)];
 
-/// A marker file: a build in this workshop has succeeded.
+/// A marker file indicating that a build in this workshop has succeeded.
 const BUILT_MARKER: &str = "used";
 
 /// Time limit for the first build.
 const FIRST_BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Time limit for a student's program. A program without results is stopped much earlier. This limit must never end a
-/// run of many seeds, because that would look like a failure.
+/// Time limit for a student's program. A program that produces no results is stopped much earlier. This limit must
+/// never cut short a run with many seeds, because that would look like a failure.
 const RUN_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
 /// A workshop that is locked for exclusive use.
 #[derive(Debug)]
 pub struct Workshop {
-    /// The directory: `tree` contains the sources, `target` the build products.
-    place: PathBuf,
+    /// The directory: `tree` contains the sources, `target` the build artifacts.
+    path: PathBuf,
     toolchain: Toolchain,
     /// The sandbox for the compiler and students' programs.
     pub sandbox: Sandbox,
     /// The resource limits for students' programs.
-    pub allowance: Allowance,
+    pub allowance: CourseLimits,
     /// The lock, held for the lifetime of this value.
     _lock: File,
 }
 
 /// The resource limits that a course sets for students' programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Allowance {
+pub struct CourseLimits {
     /// How long a program may run without producing a result. The test is then not graded, because the machine may be
     /// at fault.
     pub silence: Duration,
@@ -69,11 +69,11 @@ pub struct Allowance {
     pub whole: Option<Duration>,
 }
 
-impl Allowance {
+impl CourseLimits {
     /// Returns the limits that the rubric sets, with defaults for the others.
-    pub fn of(rubric: &Rubric) -> Allowance {
-        let usual = Allowance::default();
-        Allowance {
+    pub fn from_rubric(rubric: &Rubric) -> CourseLimits {
+        let usual = CourseLimits::default();
+        CourseLimits {
             silence: rubric.seconds.map_or(usual.silence, Duration::from_secs),
             memory: rubric.megabytes.map_or(usual.memory, |megabytes| megabytes << 20),
             whole: rubric.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
@@ -81,10 +81,10 @@ impl Allowance {
     }
 }
 
-impl Default for Allowance {
+impl Default for CourseLimits {
     /// Far more than the reference needs: its slowest run takes a few seconds.
-    fn default() -> Allowance {
-        Allowance { silence: Duration::from_secs(180), memory: Limits::RUN.memory, whole: None }
+    fn default() -> CourseLimits {
+        CourseLimits { silence: Duration::from_secs(180), memory: Limits::RUN.memory, whole: None }
     }
 }
 
@@ -99,12 +99,12 @@ pub enum Product {
 
 /// The program that judges lab 2. It is built once and runs for every submission, so it is optimized.
 pub const JUDGE: Product = Product::Tests(&["raft"]);
-/// The program with the tests of labs 1, 3 and 5 and the student's service.
+/// The program that contains the tests for labs 1, 3 and 5 together with the student's service.
 pub const SERVICE: Product = Product::Tests(&["kvserver"]);
 
 /// The result of a build.
 #[derive(Clone, Debug, Default)]
-pub struct Built {
+pub struct BuildResult {
     /// The programs.
     pub programs: Vec<Binary>,
     /// The files that did not compile, each with its first error.
@@ -114,7 +114,7 @@ pub struct Built {
 }
 
 /// The result of one compiler run.
-enum Called {
+enum CompileOutcome {
     Built(Vec<Binary>),
     /// The errors, with the files that contain them.
     Errors(Vec<(String, CompileError)>),
@@ -125,7 +125,7 @@ enum Called {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CompileError {
     /// The location and the first line.
-    pub sentence: String,
+    pub summary: String,
     /// The complete message.
     pub full: String,
 }
@@ -135,11 +135,11 @@ impl Workshop {
     ///
     /// # Errors
     /// Returns an error if it cannot be created.
-    pub fn free(root: &Path, sandbox: &Sandbox) -> Result<Workshop, CliError> {
-        let toolchain = Toolchain::of(root)?;
+    pub fn acquire(root: &Path, sandbox: &Sandbox) -> Result<Workshop, CliError> {
+        let toolchain = Toolchain::find(root)?;
         let mut number = 1;
         loop {
-            let place = root.join(PLACE).join(number.to_string());
+            let place = root.join(WORKSHOPS_DIR).join(number.to_string());
             let unusable = |why: std::io::Error| {
                 CliError::failed(format!("cannot use {} for building: {why}", place.display()))
             };
@@ -148,10 +148,10 @@ impl Workshop {
             match fs4::FileExt::try_lock(&lock) {
                 Ok(()) => {
                     return Ok(Workshop {
-                        place,
+                        path: place,
                         toolchain,
                         sandbox: sandbox.clone(),
-                        allowance: Allowance::default(),
+                        allowance: CourseLimits::default(),
                         _lock: lock,
                     });
                 }
@@ -161,15 +161,15 @@ impl Workshop {
         }
     }
 
-    /// Copies the build products of another workshop, if this one is new.
+    /// Copies the build artifacts from another workshop, if this one is new.
     pub fn copy_build_from(&self, other: &Workshop) {
-        let [from, to] = [other, self].map(|one| one.place.join("target"));
+        let [from, to] = [other, self].map(|one| one.path.join("target"));
         if to.exists() {
             return;
         }
         // A partial copy would look like a finished build, and its errors would be blamed on students. So the copy gets
         // its final name only when it is complete.
-        let part = self.place.join("target.part");
+        let part = self.path.join("target.part");
         let _ = std::fs::remove_dir_all(&part);
         let copied =
             Command::new("cp").args(["-a", "--"]).arg(from).arg(&part).stderr(Stdio::null()).status();
@@ -183,14 +183,18 @@ impl Workshop {
     ///
     /// # Errors
     /// Returns an error if the starter itself does not compile or cargo cannot be started.
-    pub fn build(&self, kit: &Kit, files: &Files, product: Product) -> Result<Built, CliError> {
+    pub fn build(&self, kit: &Kit, files: &Files, product: Product) -> Result<BuildResult, CliError> {
         let mut files = files.clone();
         let mut broken = BTreeMap::new();
         loop {
             let errors = match self.try_build(kit, &files, product)? {
-                Called::Built(programs) => return Ok(Built { programs, broken, stopped: None }),
-                Called::Stopped(why) => return Ok(Built { broken, stopped: Some(why), ..Built::default() }),
-                Called::Errors(errors) => errors,
+                CompileOutcome::Built(programs) => {
+                    return Ok(BuildResult { programs, broken, stopped: None });
+                }
+                CompileOutcome::Stopped(why) => {
+                    return Ok(BuildResult { broken, stopped: Some(why), ..BuildResult::default() });
+                }
+                CompileOutcome::Errors(errors) => errors,
             };
             let guilty = blame(kit, &files, &errors);
             if guilty.is_empty() {
@@ -204,16 +208,16 @@ impl Workshop {
         }
     }
 
-    fn try_build(&self, kit: &Kit, files: &Files, product: Product) -> Result<Called, CliError> {
-        let root = self.place.join("tree");
+    fn try_build(&self, kit: &Kit, files: &Files, product: Product) -> Result<CompileOutcome, CliError> {
+        let root = self.path.join("tree");
         let mut tree = kit.starter.clone();
         tree.extend(kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())));
         labs::files::mirror(&tree, &root).map_err(CliError::failed)?;
         // The first build in a workshop includes all dependencies.
-        let was_used = self.place.join(BUILT_MARKER);
+        let was_used = self.path.join(BUILT_MARKER);
         let time = if was_used.exists() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
-        let mut command = self.toolchain.cargo(&self.sandbox, &root, &self.place, time);
-        command.env("CARGO_TARGET_DIR", self.place.join("target"));
+        let mut command = self.toolchain.cargo(&self.sandbox, &root, &self.path, time);
+        command.env("CARGO_TARGET_DIR", self.path.join("target"));
         match product {
             Product::Tests(packages) => {
                 command.args(["test", "--no-run", "--test", "labs"]);
@@ -226,21 +230,25 @@ impl Workshop {
             let level = |(name, level)| format!("--config=profile.dev.package.{name}.opt-level={level}");
             command.args(OPT_LEVELS.map(level));
         }
-        let output = command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(no_cargo)?;
+        let output =
+            command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
         if output.status.success() {
             // Without the marker the next build merely has a longer time limit.
             let _ = File::create(was_used);
-            return Ok(Called::Built(programs(&messages)));
+            return Ok(CompileOutcome::Built(programs(&messages)));
         }
         let errors = errors(&messages);
         let said = String::from_utf8_lossy(&output.stderr);
-        Ok(match Outcome::of(output.status) {
-            Outcome::Code(_) if !errors.is_empty() => Called::Errors(errors),
-            Outcome::Code(_) => {
-                Called::Stopped(format!("The compiler failed without reporting an error: {}", said.trim()))
+        Ok(match Outcome::from_status(output.status) {
+            Outcome::Code(_) if !errors.is_empty() => CompileOutcome::Errors(errors),
+            Outcome::Code(_) => CompileOutcome::Stopped(format!(
+                "The compiler failed without reporting an error: {}",
+                said.trim()
+            )),
+            other => {
+                CompileOutcome::Stopped(format!("The compiler did not finish: {other}. {}", said.trim()))
             }
-            other => Called::Stopped(format!("The compiler did not finish: {other}. {}", said.trim())),
         })
     }
 
@@ -251,7 +259,7 @@ impl Workshop {
 
     /// Returns the program as a command that runs in the sandbox. It can read only its own folder.
     pub fn sandboxed(&self, program: &Binary, folder: &Path) -> Binary {
-        let command = self.sandbox.command(&Work {
+        let command = self.sandbox.command(&Job {
             program: program.path(),
             directory: folder,
             readable: &[folder.to_owned()],
@@ -263,15 +271,15 @@ impl Workshop {
         let words = std::iter::once(command.get_program()).chain(command.get_args());
         let mut words: Vec<OsString> = words.map(OsString::from).collect();
         words.pop();
-        program.started_by(words)
+        program.with_launcher(words)
     }
 
-    /// Creates an empty folder for a submission's programs, and removes those of an earlier one.
+    /// Creates an empty folder for a submission's programs, removing any left by an earlier submission.
     ///
     /// # Errors
     /// Returns an error if it cannot be created.
     pub fn empty_folder(&self, name: &str) -> Result<PathBuf, CliError> {
-        let place = self.place.join(name);
+        let place = self.path.join(name);
         let made = match std::fs::remove_dir_all(&place) {
             Err(why) if why.kind() != std::io::ErrorKind::NotFound => Err(why),
             _ => std::fs::create_dir_all(&place),
@@ -290,12 +298,12 @@ fn blame(kit: &Kit, files: &Files, errors: &[(String, CompileError)]) -> BTreeMa
     if !guilty.is_empty() {
         return guilty;
     }
-    // The error is in a file of the kit, because a student's file lacks an item that the kit uses.
+    // The error is in a kit file, because a student's file lacks an item that the kit uses.
     for (path, bytes) in files {
-        if let Some(sentence) = kit.lacks(path, &String::from_utf8_lossy(bytes)) {
+        if let Some(sentence) = kit.missing_item(path, &String::from_utf8_lossy(bytes)) {
             let sentence =
                 format!("{path}: the kit uses an item that this file no longer provides: {sentence}");
-            guilty.insert(path.clone(), CompileError { full: sentence.clone(), sentence });
+            guilty.insert(path.clone(), CompileError { full: sentence.clone(), summary: sentence });
         }
     }
     if guilty.is_empty()
@@ -306,7 +314,7 @@ fn blame(kit: &Kit, files: &Files, errors: &[(String, CompileError)]) -> BTreeMa
     guilty
 }
 
-/// Returns the students' file that comes last in the course.
+/// Returns the student file that comes last in course order.
 fn last_file(kit: &Kit, files: &Files) -> Option<String> {
     let mut all = kit.list.parts.iter().rev().flat_map(|part| part.files.iter().rev());
     all.find(|path| files.contains_key(*path)).cloned()
@@ -343,7 +351,7 @@ fn errors(messages: &str) -> Vec<(String, CompileError)> {
         let sentence =
             format!("{path}:{}: {}", span["line_start"], message["message"].as_str().unwrap_or_default());
         let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
-        errors.push((path, CompileError { sentence, full }));
+        errors.push((path, CompileError { summary: sentence, full }));
     }
     errors
 }

@@ -5,8 +5,8 @@ use grader::cli::{Cli, Command};
 use grader::gradebook::{Gradebook, Member, Row};
 use grader::kit::Kit;
 use grader::original_tests::OriginalTests;
-use grader::people::{Adjustment, Adjustments, Linked, MatchedStudent, Person, Rubric};
-use grader::record::{PartResult, Seeds, Status, Student, Terms, Test, TestResult, lab};
+use grader::people::{Adjustment, Adjustments, MatchedClass, MatchedStudent, Person, Rubric};
+use grader::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab};
 use grader::regrade::Regrade;
 use grader::session::Work;
 use grader::store::Store;
@@ -23,7 +23,7 @@ fn test(name: &str, points: f64) -> Test {
 
 /// Creates a student with one part of two tests.
 pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student {
-    let terms = Terms {
+    let terms = GradingConditions {
         kit: "k".to_owned(),
         sandbox: "full".to_owned(),
         seeds: Seeds { first: 0, count: 10, secret: false },
@@ -35,7 +35,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         _ => TestResult {
             seed: Some(3),
             cause: Some("E1".to_owned()),
-            ..TestResult::unpassed(test, status, reason)
+            ..TestResult::not_passed(test, status, reason)
         },
     };
     let results = tests.iter().zip(statuses).map(result).collect();
@@ -49,14 +49,14 @@ pub(crate) fn row(id: &str, statuses: [Status; 2], reason: &str) -> Row {
 }
 
 #[test]
-fn open_points_are_neither_gained_nor_lost() {
+fn ungraded_points_are_neither_gained_nor_lost() {
     let points = student("alice", [Status::Passed, Status::NotGraded], "the disk was full").points("lab2");
     assert_eq!((points.points, points.open, points.most), (10.0, 2.5, 12.5));
     assert_eq!((lab("lab2a"), lab("lab1")), ("lab2", "lab1"));
 }
 
 /// Creates a student who fails the second test of each part with the given cause.
-fn careless(parts: [(&str, &str); 3]) -> Student {
+fn failing_student(parts: [(&str, &str); 3]) -> Student {
     let mut careless = Student { id: "alice".to_owned(), ..Student::default() };
     for (part, cause) in parts {
         let mut student = student("alice", [Status::Passed, Status::Failed], "x");
@@ -70,13 +70,13 @@ fn careless(parts: [(&str, &str); 3]) -> Student {
 #[test]
 fn data_loss_halves_the_points_of_one_part() {
     let points = |student: &Student| ["lab2a", "lab2b", "lab2c"].map(|part| student.points(part).points);
-    // A wrong vote, which shows again in the next part; and a vote refused without reason, which only costs time.
-    let mut alice = careless([("lab2a", "E7"), ("lab2b", "E7"), ("lab2c", "E10")]);
+    // An incorrect vote, which shows up again in the next part, and a needlessly refused vote, which only costs time.
+    let mut alice = failing_student([("lab2a", "E7"), ("lab2b", "E7"), ("lab2c", "E10")]);
     alice.set_ceilings(None);
     assert_eq!(points(&alice), [6.25, 10.0, 10.0]);
     assert_eq!(alice.points("lab2").points, 26.25);
     // A second bug in a later part, and a course with its own limit.
-    let mut bob = careless([("lab2a", "E10"), ("lab2b", "L3"), ("lab2c", "D1")]);
+    let mut bob = failing_student([("lab2a", "E10"), ("lab2b", "L3"), ("lab2c", "D1")]);
     bob.set_ceilings(Some(0.2));
     assert_eq!(points(&bob), [10.0, 2.5, 2.5]);
     bob.set_ceilings(Some(1.0));
@@ -84,8 +84,8 @@ fn data_loss_halves_the_points_of_one_part() {
 }
 
 #[test]
-fn open_points_respect_the_ceiling() {
-    let mut alice = careless([("lab2a", "E7"), ("lab2b", "E10"), ("lab2c", "E10")]);
+fn ungraded_points_respect_the_ceiling() {
+    let mut alice = failing_student([("lab2a", "E7"), ("lab2b", "E10"), ("lab2c", "E10")]);
     let part = alice.parts.get_mut("lab2a").expect("lab2a was graded");
     part.results[0].status = Status::NotGraded;
     alice.set_ceilings(None);
@@ -120,7 +120,7 @@ fn lower_grades_are_marked() {
     assert!(text.contains("  bob: 2.5 → 12.5"), "{text}");
     let (text, falls) = diff::changes(&before, &before);
     assert_eq!((text.as_str(), falls), ("2 of 2 unchanged; no grade is lower.\n", false));
-    // A new part must not hide lost points elsewhere, and late penalties are such a loss.
+    // A new part must not mask points lost elsewhere, including late penalties.
     let new = after[1].student.parts["lab2a"].clone();
     after[0].student.parts.insert("lab2b".to_owned(), new);
     after[1].late.insert("lab2a".to_owned(), 12.5);
@@ -162,11 +162,11 @@ fn student_text_is_escaped_on_pages_and_in_tables() {
 fn secret_seeds_are_generated_once_and_published_later() {
     let kit = kit();
     let (folder, store) = store(&[]);
-    let first = seeds::Choice::secret(&kit, &store, 10).expect("the folder is writable");
-    assert_eq!(first, seeds::Choice::secret(&kit, &store, 10).expect("the data is readable"));
-    assert_ne!(first.of("lab2a").first, first.of("lab2b").first);
+    let first = seeds::SeedsByPart::secret(&kit, &store, 10).expect("the folder is writable");
+    assert_eq!(first, seeds::SeedsByPart::secret(&kit, &store, 10).expect("the data is readable"));
+    assert_ne!(first.for_part("lab2a").first, first.for_part("lab2b").first);
     let mut alice = student("alice", [Status::Failed, Status::Passed], "two leaders");
-    alice.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds = first.of("lab2a");
+    alice.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds = first.for_part("lab2a");
     store.save(&alice).expect("the folder is writable");
     let report = || {
         summary::write(&store).expect("the folder is writable");
@@ -214,17 +214,17 @@ fn ungraded_parts_keep_their_previous_submission() {
         student
     };
     let (folder, store) = store(&[lab1("alice", Status::Passed), lab1("bob", Status::Failed)]);
-    let people = |submission: fn(&str) -> &str| Linked {
+    let people = |submission: fn(&str) -> &str| MatchedClass {
         people: ["alice", "bob"]
             .map(|id| MatchedStudent {
                 person: Person { id: id.to_owned(), ..Person::default() },
                 submission: Some(submission(id).to_owned()),
             })
             .to_vec(),
-        ..Linked::default()
+        ..MatchedClass::default()
     };
-    let note = |linked: &Linked, part: &str| {
-        Gradebook::note(&store, &Rubric::default(), linked, &[], &[part.to_owned()])
+    let note = |linked: &MatchedClass, part: &str| {
+        Gradebook::save_class(&store, &Rubric::default(), linked, &[], &[part.to_owned()])
             .expect("the folder is writable");
     };
     note(&people(|id| if id == "alice" { "alice" } else { "bob" }), "lab1");
@@ -318,7 +318,7 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
         tests
     };
     let mut tests = today();
-    assert_eq!(OriginalTests::of(&[bob, alice]).keep(&mut tests), ["lab2a_99_newer"]);
+    assert_eq!(OriginalTests::from_results(&[bob, alice]).restore(&mut tests), ["lab2a_99_newer"]);
     let kept: Vec<(String, u32)> = tests.into_iter().map(|test| (test.name, test.points)).collect();
     assert_eq!(kept[..2], first[..], "the original points apply");
     assert_eq!(
@@ -328,7 +328,7 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
     );
 
     let mut tests = today();
-    assert_eq!(OriginalTests::of(&[]).keep(&mut tests), [""; 0]);
+    assert_eq!(OriginalTests::from_results(&[]).restore(&mut tests), [""; 0]);
     assert_eq!(tests, today(), "a new class uses the current tests");
 }
 
@@ -345,12 +345,16 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
     let terms = &mut alice.parts.get_mut("lab2a").expect("lab2a was graded").terms;
     (terms.seeds.secret, terms.solved) = (true, Some("lab1".to_owned()));
     let graded = [alice];
-    let why =
-        class::solved(&run(&[]), &graded).expect_err("open seeds must not replace final grades").sentence;
+    let why = class::last_released_part(&run(&[]), &graded)
+        .expect_err("open seeds must not replace final grades")
+        .sentence;
     assert!(why.contains("final grades for lab2a") && why.contains("Add --final"), "{why}");
-    assert_eq!(class::solved(&run(&["--part", "lab2b"]), &graded).expect("lab2b has no final grades"), None);
     assert_eq!(
-        class::solved(&run(&["--final"]), &graded).expect("a final run may continue").as_deref(),
+        class::last_released_part(&run(&["--part", "lab2b"]), &graded).expect("lab2b has no final grades"),
+        None
+    );
+    assert_eq!(
+        class::last_released_part(&run(&["--final"]), &graded).expect("a final run may continue").as_deref(),
         Some("lab1")
     );
 }
@@ -362,17 +366,17 @@ fn regrading_uses_the_original_conditions() {
     let (folder, store) = store(&[]);
     let [first, second] = ["first", "second"].map(|text| {
         let files = BTreeMap::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
-        store.keep(&files).expect("the folder is writable")
+        store.save_files(&files).expect("the folder is writable")
     });
     alice.parts.get_mut("lab2a").expect("lab2a was graded").files = first;
     later.files = second;
     later.terms.solved = Some("lab2d".to_owned());
     let lost = "the archive ends too early";
     later.notes = vec![lost.to_owned()];
-    later.results[0] = TestResult::unpassed(&test("lab3a_01_first", 1.0), Status::NotGraded, lost);
+    later.results[0] = TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, lost);
     alice.parts.insert("lab3a".to_owned(), later);
-    let again = Regrade::of(&store, &[alice]).expect("all files are stored");
-    let mut kept: Vec<(String, String, Option<String>)> = again.work.iter().map(work).collect();
+    let again = Regrade::load(&store, &[alice]).expect("all files are stored");
+    let mut kept: Vec<(String, String, Option<String>)> = again.work.iter().map(stored_details).collect();
     kept.sort();
     assert_eq!(
         kept,
@@ -385,9 +389,9 @@ fn regrading_uses_the_original_conditions() {
     drop(folder);
 }
 
-/// Returns the part, the text, and why it is held.
-fn work(work: &Work) -> (String, String, Option<String>) {
-    let Work::Kept(handed, parts) = work else { panic!("expected a stored submission") };
+/// Returns a stored submission's parts, its source text, and the reason it is held.
+fn stored_details(work: &Work) -> (String, String, Option<String>) {
+    let Work::Stored(handed, parts) = work else { panic!("expected a stored submission") };
     let text = handed.files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
     (parts.concat(), text, handed.held.clone())
 }
@@ -395,11 +399,11 @@ fn work(work: &Work) -> (String, String, Option<String>) {
 pub(crate) fn kit() -> Kit {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
-    Kit::of(root).expect("the course tree is complete")
+    Kit::load(root).expect("the course tree is complete")
 }
 
 #[test]
-fn the_examples_fit_the_solution() {
+fn the_example_bugs_apply_to_the_solution() {
     let kit = kit();
     let class = example::submissions(&kit).expect("every planted bug fits the solution");
     assert_eq!(class.len(), 8);
@@ -412,10 +416,10 @@ fn the_examples_fit_the_solution() {
 #[test]
 fn each_part_needs_the_files_of_its_prerequisites() {
     let kit = kit();
-    assert_eq!(kit.needs("lab2a"), ["raft/src/core/election.rs"]);
+    assert_eq!(kit.required_files("lab2a"), ["raft/src/core/election.rs"]);
     assert!(kit.needs_only_raft("lab2d") && !kit.needs_only_raft("lab3a"));
-    assert!(kit.needs("lab1").iter().all(|file| !file.starts_with("raft/")));
-    assert!(kit.needs("lab3b").contains(&"raft/src/core/snapshot.rs"));
+    assert!(kit.required_files("lab1").iter().all(|file| !file.starts_with("raft/")));
+    assert!(kit.required_files("lab3b").contains(&"raft/src/core/snapshot.rs"));
     let released = kit.released_raft(Some("lab2b")).expect("the part exists");
     assert_eq!(
         released.keys().collect::<Vec<_>>(),
@@ -428,11 +432,11 @@ fn each_part_needs_the_files_of_its_prerequisites() {
 fn own_core_replaces_the_guided_one() {
     let kit = kit();
     let files = labs::files::Files::from([(OWN_CORE.to_owned(), b"// A core.\n".to_vec())]);
-    let open = kit.fitting(&files).expect("the open style exists");
-    assert_eq!(open.needs("lab2b"), [OWN_CORE]);
-    assert!(open.needs_only_raft("lab2d") && open.needs("lab3a").contains(&OWN_CORE));
+    let open = kit.for_files(&files).expect("the open style exists");
+    assert_eq!(open.required_files("lab2b"), [OWN_CORE]);
+    assert!(open.needs_only_raft("lab2d") && open.required_files("lab3a").contains(&OWN_CORE));
     assert!(open.released_raft(Some("lab2d")).expect("the part exists").is_empty());
     assert!(!open.starter.contains_key("raft/src/core/election.rs"));
-    let guided = kit.fitting(&kit.reference).expect("the reference fits the kit");
+    let guided = kit.for_files(&kit.reference).expect("the reference fits the kit");
     assert_eq!((&guided.starter, &guided.list), (&kit.starter, &kit.list));
 }

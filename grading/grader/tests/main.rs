@@ -3,10 +3,10 @@
 mod delivery;
 mod grades;
 mod intake;
-mod pace;
 mod people;
 mod printing;
 mod regrade;
 mod sandbox;
 mod selftest;
 mod staff;
+mod time_budget;

@@ -11,7 +11,7 @@ use std::process::Command;
 const FORGED: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  25\u{202e}";
 
 /// Returns the output of a command for a class in which a student forges lines.
-fn printed(place: &Path, arguments: &[&str]) -> String {
+fn command_output(place: &Path, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
     let output = command.args(arguments).current_dir(place).output().expect("the command starts");
     let all = [output.stdout, output.stderr].concat();
@@ -34,7 +34,7 @@ fn messages_and_names_cannot_control_the_terminal() {
     before.save(&passed.student).expect("the folder is writable");
     let other = Member { id: FORGED.to_owned(), name: FORGED.to_owned(), ..Member::default() };
     store
-        .write_json(&store.place.join("people.json"), &[mallory.member, other])
+        .write_json(&store.path.join("people.json"), &[mallory.member, other])
         .expect("the folder is writable");
     for arguments in [
         &["show", "mallory"][..],
@@ -45,10 +45,10 @@ fn messages_and_names_cannot_control_the_terminal() {
         &["export", "junit"],
         &["export", "gradescope", "mallory"],
     ] {
-        let text = printed(folder.path(), arguments);
+        let text = command_output(folder.path(), arguments);
         let steers = |letter: char| letter.is_control() && !"\n\t".contains(letter) || letter == '\u{202e}';
         assert!(!text.contains(steers), "{arguments:?}: {text:?}");
-        // A separate line could be taken for another student's.
+        // A separate line could be mistaken for another student's.
         assert!(arguments[0] == "export" || !text.contains("\n! nobody"), "{arguments:?}: {text}");
     }
 }

@@ -33,10 +33,13 @@ fn adjustment(id: &str, points: f64, why: &str) -> Adjustment {
 #[test]
 fn reports_changed_points_with_totals_and_reasons() {
     let (folder, store) = team();
-    assert!(summary::written(&store).expect("the data is readable").is_empty(), "no grades were written yet");
+    assert!(
+        summary::load_previous(&store).expect("the data is readable").is_empty(),
+        "no grades were written yet"
+    );
     summary::write(&store).expect("the folder is writable");
-    let before = summary::written(&store).expect("the data is readable");
-    let since = |book: &Gradebook| diff::since(&before, &book.rows);
+    let before = summary::load_previous(&store).expect("the data is readable");
+    let since = |book: &Gradebook| diff::changes_since(&before, &book.rows);
     assert!(since(&summary::write(&store).expect("the folder is writable")).contains("No points changed"));
     // An instructor edits a file by hand, and students submit again.
     Adjustments::append(folder.path(), adjustment("0042", -1.5, "no talk")).expect("the folder is writable");
@@ -49,11 +52,11 @@ fn reports_changed_points_with_totals_and_reasons() {
     );
     assert!(told.contains("  123456789012345678 (Milo Bright): 10 → 12.5\n"), "{told}");
     // A changed rubric is reported as a reason, too.
-    let before = summary::written(&store).expect("the data is readable");
+    let before = summary::load_previous(&store).expect("the data is readable");
     let points = BTreeMap::from([("lab2a_01_first".to_owned(), 4.0)]);
     let rubric = Rubric { points, ..Rubric::default() };
     store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
-    let told = diff::since(&before, &summary::write(&store).expect("the folder is writable").rows);
+    let told = diff::changes_since(&before, &summary::write(&store).expect("the folder is writable").rows);
     assert!(told.contains("! 0042 (Zoe Quell): 11 → 5\n"), "{told}");
     assert!(told.contains("lab2a_01_first: now worth 4 points, previously 10"), "{told}");
 }
@@ -70,8 +73,8 @@ fn grades_of_an_earlier_version_can_be_compared() {
         "results":[{"test":"lab2a_01_first","worth":10.0,"status":"passed"},
         {"test":"lab2a_02_second","worth":2.5,"status":"passed"}]}}}]}"#;
     std::fs::write(folder.path().join("grades.json"), grades).expect("the folder is writable");
-    let before = summary::written(&store).expect("the data is readable");
-    let told = diff::since(&before, &summary::write(&store).expect("the folder is writable").rows);
+    let before = summary::load_previous(&store).expect("the data is readable");
+    let told = diff::changes_since(&before, &summary::write(&store).expect("the folder is writable").rows);
     assert!(
         told.contains("! 1001 (Ana Frost): 12.5 → 10\n") && told.contains("the kit has changed"),
         "{told}"
@@ -88,14 +91,14 @@ fn a_late_submission_without_a_penalty_is_not_a_change() {
     store.write_json(&folder.path().join("rubric.json"), &rubric).expect("the folder is writable");
     let book = summary::write(&store).expect("the folder is writable");
     assert_eq!(book.rows[0].points("").points, 10.0);
-    let before = summary::written(&store).expect("the data is readable");
-    assert!(diff::since(&before, &book.rows).contains("No points changed"));
+    let before = summary::load_previous(&store).expect("the data is readable");
+    assert!(diff::changes_since(&before, &book.rows).contains("No points changed"));
 }
 
 #[test]
 fn adjustments_are_visible_only_to_their_owner() {
     let (folder, store) = team();
-    // Her login is also the ID of the team's submission.
+    // Zoe's login is also the ID of the team's submission.
     assert_eq!(show::rows(&store, "zoe").expect("the student is in the grades").len(), 1);
     assert_eq!(show::rows(&store, "team 1").expect("the group is in the grades").len(), 2);
     Adjustments::append(folder.path(), adjustment("zoe", -2.0, "missed the talk"))
@@ -169,7 +172,7 @@ fn spreadsheets_read_the_table_unchanged() {
     assert!(table.contains("\nana;\"=\"\"Mar 2\"\"\";\"=\"\"1-12\"\"\";2,5;2,5;0;"), "{table}");
 }
 
-/// Four free days per term, then ten percent per day. Both parts of a lab together use a day only once.
+/// Four free days per term, then ten percent per day. The two parts of a lab share the late days they use.
 #[test]
 fn late_days_are_spent_over_the_whole_term() {
     let mut ana = Student { id: "ana".to_owned(), ..Student::default() };
@@ -222,7 +225,7 @@ fn dry_run(class: &Path, more: &[&str]) -> (Option<i32>, String) {
 #[test]
 fn the_handouts_list_every_test() {
     let kit = crate::grades::kit();
-    let tests = grader::prepared::Prepared::in_handouts(&kit);
+    let tests = grader::prepared::KitArtifacts::tests_in_handouts(&kit);
     let parts: Vec<&str> = kit.list.parts.iter().map(|part| part.lab.as_str()).collect();
     assert!(parts.iter().all(|part| tests.iter().any(|test| test.part == *part)), "{tests:?}");
     let lab1: u32 = tests.iter().filter(|test| test.part == "lab1").map(|test| test.points).sum();

@@ -2,8 +2,8 @@
 #![cfg(target_os = "linux")]
 
 use grader::sandbox::doctor::examine;
-use grader::sandbox::{Exceeded, Level, Limits, Outcome, Purpose, Sandbox, Work};
-use grader::submission::judging;
+use grader::sandbox::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox};
+use grader::submission::start_judge;
 use grader::toolchain::Toolchain;
 use grader::workshop::{Product, Workshop};
 use labs::targets::Binary;
@@ -17,7 +17,7 @@ use std::time::Duration;
 const GRADE: &str = env!("CARGO_BIN_EXE_grade");
 
 /// Returns the sandboxes that work on this machine. Tests of the others are skipped with a message.
-fn levels() -> Vec<Sandbox> {
+fn available_sandboxes() -> Vec<Sandbox> {
     let here = |level| match Sandbox::at(level) {
         Ok(sandbox) => Some(sandbox),
         Err(why) => {
@@ -33,7 +33,7 @@ fn levels() -> Vec<Sandbox> {
 /// Returns the command for the test program, with its own folder.
 fn attempt(sandbox: &Sandbox, own: &[PathBuf], limits: Limits, arguments: &[&str]) -> Command {
     let directory = own.first().map_or(Path::new("/"), PathBuf::as_path);
-    let work = Work {
+    let work = Job {
         program: GRADE.as_ref(),
         directory,
         readable: &[],
@@ -64,11 +64,11 @@ fn wait_for(what: &str, mut there: impl FnMut() -> bool) {
 
 #[test]
 fn every_protection_works() {
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let fallen: Vec<_> = examine(&sandbox)
             .expect("the attempts can be prepared")
             .into_iter()
-            .filter(|one| !one.holds)
+            .filter(|one| !one.works)
             .collect();
         assert!(fallen.is_empty(), "{}: {fallen:#?}", sandbox.level());
     }
@@ -93,10 +93,10 @@ fn the_x32_interface_is_blocked() {
         .status()
         .expect("the command starts");
     assert!(rustc.success());
-    for sandbox in levels() {
-        // `getpid`, `kill`, and the separate number of `ptrace` in this interface.
+    for sandbox in available_sandboxes() {
+        // `getpid`, `kill`, and the x32-specific number for `ptrace`.
         for call in ["39", "62", "521"] {
-            let work = Work {
+            let work = Job {
                 program: &program,
                 directory: &own[0],
                 readable: &[],
@@ -113,11 +113,11 @@ fn the_x32_interface_is_blocked() {
 /// In labs 1 and 3 the program that judges contains the student's service.
 #[test]
 fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let (_kept, own) = folder();
-        let workshop = Workshop::free(&own[0], &sandbox).expect("the folder is writable");
+        let workshop = Workshop::acquire(&own[0], &sandbox).expect("the folder is writable");
         let program = Binary::at(GRADE.into(), own[0].clone());
-        let (judge, cores) = judging(Product::Tests(&["kvserver"]), &program, &program, &workshop)
+        let (judge, cores) = start_judge(Product::Tests(&["kvserver"]), &program, &program, &workshop)
             .expect("creating the command starts nothing");
         let command = judge.command("run");
         assert!(cores.is_none());
@@ -128,7 +128,7 @@ fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
 /// Classes are built below the course tree, whose cargo configuration defines aliases.
 #[test]
 fn cargo_ignores_the_configuration_of_parent_folders() {
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let (_kept, own) = folder();
         let (place, settings) = (own[0].join("place"), own[0].join(".cargo"));
         let tree = place.join("tree");
@@ -140,7 +140,7 @@ fn cargo_ignores_the_configuration_of_parent_folders() {
         let manifest = "[package]\nname = 'a'\nedition = '2024'\n[lib]\npath = 'lib.rs'\n";
         std::fs::write(tree.join("Cargo.toml"), manifest).expect("the folder is writable");
         std::fs::write(tree.join("lib.rs"), "").expect("the folder is writable");
-        let toolchain = Toolchain::of(&own[0]).expect("a Rust toolchain is installed");
+        let toolchain = Toolchain::find(&own[0]).expect("a Rust toolchain is installed");
         let mut cargo = toolchain.cargo(&sandbox, &tree, &place, Duration::from_secs(60));
         let output =
             cargo.args(["metadata", "--no-deps", "--format-version=1"]).output().expect("the command starts");
@@ -159,19 +159,19 @@ fn without_isolation_attempts_succeed_and_limits_apply() {
     // Process limits do not apply to root.
     let (protections, limits): (Vec<_>, Vec<_>) = findings
         .iter()
-        .filter(|one| !one.what.contains("process limit"))
-        .partition(|one| !is_limit(one.what));
+        .filter(|one| !one.description.contains("process limit"))
+        .partition(|one| !is_limit(one.description));
     assert_eq!(protections.len(), 5);
     assert!(
-        protections.iter().all(|one| !one.holds && one.happened.contains("exited with code 0")),
+        protections.iter().all(|one| !one.works && one.observed.contains("exited with code 0")),
         "{protections:#?}"
     );
-    assert!(limits.iter().all(|one| one.holds), "{limits:#?}");
+    assert!(limits.iter().all(|one| one.works), "{limits:#?}");
 }
 
 #[test]
 fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let (_kept, own) = folder();
         let socket = own[0].join("socket");
         let mut server = attempt(&sandbox, &own, Limits::RUN, &["serve", socket.to_str().expect("UTF-8")]);
@@ -191,7 +191,7 @@ fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
 
 #[test]
 fn killing_the_watcher_kills_the_program() {
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let (_kept, own) = folder();
         let (early, late) = (own[0].join("early"), own[0].join("late"));
         let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
@@ -210,12 +210,12 @@ fn killing_the_watcher_kills_the_program() {
 /// killed.
 #[test]
 fn a_program_is_killed_when_its_grader_is_gone() {
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let command = attempt(&sandbox, &[], Limits::RUN, &["wait", "60000"]);
         let mut orphan = Command::new("/bin/sh");
         orphan.args(["-c", "\"$@\"; exit $?", "sh"]).arg(command.get_program()).args(command.get_args());
         let status = orphan.env_clear().status().expect("a shell is installed");
-        assert_eq!(Outcome::of(status), Outcome::Abandoned, "{}", sandbox.level());
+        assert_eq!(Outcome::from_status(status), Outcome::Abandoned, "{}", sandbox.level());
     }
 }
 
@@ -223,7 +223,7 @@ fn a_program_is_killed_when_its_grader_is_gone() {
 fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let end = |script: &str| {
-        let work = Work {
+        let work = Job {
             program: "/bin/sh".as_ref(),
             directory: "/".as_ref(),
             readable: &[],
@@ -232,18 +232,18 @@ fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
             purpose: Purpose::Run,
         };
         let output = sandbox.command(&work).args(["-c", script]).output().expect("a shell is installed");
-        (Outcome::of(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
+        (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
     };
     assert_eq!(end("echo said; exit 3"), (Outcome::Code(3), "said\n".to_owned()));
     assert_eq!(end("exit 240").0, Outcome::Code(239));
     assert_eq!(end("kill -SEGV $$").0, Outcome::Signal(11));
-    assert_eq!(end("sleep 5").0, Outcome::Exceeded(Exceeded::Time));
+    assert_eq!(end("sleep 5").0, Outcome::Exceeded(LimitKind::Time));
 }
 
 #[test]
 fn a_missing_program_is_reported_as_not_started() {
-    for sandbox in levels() {
-        let work = Work {
+    for sandbox in available_sandboxes() {
+        let work = Job {
             program: "/bin/nobody-has-this".as_ref(),
             directory: "/".as_ref(),
             readable: &[],
@@ -252,7 +252,7 @@ fn a_missing_program_is_reported_as_not_started() {
             purpose: Purpose::Run,
         };
         let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
-        assert_eq!(Outcome::of(output.status), Outcome::NotStarted);
+        assert_eq!(Outcome::from_status(output.status), Outcome::NotStarted);
         assert!(String::from_utf8_lossy(&output.stderr).contains("nobody-has-this"));
     }
 }
@@ -265,8 +265,8 @@ fn an_inaccessible_program_is_reported_with_a_fix() {
     std::fs::copy("/bin/true", &program).expect("the folder is writable");
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700))
         .expect("the test owns the file");
-    for sandbox in levels() {
-        let work = Work {
+    for sandbox in available_sandboxes() {
+        let work = Job {
             program: &program,
             directory: "/".as_ref(),
             readable: &[],
@@ -276,7 +276,7 @@ fn an_inaccessible_program_is_reported_with_a_fix() {
         };
         let output = sandbox.command(&work).stderr(Stdio::piped()).output().expect("the command starts");
         let (ended, errors) =
-            (Outcome::of(output.status), String::from_utf8_lossy(&output.stderr).into_owned());
+            (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned());
         let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
         assert_eq!(ended, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
         assert_eq!(errors.contains("chmod o+rX"), is_root, "{errors}");
@@ -293,11 +293,11 @@ fn the_compiler_works_but_cannot_read_files_outside() {
     let (_other, outside) = folder();
     let secret = outside[0].join("secret");
     std::fs::write(&secret, "the hidden tests").expect("the folder is writable");
-    for sandbox in levels() {
+    for sandbox in available_sandboxes() {
         let (_kept, own) = folder();
         let compile = |code: &str| {
             std::fs::write(own[0].join("main.rs"), code).expect("the folder is writable");
-            let work = Work {
+            let work = Job {
                 program: &sysroot.join("bin/rustc"),
                 directory: &own[0],
                 readable: std::slice::from_ref(&sysroot),
@@ -311,7 +311,7 @@ fn the_compiler_works_but_cannot_read_files_outside() {
                 .arg("main.rs")
                 .output()
                 .expect("the command starts");
-            (Outcome::of(output.status), String::from_utf8_lossy(&output.stderr).into_owned())
+            (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned())
         };
         assert_eq!(compile("fn main() {}"), (Outcome::Code(0), String::new()), "{}", sandbox.level());
         assert!(own[0].join("main").exists());

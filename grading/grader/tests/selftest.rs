@@ -1,4 +1,4 @@
-//! Tests of `cargo grade selftest --quick` and its report on hostile submissions. Complete selftests run at night.
+//! Tests of `cargo grade selftest --quick` and its report on hostile submissions. The full selftest runs nightly.
 
 use std::path::Path;
 use std::process::{Command, Output};

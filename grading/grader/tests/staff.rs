@@ -1,4 +1,4 @@
-//! Tests of decisions by staff, and of messages to them.
+//! Tests of staff decisions and of messages to staff.
 
 use crate::grades::{kit, row, store, student, text};
 use clap::Parser;
@@ -47,7 +47,7 @@ fn commands_find_students_by_name_and_whole_groups() {
         assert_eq!(
             why,
             format!(
-                "`{both}` is ambiguous: it may be 10023 (Sample, Ana) or 10024 (Sample, Ana). Name one \
+                "`{both}` is ambiguous: it could be 10023 (Sample, Ana) or 10024 (Sample, Ana). Specify one \
                 of them"
             )
         );
@@ -111,9 +111,9 @@ fn reports_late_submissions_without_a_penalty() {
     let mut known = row("bob", [Status::Passed; 2], "");
     known.member.late.insert("lab2a".to_owned(), Some(60));
     let mut book = Gradebook { rows: vec![late, known], ..Gradebook::default() };
-    assert_eq!(book.unpenalized(), None);
+    assert_eq!(book.unpenalized_note(), None);
     book.rubric.late = Some("10% a day".parse().expect("the late rule is valid"));
-    let note = book.unpenalized().expect("a note is necessary");
+    let note = book.unpenalized_note().expect("a note is necessary");
     assert!(note.contains("`late = \"10% a day\"` has no effect for alice."), "{note}");
 }
 
@@ -142,9 +142,10 @@ fn held_submissions_are_not_zero_before_a_decision() {
     );
     let class = text(&folder, "class.html");
     assert!(class.contains("lab2: median 12.5") && class.contains("1 not fully graded"), "{class}");
-    let before = summary::written(&store).expect("the data is readable");
+    let before = summary::load_previous(&store).expect("the data is readable");
     settle(&folder, &["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
-    let told = grader::diff::since(&before, &Gradebook::load(&store).expect("the data is readable").rows);
+    let told =
+        grader::diff::changes_since(&before, &Gradebook::load(&store).expect("the data is readable").rows);
     assert!(told.contains("  bob: ? → 0\n"), "{told}");
     let points = || Gradebook::load(&store).expect("the data is readable").rows[1].points("lab2");
     assert_eq!((points().points, points().open), (0.0, 0.0));
@@ -153,7 +154,7 @@ fn held_submissions_are_not_zero_before_a_decision() {
     assert!(
         settle(&folder, &["alice", "zero"])
             .expect_err("alice has no open results")
-            .contains("no result of alice needs a decision")
+            .contains("alice has no results awaiting a decision")
     );
     // After another run with the same files the decision still applies. Other files need a new review.
     store.save(&broken).expect("the folder is writable");
@@ -176,11 +177,14 @@ fn approved_submissions_are_graded() {
         panic!("expected the command `settle`")
     };
     assert_eq!(arguments.verdict, Verdict::Grade);
-    assert_eq!(grader::settle::note(&store, &alice, &arguments).expect("the folder is writable"), ["lab2a"]);
+    assert_eq!(
+        grader::settle::record_decision(&store, &alice, &arguments).expect("the folder is writable"),
+        ["lab2a"]
+    );
     let decisions = Decisions::load(&store).expect("the data is readable");
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let to_grade = |id, files, notes: &[String]| {
-        decisions.to_grade(id, parts.iter(), files, notes).into_iter().collect::<Vec<_>>()
+        decisions.approved_parts(id, parts.iter(), files, notes).into_iter().collect::<Vec<_>>()
     };
     assert_eq!(to_grade("alice", "", &[]), ["lab2a"]);
     for (id, files, notes) in
@@ -191,10 +195,10 @@ fn approved_submissions_are_graded() {
     // The wording of notes can change between versions, so only the files count if there are any.
     let mut reviewed = alice.clone();
     reviewed.parts.get_mut("lab2a").expect("lab2a was graded").files = "some".to_owned();
-    grader::settle::note(&store, &reviewed, &arguments).expect("the folder is writable");
+    grader::settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
     let reworded = ["`b.zip` cannot be read completely".to_owned()];
-    assert!(decisions.to_grade("alice", parts.iter(), "some", &reworded).contains("lab2a"));
-    // Points remain open until the tests have run.
+    assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded).contains("lab2a"));
+    // The points remain pending until the tests have run.
     assert_eq!(Gradebook::load(&store).expect("the data is readable").rows[0].points("").open, 12.5);
 }

@@ -1,6 +1,6 @@
-//! Generated blocks of a page: a marker line that names the block, followed by a fenced text or a table.
+//! Generated blocks of a page: a marker line that names the block, followed by a fenced code block or a table.
 
-const MARK: &str = "<!-- made: ";
+const MARKER_PREFIX: &str = "<!-- made: ";
 
 /// Returns the page with its blocks replaced by what `make` returns. If `make` returns `None`, the block stays as it
 /// is.
@@ -10,7 +10,7 @@ pub(super) fn replace<E>(
 ) -> Result<String, E> {
     let mut out = String::with_capacity(text.len());
     let mut lines = text.split_inclusive('\n').peekable();
-    // A marker inside a fenced text is part of that text.
+    // A marker inside a fenced code block is just part of that block.
     let mut quoted = false;
     while let Some(line) = lines.next() {
         out.push_str(line);
@@ -18,7 +18,7 @@ pub(super) fn replace<E>(
         if quoted {
             continue;
         }
-        let what = line.trim_end().strip_prefix(MARK).and_then(|rest| rest.strip_suffix(" -->"));
+        let what = line.trim_end().strip_prefix(MARKER_PREFIX).and_then(|rest| rest.strip_suffix(" -->"));
         let Some(what) = what else { continue };
         let fenced = lines.peek().is_some_and(|line| line.starts_with("```"));
         let mut old = String::new();

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 /// Prefix of the line that names a new file.
-const NEW: &str = "New file `";
+const NEW_FILE_PREFIX: &str = "New file `";
 
 /// A setting that differs from the course's own, so that Cargo keeps separate build artifacts for the copy.
 const PROFILE: [(&str, &str); 1] = [("CARGO_PROFILE_DEV_DEBUG", "false")];
@@ -30,9 +30,9 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
     let text = text.ok_or_else(|| CliError::usage(format!("{page} does not exist")))?;
     let steps = steps(&text);
     let tree = Tree::open(&course.workspace.root, &course.files)?;
-    tree.renew()?;
+    tree.touch_all()?;
     for (line, step) in &steps {
-        carry_out(&tree, step).map_err(|why| CliError::failed(format!("{page}:{line}: {why}")))?;
+        execute(&tree, step).map_err(|why| CliError::failed(format!("{page}:{line}: {why}")))?;
     }
     println!("All {} steps of {page} work.", steps.len());
     Ok(ExitCode::SUCCESS)
@@ -41,8 +41,8 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
 /// Applies the page's changes in an empty directory that contains only the files the page names. This is a quick test.
 ///
 /// # Errors
-/// Returns the first change that no longer applies, with its line.
-pub fn changes_fit(files: &Files) -> Result<(), String> {
+/// Returns an error for the first change that no longer applies, with its line number.
+pub fn check_changes_apply(files: &Files) -> Result<(), String> {
     let page = format!("{BOOK}instructors/extend.md");
     let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let steps = steps(&text);
@@ -75,7 +75,7 @@ fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
     let (mut steps, mut file) = (Vec::new(), None);
     let mut lines = (1..).zip(page.lines());
     while let Some((number, line)) = lines.next() {
-        if let Some(rest) = line.strip_prefix(NEW) {
+        if let Some(rest) = line.strip_prefix(NEW_FILE_PREFIX) {
             file = rest.split('`').next();
         }
         let Some(language) = line.strip_prefix("```") else { continue };
@@ -94,7 +94,7 @@ fn steps(page: &str) -> Vec<(usize, Step<'_>)> {
     steps
 }
 
-fn carry_out(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
+fn execute(tree: &Tree<'_>, step: &Step<'_>) -> Result<(), String> {
     match step {
         Step::Write { path, text } => write(tree.root(), path, text.as_bytes()),
         Step::Apply(patch) => apply(tree.root(), patch),

@@ -5,28 +5,29 @@
 //! a solution with a real planted bug. Rejected: mdBook's includes and plug-ins, which editors and web pages do not
 //! show; output copied by hand.
 //!
-//! `steps` checks which tests pass after each step of a chapter; `follow` carries out the page on extending the course.
+//! `steps` checks which tests pass after each step of a chapter; `follow` executes the steps on the page about
+//! extending the course.
 
 mod block;
 mod follow;
 mod steps;
 pub mod tables;
 
-pub use follow::changes_fit;
+pub use follow::check_changes_apply;
 
 use crate::bench::Course;
 use crate::cli::BookArguments;
-use crate::corpus::{self, DEFAULT};
+use crate::corpus::{self, DEFAULT_PACKAGE};
 use crate::edit;
-use crate::written;
+use crate::update_status;
 use labs::error::CliError;
 use labs::files::Files;
-use mutants::tree::{Built, Tree};
+use mutants::tree::{BuildOutcome, Tree};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// Where the books are.
+/// The directory that contains the books.
 pub const BOOK: &str = "labs/book/";
 /// Prefix of a marker for the output of a command.
 const OUTPUT_PREFIX: &str = "output of ";
@@ -35,7 +36,7 @@ const TOUR_MUTANT: &str = "09-refusal-restarts-timer";
 
 /// Runs the command.
 pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     let root = &course.workspace.root;
     if arguments.follow {
         return follow::main(&course);
@@ -51,7 +52,7 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
     })?;
     let program = folder.path().join("mistaken");
     build_tour_mutant(&course, &program)?;
-    let wrong = steps::wrong(root, &course.files)?;
+    let wrong = steps::find_mismatches(root, &course.files)?;
     if !wrong.is_empty() {
         return Err(CliError::failed(format!(
             "the steps of a chapter do not match the tests:\n{}",
@@ -82,7 +83,7 @@ fn update(
             changed.push(path.to_owned());
         }
     }
-    Ok(written::finish(&changed, check, "cargo kit book"))
+    Ok(update_status::finish(&changed, check, "cargo kit book"))
 }
 
 /// Returns the table for a block, or `None` if the block holds the output of a command.
@@ -124,12 +125,14 @@ fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
             exist"
         ))
     })?;
-    match edit::build(&mut Tree::open(root, &course.files)?, &mutant.edits, DEFAULT, "job-0")? {
-        Built::Suites(suites) => match &suites[..] {
-            [suite, ..] => suite.binary.copied(program).map(drop),
+    match edit::build(&mut Tree::open(root, &course.files)?, &mutant.edits, DEFAULT_PACKAGE, "job-0")? {
+        BuildOutcome::Suites(suites) => match &suites[..] {
+            [suite, ..] => suite.binary.copy_to(program).map(drop),
             [] => Err(CliError::failed("the package has no scenarios, so there is nothing to show")),
         },
-        Built::Refused(said) => Err(CliError::failed(format!("{TOUR_MUTANT} does not compile:\n{said}"))),
+        BuildOutcome::CompileError(said) => {
+            Err(CliError::failed(format!("{TOUR_MUTANT} does not compile:\n{said}")))
+        }
     }
 }
 
@@ -143,7 +146,7 @@ fn output(mut cargo: Command, command: &str, program: &Path) -> Result<String, C
     if tool == "labs" {
         cargo.arg("--binary").arg(program);
     }
-    let output = cargo.output().map_err(labs::targets::no_cargo)?;
+    let output = cargo.output().map_err(labs::targets::cargo_spawn_error)?;
     let text = String::from_utf8_lossy(&output.stdout).trim_end().to_owned();
     if text.is_empty() {
         let said = String::from_utf8_lossy(&output.stderr);

@@ -1,24 +1,24 @@
-//! Checks which tests pass after each step of lab 2's chapters, as the chapters state it.
+//! Checks that the tests that pass after each step of lab 2 are the ones that its chapters list.
 //!
 //! In a copy of the project, an environment variable can disable each function that students write, so one build serves
-//! all steps. After a step, the functions that it and all earlier steps and parts name count as implemented. Labs 1 and
-//! 3 are not checked: there, students first write a simple version, which a switch cannot imitate.
+//! all steps. After a step, the functions named by that step and by all earlier steps and parts count as implemented.
+//! Labs 1 and 3 are not checked: there, students first write a simple version, which a switch cannot imitate.
 
 use super::BOOK;
 use super::tables::tests;
-use crate::corpus::DEFAULT;
+use crate::corpus::DEFAULT_PACKAGE;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
 use mutants::regions;
-use mutants::tree::{Built, Tree};
+use mutants::tree::{BuildOutcome, Tree};
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Environment variable that lists the disabled functions.
-const HIDDEN: &str = "RAFTLAB_HIDDEN";
+const DISABLED_FUNCTIONS_VAR: &str = "RAFTLAB_HIDDEN";
 /// The function that reads the variable in the copy.
 const SWITCH: &str = "
 /// Returns whether this function counts as not implemented.
@@ -34,30 +34,30 @@ pub fn hidden(name: &str) -> bool {
 struct Step {
     title: String,
     functions: BTreeSet<String>,
-    /// Prefixes of the names of the tests that pass from this step on; `None` stands for all remaining tests.
+    /// Name prefixes of the tests that pass from this step on; `None` means all remaining tests.
     passes: Option<Vec<String>>,
 }
 
-/// Returns a sentence for every statement in lab 2's chapters that is wrong.
-pub(super) fn wrong(root: &Path, files: &Files) -> Result<Vec<String>, CliError> {
+/// Returns a message for every incorrect claim in lab 2's chapters.
+pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>, CliError> {
     let list = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let list = StudentFiles::parse(&list).map_err(CliError::failed)?;
-    let (switched, regions) = switched(files)?;
+    let (switched, regions) = insert_switches(files)?;
     let mut tree = Tree::open(root, &switched)?;
-    let program = match tree.with(&BTreeMap::new(), DEFAULT, "switched")? {
-        Built::Suites(suites) if !suites.is_empty() => {
+    let program = match tree.build_with(&BTreeMap::new(), DEFAULT_PACKAGE, "switched")? {
+        BuildOutcome::Suites(suites) if !suites.is_empty() => {
             let program = tree.root().join("switched");
-            suites[0].binary.copied(&program)?;
+            suites[0].binary.copy_to(&program)?;
             program
         }
-        Built::Suites(_) => {
+        BuildOutcome::Suites(_) => {
             return Err(CliError::failed("the package has no scenarios, so no step can be checked"));
         }
-        Built::Refused(said) => {
+        BuildOutcome::CompileError(said) => {
             return Err(CliError::failed(format!("the copy with switches does not compile:\n{said}")));
         }
     };
-    let folder = tree.root().join(DEFAULT);
+    let folder = tree.root().join(DEFAULT_PACKAGE);
     let mut wrong = Vec::new();
     for (place, part) in list.parts.iter().enumerate().filter(|(_, part)| part.lab.starts_with("lab2")) {
         let page = format!("{BOOK}src/{}.md", part.lab);
@@ -72,7 +72,7 @@ pub(super) fn wrong(root: &Path, files: &Files) -> Result<Vec<String>, CliError>
                 later.contains(lab.as_str()) || (*lab == part.lab && !written.contains(function))
             });
             let hidden: Vec<String> = hidden.map(|(lab, function)| format!("{lab}:{function}")).collect();
-            let passed = passing(&program, &folder, &part.lab, &hidden.join(","))?;
+            let passed = passing_tests(&program, &folder, &part.lab, &hidden.join(","))?;
             let said: BTreeSet<String> = match &step.passes {
                 None => open.clone(),
                 Some(some) => {
@@ -111,9 +111,9 @@ fn steps(page: &str) -> Vec<Step> {
 }
 
 /// Returns the files with a switch in every region, and the regions by part and function.
-fn switched(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliError> {
+fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliError> {
     let (mut switched, mut all) = (files.clone(), BTreeSet::new());
-    let inside = format!("{DEFAULT}/src/");
+    let inside = format!("{DEFAULT_PACKAGE}/src/");
     for (path, bytes) in files.iter().filter(|(path, _)| path.starts_with(&inside) && path.ends_with(".rs")) {
         let text = String::from_utf8_lossy(bytes);
         let regions = regions::find(&text)
@@ -138,9 +138,14 @@ fn switched(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliErr
 }
 
 /// Returns the tests of this part that pass while these functions count as not implemented.
-fn passing(program: &PathBuf, folder: &Path, part: &str, hidden: &str) -> Result<BTreeSet<String>, CliError> {
+fn passing_tests(
+    program: &PathBuf,
+    folder: &Path,
+    part: &str,
+    hidden: &str,
+) -> Result<BTreeSet<String>, CliError> {
     let mut tests = Command::new(program);
-    tests.arg(part).current_dir(folder).env(HIDDEN, hidden).stderr(Stdio::null());
+    tests.arg(part).current_dir(folder).env(DISABLED_FUNCTIONS_VAR, hidden).stderr(Stdio::null());
     let output =
         tests.output().map_err(|why| CliError::failed(format!("cannot start the test program: {why}")))?;
     let text = String::from_utf8_lossy(&output.stdout);

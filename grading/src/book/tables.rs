@@ -57,32 +57,32 @@ fn points(tests: &[Test]) -> Vec<String> {
     parts.map(|tests| format!("| {} | {} | {} |", part(&tests[0]), tests.len(), sum(tests))).collect()
 }
 
-/// Returns every scenario, read from the sources: one line has its name and points, the next starts with its
+/// Returns every scenario, read from the sources: one line has its name and points, and the next starts with its
 /// description.
 pub fn tests(files: &Files) -> Vec<Test> {
     let sources = files.iter().filter(|(path, _)| path.contains("/tests/labs/") && path.ends_with(".rs"));
     let texts = sources.filter_map(|(_, bytes)| std::str::from_utf8(bytes).ok());
-    let mut tests: Vec<Test> = texts.flat_map(in_source).collect();
+    let mut tests: Vec<Test> = texts.flat_map(parse_tests).collect();
     tests.sort();
     tests
 }
 
-fn in_source(text: &str) -> Vec<Test> {
+fn parse_tests(text: &str) -> Vec<Test> {
     let ends = text.match_indices('\n').map(|(end, _)| end);
     let starts = std::iter::once(0).chain(ends.clone().map(|end| end + 1));
-    starts.zip(ends).filter_map(|(start, end)| row(&text[start..end], &text[end..])).collect()
+    starts.zip(ends).filter_map(|(start, end)| parse_test(&text[start..end], &text[end..])).collect()
 }
 
 /// Parses the line with a scenario's name, and the description in the text below it.
-fn row(line: &str, below: &str) -> Option<Test> {
+fn parse_test(line: &str, below: &str) -> Option<Test> {
     let name = line.split('"').find(|word| is_test(word))?;
     let after = line.split_once(&format!("\"{name}\""))?.1;
     let points = after.split(',').find_map(|word| word.trim().parse().ok())?;
-    Some(Test { name: name.to_owned(), points, sentence: literal(below.trim_start())? })
+    Some(Test { name: name.to_owned(), points, sentence: parse_literal(below.trim_start())? })
 }
 
 /// Returns the value of the string literal at the start of `text`. It may continue on further lines after a `\`.
-fn literal(text: &str) -> Option<String> {
+fn parse_literal(text: &str) -> Option<String> {
     let (mut value, mut rest) = (String::new(), text.strip_prefix('"')?);
     loop {
         let end = rest.find(['"', '\\'])?;

@@ -1,17 +1,17 @@
-//! Runs the scenarios on one generated mutant after the other.
+//! Runs the scenarios on each generated mutant in turn.
 //!
 //! Scenarios that found similar mutants run first, each with one seed; then all of them with all seeds, until one
 //! fails.
 
-use super::Generated;
+use super::GeneratedMutant;
 use crate::attempt;
-use crate::line::{Finding, Observation};
+use crate::json_lines::{Finding, Observation};
 use crate::parallel;
 use labs::error::CliError;
-use labs::run::{Suite, processors};
-use labs::targets::{Binary, Ended, Request, Seeds, Traces};
-use mutants::program::MUTANT;
-use mutants::reach::reach;
+use labs::run::{Suite, default_jobs};
+use labs::targets::{Binary, Request, Seeds, Termination, Traces};
+use mutants::coverage::covered_blocks;
+use mutants::program::MUTANT_VAR;
 use scenario::line::{Listed, RunLine, RunVerdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -21,12 +21,12 @@ use std::time::Duration;
 /// Wall-clock time without a result after which a mutant is stopped. The reference's slowest run takes a few seconds.
 const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// If a mutant's traces equal the reference's with this many seeds, the remaining seeds are skipped, unless everything
-/// is to run.
+/// If a mutant's traces match the reference's for this many seeds, the remaining seeds are skipped, unless `--full` is
+/// given.
 const IDENTICAL_SEEDS: u64 = 3;
 
 /// The part whose scenarios also start real servers.
-const REAL: &str = "lab5";
+const REAL_SERVER_PART: &str = "lab5";
 
 /// The result for one mutant.
 #[derive(Clone, Debug)]
@@ -38,10 +38,10 @@ pub(super) enum Outcome {
     Survived {
         /// Number of runs with different traces.
         differ: usize,
-        /// One of them: scenario and seed.
+        /// The scenario and seed of the first such run.
         first: Option<(String, u64)>,
     },
-    /// No verdict in time.
+    /// The run timed out without a verdict.
     NotJudged(Box<Finding>),
 }
 
@@ -67,7 +67,7 @@ impl<'a> Runner<'a> {
         for Suite { binary, scenarios } in suites {
             let names = scenarios.iter().map(|one| one.name.clone()).collect();
             let (seeds, traces) = (Seeds::UpTo(seeds), Traces::Failing { hashes: true });
-            let request = Request { names, seeds, jobs: processors(), traces };
+            let request = Request { names, seeds, jobs: default_jobs(), traces };
             let mut failed = None;
             binary.run(&request, |line| {
                 if line.verdict != RunVerdict::Pass {
@@ -84,34 +84,39 @@ impl<'a> Runner<'a> {
         let scenarios: Vec<(&Suite, &Listed)> =
             suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, one))).collect();
         let probe = |_, (suite, one): &(&Suite, &Listed)| {
-            Ok((one.name.clone(), reach(&suite.binary, &one.name, Seeds::UpTo(seeds))?))
+            Ok((one.name.clone(), covered_blocks(&suite.binary, &one.name, Seeds::UpTo(seeds))?))
         };
-        let bar = parallel::bar(scenarios.len(), "scenarios");
-        parallel::for_each(processors(), &scenarios, &bar, probe, |(name, marks)| {
+        let bar = parallel::progress_bar(scenarios.len(), "scenarios");
+        parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, marks)| {
             reached.insert(name, marks);
         })?;
         Ok(Runner { suites, seeds, full, reference, reached, found: Mutex::default() })
     }
 
-    /// Runs one mutant until a scenario fails. If it is `argued` to be harmless, one seed is enough, unless everything
-    /// is to run.
-    pub(super) fn run(&self, number: usize, one: &Generated, argued: bool) -> Result<Outcome, CliError> {
+    /// Runs one mutant until a scenario fails. If it is documented as harmless (`argued`), one seed is enough, unless
+    /// `--full` is given.
+    pub(super) fn run(
+        &self,
+        number: usize,
+        one: &GeneratedMutant,
+        argued: bool,
+    ) -> Result<Outcome, CliError> {
         let mut differ = Vec::new();
         for Suite { binary, scenarios } in self.suites {
-            let binary = binary.with_variable(MUTANT, &number.to_string());
-            let (quick, slow) = self.order(scenarios, one);
+            let binary = binary.with_variable(MUTANT_VAR, &number.to_string());
+            let (quick, slow) = self.prioritize(scenarios, one);
             let first = self.seeds.min(IDENTICAL_SEEDS);
             let stages = [(&quick, 0..1), (&quick, 1..first), (&slow, 0..1), (&quick, first..self.seeds)];
             for (stage, (names, seeds)) in stages.into_iter().enumerate() {
                 if names.is_empty() || seeds.is_empty() || argued && stage > 0 && !self.full {
                     continue;
                 }
-                // A mutant that behaves the same for a few seeds nearly always does so for all. Traces do not show what
-                // is on a disk.
-                if stage > 1 && differ.is_empty() && !self.full && one.lab != REAL {
+                // A mutant that behaves the same for a few seeds nearly always does so for all. Lab 5 is an exception,
+                // because traces do not show disk contents.
+                if stage > 1 && differ.is_empty() && !self.full && one.lab != REAL_SERVER_PART {
                     break;
                 }
-                if let Some(finding) = self.stage(&binary, names, seeds, &mut differ)? {
+                if let Some(finding) = self.run_stage(&binary, names, seeds, &mut differ)? {
                     if !finding.kills() {
                         return Ok(Outcome::NotJudged(Box::new(finding)));
                     }
@@ -125,7 +130,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs these scenarios with these seeds until one fails, and records the runs whose traces differ.
-    fn stage(
+    fn run_stage(
         &self,
         binary: &Binary,
         names: &[String],
@@ -152,14 +157,14 @@ impl<'a> Runner<'a> {
             true
         })?;
         let broken_off = |seen| {
-            let (scenario, seed) = next(names, &seeds, last.as_ref());
+            let (scenario, seed) = next_run(names, &seeds, last.as_ref());
             Finding { scenario, seeds: seed + 1, seen, report: None }
         };
         Ok(match (finding, ended) {
             (Some(finding), _) => Some(finding),
-            (None, Ended::All) => None,
-            (None, Ended::Died(sentence)) => Some(broken_off(Observation::Died(sentence))),
-            (None, Ended::Silent) => Some(broken_off(Observation::NotJudged(format!(
+            (None, Termination::Finished) => None,
+            (None, Termination::Crashed(sentence)) => Some(broken_off(Observation::Died(sentence))),
+            (None, Termination::Stopped) => Some(broken_off(Observation::NotJudged(format!(
                 "no verdict within {} s",
                 RUN_TIMEOUT.as_secs()
             )))),
@@ -172,14 +177,14 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns the fast scenarios, most promising first, and the slow ones.
-    fn order(&self, scenarios: &[Listed], one: &Generated) -> (Vec<String>, Vec<String>) {
+    fn prioritize(&self, scenarios: &[Listed], one: &GeneratedMutant) -> (Vec<String>, Vec<String>) {
         let found = self.found.lock().expect("counting does not panic");
         let count = |name: &str| found.get(&(one.function.clone(), name.to_owned())).copied().unwrap_or(0);
         // Until a run enters the changed block, a mutant behaves like the reference.
         let reaches = |scenario: &&Listed| {
             // Real servers run as separate programs, which do not contain the mutants.
-            (scenario.part != REAL || one.lab == REAL)
-                && self.reached.get(&scenario.name).is_some_and(|marks| marks.contains(&one.mark))
+            (scenario.part != REAL_SERVER_PART || one.lab == REAL_SERVER_PART)
+                && self.reached.get(&scenario.name).is_some_and(|marks| marks.contains(&one.block))
         };
         let (slow, mut quick): (Vec<&Listed>, Vec<&Listed>) =
             scenarios.iter().filter(reaches).partition(|one| attempt::is_slow(one));
@@ -189,8 +194,8 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Returns the run after `last`, the one that the program did not finish.
-fn next(names: &[String], seeds: &Range<u64>, last: Option<&(String, u64)>) -> (String, u64) {
+/// Returns the run that follows `last`, which is the run that the program did not finish.
+fn next_run(names: &[String], seeds: &Range<u64>, last: Option<&(String, u64)>) -> (String, u64) {
     let Some((scenario, seed)) = last else { return (names[0].clone(), seeds.start) };
     if seed + 1 < seeds.end {
         return (scenario.clone(), seed + 1);

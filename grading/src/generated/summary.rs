@@ -32,7 +32,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Reads the summary among these files of the workspace; it is empty if the file does not exist.
+    /// Reads the summary from these workspace files; it is empty if the file does not exist.
     ///
     /// # Errors
     /// Returns an error if the file cannot be parsed.
@@ -45,7 +45,7 @@ impl Summary {
     ///
     /// # Errors
     /// Returns an error if the file is not the command's output, or if the summary cannot be written.
-    pub fn take(root: &Path, file: &Path) -> Result<Summary, CliError> {
+    pub fn import(root: &Path, file: &Path) -> Result<Summary, CliError> {
         let wrong = |what: String| {
             CliError::usage(format!(
                 "{} is not the output of `cargo kit generated --format json`: {what}",
@@ -53,7 +53,7 @@ impl Summary {
             ))
         };
         let text = std::fs::read_to_string(file).map_err(|why| wrong(why.to_string()))?;
-        let mut summary = Summary { commit: Git::at(root).commit().ok(), ..Summary::default() };
+        let mut summary = Summary { commit: Git::at(root).head_commit().ok(), ..Summary::default() };
         for line in text.lines().filter(|line| line.starts_with('{')) {
             let one: Value = serde_json::from_str(line).map_err(|why| wrong(why.to_string()))?;
             let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();

@@ -1,21 +1,26 @@
 //! The results for all generated mutants, by part and by kind of change.
 
-use super::arguments::Arguments;
-use super::{Generated, Outcome, Sources};
-use crate::line::Finding;
+use super::harmless::Explanations;
+use super::{GeneratedMutant, Outcome, Sources};
+use crate::json_lines::Finding;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Returns the result of one mutant as a line of JSON.
-pub(super) fn json(one: &Generated, outcome: &Outcome, sources: &Sources, arguments: &Arguments) -> String {
+pub(super) fn json(
+    one: &GeneratedMutant,
+    outcome: &Outcome,
+    sources: &Sources,
+    arguments: &Explanations,
+) -> String {
     let text = sources.text(&one.path);
     let finding = |finding: &Finding| json!({ "scenario": finding.scenario, "seeds": finding.seeds, "by": finding.label(), "sentence": finding.sentence() });
     let came = match outcome {
         Outcome::Killed(by) => json!({ "verdict": "killed", "finding": finding(by) }),
         Outcome::NotJudged(by) => json!({ "verdict": "not-judged", "finding": finding(by) }),
         Outcome::Survived { differ, first } => {
-            json!({ "verdict": "survived", "differ": differ, "first": first, "harmless": arguments.about(one, sources) })
+            json!({ "verdict": "survived", "differ": differ, "first": first, "harmless": arguments.reason_for(one, sources) })
         }
     };
     json!({
@@ -27,13 +32,17 @@ pub(super) fn json(one: &Generated, outcome: &Outcome, sources: &Sources, argume
 }
 
 /// The key by which a table groups mutants.
-type Key = fn(&Generated) -> String;
+type Key = fn(&GeneratedMutant) -> String;
 
 /// The columns of the tables.
 const COLUMNS: [&str; 5] = ["mutants", "found", "harmless", "missed", "not judged"];
 
 /// Returns the tables, and a line for each surviving mutant without an explanation.
-pub(super) fn human(rows: &[(Generated, Outcome)], sources: &Sources, arguments: &Arguments) -> String {
+pub(super) fn render_text(
+    rows: &[(GeneratedMutant, Outcome)],
+    sources: &Sources,
+    arguments: &Explanations,
+) -> String {
     let mut out = String::new();
     let mut missed = String::new();
     let by_part: Key = |one| one.lab.clone();
@@ -42,7 +51,7 @@ pub(super) fn human(rows: &[(Generated, Outcome)], sources: &Sources, arguments:
         .iter()
         .map(|(one, outcome)| match outcome {
             Outcome::Killed(_) => 1,
-            Outcome::Survived { .. } if arguments.about(one, sources).is_some() => 2,
+            Outcome::Survived { .. } if arguments.reason_for(one, sources).is_some() => 2,
             Outcome::Survived { .. } => 3,
             Outcome::NotJudged(_) => 4,
         })
@@ -67,8 +76,8 @@ pub(super) fn human(rows: &[(Generated, Outcome)], sources: &Sources, arguments:
     for ((one, outcome), _) in rows.iter().zip(&places).filter(|(_, place)| **place == 3) {
         let Outcome::Survived { first, .. } = outcome else { continue };
         let seen = match first {
-            Some((scenario, seed)) => format!("another trace in {scenario}, seed {seed}"),
-            None => "the same traces".to_owned(),
+            Some((scenario, seed)) => format!("different trace in {scenario}, seed {seed}"),
+            None => "identical traces".to_owned(),
         };
         let sentence = one.mutant.sentence(sources.text(&one.path));
         let _ = writeln!(missed, "{}:{} {}: {sentence} ({seen})", one.path, one.mutant.line, one.function);

@@ -1,7 +1,7 @@
 //! `cargo kit reports`: the failure reports that students read for planted bugs, stored as text in `grading/reports`.
 //!
-//! `ID.txt` is the report of the first scenario that fails with that mutant, `ID.SCENARIO.txt` that of another
-//! scenario. The folder has one file for each kind of report; the reports of individual rules are in
+//! `ID.txt` is the report from the first scenario that fails with that mutant, and `ID.SCENARIO.txt` is the report from
+//! another scenario. The folder has one file for each kind of report; the reports for individual rules are in
 //! `labs/scenario/tests/reports`.
 //!
 //! They are stored as text so that changes in wording are visible in a review, and they come from programs that really
@@ -16,28 +16,28 @@ use crate::cli::ReportsArguments;
 use crate::corpus::{self, Mutant};
 use crate::edit;
 use crate::parallel;
-use crate::written;
+use crate::update_status;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::run::Suite;
-use labs::targets::{Ended, Request, Seeds, Traces};
-use mutants::tree::{Built, Tree};
+use labs::targets::{Request, Seeds, Termination, Traces};
+use mutants::tree::{BuildOutcome, Tree};
 use scenario::line::{RunLine, RunVerdict};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Mutex;
 
-pub use sentences::{KIT_ONLY, unmet};
+pub use sentences::{KIT_ONLY, untriggered_messages};
 
 /// Directory of the reports.
 pub const REPORTS: &str = "grading/reports";
-/// Number of seeds that are tried until a scenario fails, as in `cargo test`.
-const SEEDS: u64 = 10;
+/// Maximum number of seeds to try until a scenario fails, as in `cargo test`.
+const MAX_SEEDS: u64 = 10;
 /// Directory in which students find the traces of failing runs.
 const TRACES: &str = "target/raftlab";
 
 /// A file in [`REPORTS`].
-struct Text {
+struct ReportFile {
     /// The file name without its extension.
     name: String,
     /// Its current content, if the file exists.
@@ -48,24 +48,25 @@ struct Text {
 
 /// Runs the command.
 pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
-    let course = Course::here()?;
+    let course = Course::discover()?;
     if let Some(file) = &arguments.sentences {
         return sentences::main(&course.files, file);
     }
-    let mutants = chosen(&course.files, arguments)?;
+    let mutants = selected_mutants(&course.files, arguments)?;
     let root = &course.workspace.root;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
     let tree = Mutex::new(Tree::open(root, &course.files)?);
     let work = |job: usize, mutant: &Mutant| {
         let suites = build(&tree, job, mutant)?;
-        let texts = wanted(&course.files, mutant, arguments.scenario.as_deref()).into_iter().map(|text| {
-            let report = report(&suites, mutant, which(&text, arguments.check))?;
-            Ok((text, format!("{}\n{report}", head(mutant))))
-        });
-        texts.collect::<Result<Vec<(Text, String)>, CliError>>()
+        let texts =
+            selected_reports(&course.files, mutant, arguments.scenario.as_deref()).into_iter().map(|text| {
+                let report = report(&suites, mutant, select_run(&text, arguments.check))?;
+                Ok((text, format!("{}\n{report}", header(mutant))))
+            });
+        texts.collect::<Result<Vec<(ReportFile, String)>, CliError>>()
     };
     let (mut changed, mut failed) = (Vec::new(), None);
-    parallel::for_each(jobs, &mutants, &parallel::bar(mutants.len(), "reports"), work, |texts| {
+    parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "reports"), work, |texts| {
         for (text, new) in texts.into_iter().filter(|(text, new)| text.old.as_ref() != Some(new)) {
             if arguments.check {
                 println!("{}", difference(&text, &new));
@@ -75,15 +76,15 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
             changed.push(text.name);
         }
     })?;
-    failed.map_or_else(|| Ok(written::finish(&changed, arguments.check, "cargo kit reports")), Err)
+    failed.map_or_else(|| Ok(update_status::finish(&changed, arguments.check, "cargo kit reports")), Err)
 }
 
 /// Returns the requested mutants; without `--only`, those that have a report.
-fn chosen(files: &Files, arguments: &ReportsArguments) -> Result<Vec<Mutant>, CliError> {
+fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<Mutant>, CliError> {
     let all = corpus::mutants(files)?;
-    let mut mutants = corpus::only(all, |one| &one.id, &arguments.only, "mutant")?;
+    let mut mutants = corpus::select(all, |one| &one.id, &arguments.only, "mutant")?;
     if arguments.only.is_empty() {
-        mutants.retain(|mutant| !texts(files, &mutant.id).is_empty());
+        mutants.retain(|mutant| !existing_reports(files, &mutant.id).is_empty());
     }
     if let Some(mutant) = mutants.iter().find(|mutant| mutant.equivalent.is_some()) {
         return Err(CliError::usage(format!(
@@ -91,7 +92,8 @@ fn chosen(files: &Files, arguments: &ReportsArguments) -> Result<Vec<Mutant>, Cl
             mutant.id
         )));
     }
-    let without = mutants.iter().find(|mutant| arguments.check && texts(files, &mutant.id).is_empty());
+    let without =
+        mutants.iter().find(|mutant| arguments.check && existing_reports(files, &mutant.id).is_empty());
     match (without, mutants.is_empty()) {
         (Some(mutant), _) => Err(CliError::usage(format!(
             "{REPORTS} has no report for {id}; create it with `cargo kit reports --only {id}`",
@@ -103,12 +105,12 @@ fn chosen(files: &Files, arguments: &ReportsArguments) -> Result<Vec<Mutant>, Cl
 }
 
 /// Returns the existing reports for a mutant.
-fn texts(files: &Files, id: &str) -> Vec<Text> {
+fn existing_reports(files: &Files, id: &str) -> Vec<ReportFile> {
     let text = |(path, bytes): (&String, &Vec<u8>)| {
         let name = path.strip_prefix(REPORTS)?.strip_prefix('/')?.strip_suffix(".txt")?;
         let old = String::from_utf8_lossy(bytes).into_owned();
-        let scenario = run_of(&old).map(|(scenario, _)| scenario.to_owned());
-        (mutant_of(name) == id).then(|| Text { name: name.to_owned(), old: Some(old), scenario })
+        let scenario = parse_run(&old).map(|(scenario, _)| scenario.to_owned());
+        (mutant_of(name) == id).then(|| ReportFile { name: name.to_owned(), old: Some(old), scenario })
     };
     files.iter().filter_map(text).collect()
 }
@@ -118,29 +120,29 @@ pub fn mutant_of(name: &str) -> &str {
     name.split_once('.').map_or(name, |(id, _)| id)
 }
 
-/// Returns the reports to write or to check: all of the mutant, or the one of a scenario.
-fn wanted(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> Vec<Text> {
-    let mut texts = texts(files, &mutant.id);
+/// Returns the reports to write or check: all of the mutant's reports, or only the one for the given scenario.
+fn selected_reports(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> Vec<ReportFile> {
+    let mut texts = existing_reports(files, &mutant.id);
     let name = match scenario {
         Some(scenario) if !texts.is_empty() => format!("{}.{scenario}", mutant.id),
         _ => mutant.id.clone(),
     };
     texts.retain(|text| scenario.is_none() || text.scenario.as_deref() == scenario);
     if texts.is_empty() {
-        texts.push(Text { name, old: None, scenario: scenario.map(str::to_owned) });
+        texts.push(ReportFile { name, old: None, scenario: scenario.map(str::to_owned) });
     }
     texts
 }
 
 /// Returns the first lines of a report, which describe the bug. Students do not see them.
-pub fn head(mutant: &Mutant) -> String {
+pub fn header(mutant: &Mutant) -> String {
     let text = format!("{} ({})", mutant.sentence, mutant.paper);
     let options = textwrap::Options::new(80).initial_indent("# ").subsequent_indent("# ");
     format!("# {}\n{}\n", mutant.id, textwrap::fill(&text, options))
 }
 
 /// Returns the scenario and the seed of a report.
-pub fn run_of(text: &str) -> Option<(&str, u64)> {
+pub fn parse_run(text: &str) -> Option<(&str, u64)> {
     let first = text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?;
     let (name, rest) = first.split_once(", seed ")?;
     Some((name, rest.split(',').next()?.parse().ok()?))
@@ -148,7 +150,7 @@ pub fn run_of(text: &str) -> Option<(&str, u64)> {
 
 /// Selects the failing run to report.
 #[derive(Clone, Copy, Debug)]
-enum Which<'a> {
+enum RunSelector<'a> {
     /// This scenario with this seed.
     Run(&'a str, u64),
     /// The first failing seed of this scenario.
@@ -159,11 +161,11 @@ enum Which<'a> {
 
 /// Returns which run to report. When checking, this is the run of the existing report; otherwise the scenario's first
 /// failing seed.
-fn which(text: &Text, check: bool) -> Which<'_> {
-    match (text.old.as_deref().and_then(run_of), text.scenario.as_deref()) {
-        (Some((name, seed)), _) if check => Which::Run(name, seed),
-        (_, Some(scenario)) => Which::Scenario(scenario),
-        (_, None) => Which::First,
+fn select_run(text: &ReportFile, check: bool) -> RunSelector<'_> {
+    match (text.old.as_deref().and_then(parse_run), text.scenario.as_deref()) {
+        (Some((name, seed)), _) if check => RunSelector::Run(name, seed),
+        (_, Some(scenario)) => RunSelector::Scenario(scenario),
+        (_, None) => RunSelector::First,
     }
 }
 
@@ -171,47 +173,52 @@ fn which(text: &Text, check: bool) -> Which<'_> {
 fn build(tree: &Mutex<Tree<'_>>, job: usize, mutant: &Mutant) -> Result<Vec<Suite>, CliError> {
     let mut tree = tree.lock().expect("building does not panic");
     match edit::build(&mut tree, &mutant.edits, &mutant.package, &format!("job-{job}"))? {
-        Built::Suites(suites) => {
+        BuildOutcome::Suites(suites) => {
             // Two mutants may fail the same run of a scenario, so each job has its own directory for traces.
             let traces = tree.root().with_file_name(format!("traces-{job}")).display().to_string();
             Ok(suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)).collect())
         }
-        Built::Refused(said) => Err(CliError::failed(format!("{} does not compile:\n{said}", mutant.id))),
+        BuildOutcome::CompileError(said) => {
+            Err(CliError::failed(format!("{} does not compile:\n{said}", mutant.id)))
+        }
     }
 }
 
 /// Returns the report of the selected run.
-fn report(suites: &[Suite], mutant: &Mutant, which: Which<'_>) -> Result<String, CliError> {
+fn report(suites: &[Suite], mutant: &Mutant, which: RunSelector<'_>) -> Result<String, CliError> {
     let all = suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |one| (suite, &*one.name)));
     let (asked, seeds) = match which {
-        Which::Run(name, seed) => (Some(name), Seeds::Only(seed)),
-        Which::Scenario(name) => (Some(name), Seeds::UntilFailure(SEEDS)),
-        Which::First => (None, Seeds::UntilFailure(SEEDS)),
+        RunSelector::Run(name, seed) => (Some(name), Seeds::Only(seed)),
+        RunSelector::Scenario(name) => (Some(name), Seeds::UntilFailure(MAX_SEEDS)),
+        RunSelector::First => (None, Seeds::UntilFailure(MAX_SEEDS)),
     };
     for (suite, name) in all.filter(|(_, name)| asked.is_none_or(|asked| *name == asked)) {
-        if let Some(text) = failing(suite, name, seeds)? {
+        if let Some(text) = first_failure_report(suite, name, seeds)? {
             return Ok(text);
         }
     }
     match which {
-        Which::Run(name, seed) => Ok(format!("{name} no longer fails with seed {seed}\n")),
-        Which::Scenario(name) => Err(CliError::failed(format!(
+        RunSelector::Run(name, seed) => Ok(format!("{name} no longer fails with seed {seed}\n")),
+        RunSelector::Scenario(name) => Err(CliError::failed(format!(
             "{name} does not fail with {}; delete its report, or choose another scenario",
             mutant.id
         ))),
-        Which::First => Err(CliError::failed(format!("no scenario fails with {}", mutant.id))),
+        RunSelector::First => Err(CliError::failed(format!("no scenario fails with {}", mutant.id))),
     }
 }
 
 /// Returns the report of the scenario's first failing run, if any fails.
-fn failing(suite: &Suite, name: &str, seeds: Seeds) -> Result<Option<String>, CliError> {
+fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Option<String>, CliError> {
     let traces = Traces::Failing { hashes: false };
     let request = Request { names: vec![name.to_owned()], seeds, jobs: 1, traces };
     let mut lines: Vec<RunLine> = Vec::new();
-    match suite.binary.run_within(&request, Some(Limits::of(SEEDS, 1).run), |line| lines.push(line))? {
-        Ended::All => {}
-        Ended::Died(sentence) => return Ok(Some(format!("{name}: {sentence}\n"))),
-        Ended::Silent => {
+    match suite
+        .binary
+        .run_within(&request, Some(Limits::new(MAX_SEEDS, 1).per_run), |line| lines.push(line))?
+    {
+        Termination::Finished => {}
+        Termination::Crashed(sentence) => return Ok(Some(format!("{name}: {sentence}\n"))),
+        Termination::Stopped => {
             return Err(CliError::failed(format!("{name} gave no verdict in time; the machine may be busy")));
         }
     }
@@ -225,15 +232,15 @@ fn failing(suite: &Suite, name: &str, seeds: Seeds) -> Result<Option<String>, Cl
     }))
 }
 
-fn write(root: &Path, text: &Text, new: &str) -> Result<(), CliError> {
+fn write(root: &Path, text: &ReportFile, new: &str) -> Result<(), CliError> {
     let folder = root.join(REPORTS);
     let path = folder.join(format!("{}.txt", text.name));
     let written = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, new));
     written.map_err(|why| CliError::failed(format!("cannot write {}: {why}", path.display())))
 }
 
-/// Returns the lines that differ, without the common start and end of both texts.
-fn difference(text: &Text, new: &str) -> String {
+/// Returns the lines that differ, omitting the common prefix and suffix of the two texts.
+fn difference(text: &ReportFile, new: &str) -> String {
     let old: Vec<&str> = text.old.as_deref().unwrap_or_default().lines().collect();
     let new: Vec<&str> = new.lines().collect();
     let same = old.iter().zip(&new).take_while(|(one, other)| one == other).count();

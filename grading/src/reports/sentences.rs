@@ -3,7 +3,7 @@
 //! Each scenario describes its expectations in its own words. If no bug triggers a message, either the corpus lacks a
 //! mutant, or a rule always fails first and the expectation is useless.
 
-use crate::line::{Finding, Line};
+use crate::json_lines::{Finding, Line};
 use labs::error::CliError;
 use labs::files::Files;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
@@ -13,7 +13,7 @@ use std::process::ExitCode;
 /// Files whose messages appear only if the kit itself is wrong, because rules detect the same problem earlier.
 pub const KIT_ONLY: [&str; 2] = ["raft/tests/labs/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
 /// Maximum number of characters that may replace one placeholder of a message.
-const MAX_FILLED_IN: usize = 250;
+const MAX_PLACEHOLDER_CHARS: usize = 250;
 
 pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
     let text = tracecheck::text::read(file)
@@ -31,17 +31,18 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
             reports.extend(line.findings.iter().filter_map(report));
         }
     }
-    let (count, unmet) = unmet(files, &reports).map_err(CliError::failed)?;
+    let (count, unmet) = untriggered_messages(files, &reports).map_err(CliError::failed)?;
     unmet.iter().for_each(|sentence| println!("{sentence}"));
-    eprintln!("{} of {count} messages were in no report.", unmet.len());
+    eprintln!("{} of {count} messages did not appear in any report.", unmet.len());
     Ok(if unmet.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Returns the number of messages in the scenarios, and those that occur in none of these reports, each with its file.
+/// Returns the number of messages in the scenarios, and the messages that appear in none of these reports, each with
+/// its file.
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
-pub fn unmet(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
+pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
     let (mut count, mut unmet) = (0, Vec::new());
     let scenarios = |path: &str| path.contains("/tests/labs/") && path.ends_with(".rs");
     for (path, source) in files.iter().filter(|(path, _)| scenarios(path) && !KIT_ONLY.contains(&&***path)) {
@@ -113,7 +114,7 @@ fn occurs_in(text: &str, pieces: &[&str]) -> bool {
     text.match_indices(first).any(|(at, _)| {
         let mut after = &text[at + first.len()..];
         rest.iter().all(|piece| match after.find(piece) {
-            Some(at) if at <= MAX_FILLED_IN => {
+            Some(at) if at <= MAX_PLACEHOLDER_CHARS => {
                 after = &after[at + piece.len()..];
                 true
             }

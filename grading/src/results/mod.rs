@@ -5,10 +5,10 @@
 //! full matrix or soak takes hours, and should not be repeated because a comment or another scenario changed. Rejected:
 //! results tied to a hash of the code; results stored only in the page, which programs would have to parse.
 
-pub mod take;
+pub mod import;
 
 use crate::corpus::{MUTANTS, Mutant, VARIANTS, Variant};
-use crate::line::{Finding, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
+use crate::json_lines::{Finding, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::git::Git;
@@ -46,8 +46,8 @@ pub struct Batch<T> {
 pub struct Origin {
     /// The command that printed them.
     pub command: String,
-    /// The commit that ran, with the suffix `-dirty` if files had uncommitted changes; `unknown` if git could not
-    /// determine it.
+    /// The commit that was tested, with the suffix `-dirty` if there were uncommitted changes; `unknown` if git could
+    /// not determine it.
     pub commit: String,
     /// The date of that commit, if git could determine it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,7 +56,7 @@ pub struct Origin {
 
 impl Origin {
     /// Creates the origin of results from `command`, run at that commit.
-    pub fn of(root: &Path, command: String, commit: Option<&str>) -> Origin {
+    pub fn new(root: &Path, command: String, commit: Option<&str>) -> Origin {
         let day = |commit: &str| {
             let commit = commit.trim_end_matches("-dirty");
             Git::at(root).run(&["show", "--no-patch", "--format=%cs", commit]).ok()
@@ -74,10 +74,10 @@ pub struct MutantResult {
     pub mistake: String,
     /// The verdict.
     pub verdict: MutantVerdict,
-    /// Number of seeds until a scenario failed.
+    /// Number of seeds tried until a scenario failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seeds: Option<u64>,
-    /// What identified it and in how many scenarios: rules, or `scenario` for an expectation of the scenario itself.
+    /// What detected it and in how many scenarios: rules, or `scenario` for one of the scenario's own expectations.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub named: BTreeMap<String, usize>,
     /// Up to three of the scenarios that failed, those with the fewest seeds.
@@ -93,7 +93,7 @@ pub struct MutantResult {
 
 impl MutantResult {
     /// Creates the result for a mutant.
-    pub fn of(line: &MutantLine, mutant: &Mutant) -> MutantResult {
+    pub fn new(line: &MutantLine, mutant: &Mutant) -> MutantResult {
         let mut failed: Vec<&Finding> = line.findings.iter().filter(|finding| finding.kills()).collect();
         failed.sort_by_key(|finding| finding.seeds);
         MutantResult {
@@ -101,7 +101,7 @@ impl MutantResult {
             mistake: mutant.sentence.clone(),
             verdict: line.verdict,
             seeds: line.seeds,
-            named: line.named_by().into_iter().collect(),
+            named: line.detected_by().into_iter().collect(),
             scenarios: failed.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
             equivalent: mutant.equivalent.clone(),
             unexpected: !line.as_expected,
@@ -129,7 +129,7 @@ pub struct VariantResult {
 
 impl VariantResult {
     /// Creates the result for a variant.
-    pub fn of(line: &VariantLine, variant: &Variant) -> VariantResult {
+    pub fn new(line: &VariantLine, variant: &Variant) -> VariantResult {
         let failed = line.findings.iter().filter(|finding| finding.kills());
         VariantResult {
             id: line.id.clone(),
@@ -178,23 +178,23 @@ impl Named for SoakResult {
 }
 
 /// Removes the results that are no longer `wanted`.
-fn keep<T: Named>(batches: &mut Vec<Batch<T>>, wanted: impl Fn(&str) -> bool) {
+fn retain_results<T: Named>(batches: &mut Vec<Batch<T>>, wanted: impl Fn(&str) -> bool) {
     batches.iter_mut().for_each(|batch| batch.results.retain(|result| wanted(result.name())));
     batches.retain(|batch| !batch.results.is_empty());
 }
 
 /// Removes the results for mutants and variants whose files were deleted.
-pub fn drop_deleted(files: &Files, all: &mut All) {
+pub fn drop_deleted(files: &Files, all: &mut ResultsByPackage) {
     let there = |folder: &str, id: &str| files.contains_key(&format!("{folder}/{id}.toml"));
     for results in all.values_mut() {
-        keep(&mut results.mutants, |id| there(MUTANTS, id));
-        keep(&mut results.variants, |id| there(VARIANTS, id));
+        retain_results(&mut results.mutants, |id| there(MUTANTS, id));
+        retain_results(&mut results.variants, |id| there(VARIANTS, id));
     }
 }
 
 /// Adds a result, replacing an existing one with the same name.
 pub fn replace<T: Named>(batches: &mut Vec<Batch<T>>, origin: &Origin, result: T) {
-    keep(batches, |name| name != result.name());
+    retain_results(batches, |name| name != result.name());
     match batches.iter_mut().find(|batch| batch.origin == *origin) {
         Some(batch) => batch.results.push(result),
         None => batches.push(Batch { origin: origin.clone(), results: vec![result] }),
@@ -202,13 +202,13 @@ pub fn replace<T: Named>(batches: &mut Vec<Batch<T>>, origin: &Origin, result: T
 }
 
 /// The results of all packages by name.
-pub type All = BTreeMap<String, Results>;
+pub type ResultsByPackage = BTreeMap<String, Results>;
 
-/// Reads the results among these files of a workspace.
+/// Reads the results from these workspace files.
 ///
 /// # Errors
 /// Returns an error if a file does not contain results.
-pub fn load(files: &Files) -> Result<All, CliError> {
+pub fn load(files: &Files) -> Result<ResultsByPackage, CliError> {
     let results = files.iter().filter_map(|(path, bytes)| {
         let package = path.strip_prefix(RESULTS)?.strip_prefix('/')?.strip_suffix(".json")?;
         let results = serde_json::from_slice(bytes)
@@ -219,7 +219,7 @@ pub fn load(files: &Files) -> Result<All, CliError> {
 }
 
 /// Writes the results of every package.
-pub fn save(root: &Path, all: &All) -> Result<(), CliError> {
+pub fn save(root: &Path, all: &ResultsByPackage) -> Result<(), CliError> {
     let folder = root.join(RESULTS);
     for (package, results) in all {
         let path = folder.join(format!("{package}.json"));
@@ -231,14 +231,15 @@ pub fn save(root: &Path, all: &All) -> Result<(), CliError> {
 }
 
 impl Results {
-    /// Returns the results as JSON, one per line, so that differences are readable.
+    /// Returns the results as JSON, one per line, so that diffs are readable.
     pub fn to_json(&self) -> String {
-        let [mutants, variants, soak] = [part(&self.mutants), part(&self.variants), part(&self.soak)];
+        let [mutants, variants, soak] =
+            [batches_to_json(&self.mutants), batches_to_json(&self.variants), batches_to_json(&self.soak)];
         format!("{{\n\"mutants\": {mutants},\n\"variants\": {variants},\n\"soak\": {soak}\n}}\n")
     }
 }
 
-fn part<T: Serialize>(batches: &[Batch<T>]) -> String {
+fn batches_to_json<T: Serialize>(batches: &[Batch<T>]) -> String {
     let batch = |Batch { origin, results }: &Batch<T>| {
         let results: Vec<String> = results.iter().map(json).collect();
         format!("{},\"results\":[\n{}\n]}}", json(origin).trim_end_matches('}'), results.join(",\n"))

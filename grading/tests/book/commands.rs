@@ -1,24 +1,24 @@
-//! Checks that the commands shown in the books can be typed as they are.
+//! Checks that the commands shown in the books are valid as written.
 
 use super::{Names, root};
 use clap::Parser;
 use clap::error::ErrorKind;
 
-/// Returns what is wrong with a command that starts with `cargo`, if anything.
-pub(crate) fn complaint(command: &str, names: &Names) -> Option<String> {
-    // Placeholders for the reader's values are in capitals.
+/// Validates a command that starts with `cargo`. Returns the problem, if any.
+pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
+    // Placeholders that the reader fills in are uppercase.
     let capitals = |word: &str| word.len() > 2 && word.bytes().all(|b| b.is_ascii_uppercase());
     let words: Vec<&str> =
         command.split_whitespace().map(|word| if capitals(word) { "0" } else { word }).collect();
     let rest = &words[1..];
     match rest {
-        ["labs", "starter", ..] => parsed(starter::cli::Cli::try_parse_from(rest), rest),
-        ["labs", ..] => parsed(labs::cli::Cli::try_parse_from(rest), rest),
-        ["grade", ..] => parsed(grader::cli::Cli::try_parse_from(rest), rest),
-        ["kit", ..] => parsed(grading::cli::Cli::try_parse_from(rest), rest),
-        ["tracecheck", ..] => judges(rest),
-        ["kvserver", ..] => of_cluster(rest, "kvserver/program/src"),
-        ["kv", ..] => of_cluster(rest, "kvclient/kv/src"),
+        ["labs", "starter", ..] => check_parse_result(starter::cli::Cli::try_parse_from(rest), rest),
+        ["labs", ..] => check_parse_result(labs::cli::Cli::try_parse_from(rest), rest),
+        ["grade", ..] => check_parse_result(grader::cli::Cli::try_parse_from(rest), rest),
+        ["kit", ..] => check_parse_result(grading::cli::Cli::try_parse_from(rest), rest),
+        ["tracecheck", ..] => check_tracecheck_command(rest),
+        ["kvserver", ..] => check_kv_command(rest, "kvserver/program/src"),
+        ["kv", ..] => check_kv_command(rest, "kvclient/kv/src"),
         ["test", "-p", package, filter @ ..] => {
             let has_labs = ["raft", "kvserver"].contains(package);
             let unknown =
@@ -32,7 +32,7 @@ pub(crate) fn complaint(command: &str, names: &Names) -> Option<String> {
     }
 }
 
-fn parsed<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Option<String> {
+fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Option<String> {
     let error = parsed.err()?;
     // A page may mention a command without its required arguments: `cargo labs stress`.
     let named_only = error.kind() == ErrorKind::MissingRequiredArgument && words.len() == 2;
@@ -47,9 +47,9 @@ fn parsed<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Option<String> {
         .then(|| format!("`cargo {}`: {}", words.join(" "), said.lines().next().unwrap_or_default()))
 }
 
-/// Returns what is wrong with a `cargo tracecheck` command, if anything. Its command line is defined in the program,
-/// not in a library, so the program's sources are searched.
-fn judges(words: &[&str]) -> Option<String> {
+/// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so this searches the
+/// source code.
+fn check_tracecheck_command(words: &[&str]) -> Option<String> {
     let folder = root().join("tracecheck/src/bin/tracecheck");
     let sources = std::fs::read_dir(folder).expect("the program has sources").flatten();
     let texts: Vec<String> =
@@ -68,9 +68,9 @@ fn judges(words: &[&str]) -> Option<String> {
     unknown.next().map(|flag| format!("`cargo tracecheck {command}` has no option --{flag}"))
 }
 
-/// Returns what is wrong with a command of `kv` or `kvserver`, if anything. These programs have no libraries either,
-/// and their sources declare commands and options in one of two ways.
-fn of_cluster(words: &[&str], folder: &str) -> Option<String> {
+/// Validates a `kv` or `kvserver` command. These programs have no library targets either, and their sources declare
+/// commands and options in one of two ways.
+fn check_kv_command(words: &[&str], folder: &str) -> Option<String> {
     let files = ["cli.rs", "load.rs", "settings/table.rs"].map(|file| root().join(folder).join(file));
     let text: String = files.iter().filter_map(|file| std::fs::read_to_string(file).ok()).collect();
     let [program, command, ..] = words else { return None };

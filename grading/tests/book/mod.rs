@@ -1,4 +1,4 @@
-//! The books refer only to tests, rules, commands, functions and pages that exist, and cover all of them.
+//! Checks that the books refer only to existing tests, rules, commands, functions and pages, and cover all of them.
 
 mod commands;
 mod page;
@@ -10,8 +10,8 @@ use labs::student_files::StudentFiles;
 use page::Page;
 use std::collections::BTreeSet;
 
-/// Commands that students do not have, so their pages must not mention them.
-const INSTRUCTORS: [&str; 8] = [
+/// Paths and commands that are not available to students, so the student pages must not mention them.
+const INSTRUCTOR_ONLY: [&str; 8] = [
     "grading/",
     ".ci/",
     ".github/",
@@ -22,15 +22,15 @@ const INSTRUCTORS: [&str; 8] = [
     "instructors/",
 ];
 
-/// Fails with all complaints at once.
-fn none(complaints: &[String]) {
+/// Fails if there are any problems, and lists all of them.
+fn assert_no_problems(complaints: &[String]) {
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
 
-/// The gate carries out every step of that page; this test quickly shows when a code change breaks it.
+/// The gate runs every step of that page; this test is a quick check that code changes have not broken it.
 #[test]
-fn the_page_on_extending_the_course_applies() {
-    assert_eq!(book::changes_fit(&files()), Ok(()));
+fn diffs_in_the_extension_guide_apply() {
+    assert_eq!(book::check_changes_apply(&files()), Ok(()));
 }
 
 /// Everything that a name in the books can refer to.
@@ -43,7 +43,7 @@ struct Names {
 }
 
 impl Names {
-    fn of(files: &Files) -> Names {
+    fn from_files(files: &Files) -> Names {
         let is_source = |path: &str| [".rs", ".sh", ".yaml"].iter().any(|end| path.ends_with(end));
         let sources =
             files.iter().filter(|(path, _)| is_source(path) && !path.starts_with("grading/tests/book"));
@@ -62,14 +62,14 @@ impl Names {
         }
     }
 
-    /// Returns what is wrong with a piece of code in a text, if anything.
-    fn complaint(&self, code: &str) -> Option<String> {
+    /// Validates an inline code span. Returns the problem, if any.
+    fn check_code_span(&self, code: &str) -> Option<String> {
         let looks_like_rule = code.len() <= 3
             && code.starts_with(|c: char| c.is_ascii_uppercase())
             && code[1..].bytes().all(|b| b.is_ascii_digit())
             && code.len() > 1;
         if code.starts_with("cargo ") {
-            return commands::complaint(code, self);
+            return commands::check_command(code, self);
         }
         if looks_like_rule {
             return tracecheck::rule(code).is_none().then(|| format!("unknown rule {code}"));
@@ -99,7 +99,7 @@ const OTHER_PAGES: [&str; 4] = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md
 #[test]
 fn books_refer_only_to_existing_names() {
     let files = files();
-    let names = Names::of(&files);
+    let names = Names::from_files(&files);
     let mut complaints = Vec::new();
     let others = OTHER_PAGES.map(|path| (path, std::str::from_utf8(&files[path]).expect("a page is UTF-8")));
     for (path, text) in book::pages(&files).into_iter().chain(others) {
@@ -107,28 +107,28 @@ fn books_refer_only_to_existing_names() {
         if path.ends_with("instructors/extend.md") {
             continue;
         }
-        for (line, code) in Page::of(text).code {
-            let complaint = names.complaint(code);
+        for (line, code) in Page::parse(text).code {
+            let complaint = names.check_code_span(code);
             complaints.extend(complaint.map(|sentence| format!("{path}:{line}: {sentence}")));
         }
     }
     assert!(names.tests.len() > 90, "the tests were not found in the sources");
-    none(&complaints);
+    assert_no_problems(&complaints);
 }
 
 #[test]
-fn students_pages_mention_only_what_students_have() {
+fn student_pages_omit_instructor_material() {
     let mut complaints = Vec::new();
     for (path, text) in book::pages(&files()) {
         if path.starts_with("labs/book/instructors/") {
             continue;
         }
         for (line, text) in (1..).zip(text.lines()) {
-            let named = INSTRUCTORS.iter().filter(|word| text.contains(**word));
+            let named = INSTRUCTOR_ONLY.iter().filter(|word| text.contains(**word));
             complaints.extend(named.map(|word| format!("{path}:{line}: students do not have `{word}`")));
         }
     }
-    none(&complaints);
+    assert_no_problems(&complaints);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn links_resolve_and_the_summary_is_complete() {
     let mut complaints = Vec::new();
     for (path, text) in &pages {
         let (folder, _) = path.rsplit_once('/').expect("pages are in a folder");
-        for (line, link) in Page::of(text).links {
+        for (line, link) in Page::parse(text).links {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { (*path).to_owned() } else { page::resolve(folder, file) };
             let Some(bytes) = files.get(&target) else {
@@ -163,7 +163,7 @@ fn links_resolve_and_the_summary_is_complete() {
             complaints.push(format!("{path} is missing from the SUMMARY.md in the same folder"));
         }
     }
-    none(&complaints);
+    assert_no_problems(&complaints);
 }
 
 /// The steps of each chapter cover its whole part: every function is implemented in one step, and every test passes
@@ -171,7 +171,7 @@ fn links_resolve_and_the_summary_is_complete() {
 #[test]
 fn chapters_cover_every_function_and_test() {
     let files = files();
-    let names = Names::of(&files);
+    let names = Names::from_files(&files);
     let list = StudentFiles::load(root()).expect("the list of students' files is readable");
     let mut complaints = Vec::new();
     for part in &list.parts {
@@ -200,5 +200,5 @@ fn chapters_cover_every_function_and_test() {
             foreign.filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
         complaints.extend(foreign.map(|test| format!("{path}: {test} is not the number of a test")));
     }
-    none(&complaints);
+    assert_no_problems(&complaints);
 }

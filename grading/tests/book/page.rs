@@ -12,7 +12,7 @@ pub(crate) struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    pub(crate) fn of(text: &'a str) -> Page<'a> {
+    pub(crate) fn parse(text: &'a str) -> Page<'a> {
         let mut page = Page::default();
         let mut fence: Option<&str> = None;
         for (number, line) in (1..).zip(text.lines()) {
@@ -39,7 +39,7 @@ impl<'a> Page<'a> {
     }
 }
 
-/// Returns the words of a text that can be Rust identifiers.
+/// Returns the words in `text` that could be Rust identifiers.
 pub(crate) fn identifiers(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
     words.filter(|word| word.starts_with(|c: char| c.is_alphabetic() || c == '_'))

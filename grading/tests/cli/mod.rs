@@ -18,7 +18,7 @@ fn errors_are_one_sentence() {
         (&["mutants", "--seeds", "0"][..], "the number of seeds must be a whole number of at least 1"),
         (&["mutants", "--jobs", "-1"], "the number of jobs must be a whole number of at least 1"),
         (&["mutants", "--only", "votes"], "unknown mutant `votes`; "),
-        (&["mutants", "--only", "9999"], "unknown mutant `9999`; they range from 01-"),
+        (&["mutants", "--only", "9999"], "unknown mutant `9999`; valid names range from 01-"),
         (&["mutants", "--format", "xml"], "possible values: human, json"),
         (
             &["page", "--package", "raftkv"],

@@ -1,6 +1,6 @@
 //! Tests which mutants can be combined in one program.
 
-use grading::combined::changed;
+use grading::combined::changed_bodies;
 use grading::corpus;
 use grading::edit::Sources;
 
@@ -32,14 +32,14 @@ fn edited(old: &str, new: &str) -> String {
 fn only_changes_to_function_bodies_are_combined() {
     let next = edited("self.by", "2");
     let body = "{\n        fn inner() -> u32 { 0 }\n        from + 2 + inner()\n    }";
-    assert_eq!(changed(ORIGINAL, &next), Some(vec![(0, body)]));
+    assert_eq!(changed_bodies(ORIGINAL, &next), Some(vec![(0, body)]));
     let inner = edited("{ 0 }", "{ 7 }");
     assert_eq!(
-        changed(ORIGINAL, &inner).map(|bodies| bodies.len()),
+        changed_bodies(ORIGINAL, &inner).map(|bodies| bodies.len()),
         Some(1),
         "a nested function belongs to the outer one"
     );
-    assert_eq!(changed(ORIGINAL, ORIGINAL), Some(vec![]));
+    assert_eq!(changed_bodies(ORIGINAL, ORIGINAL), Some(vec![]));
     for (old, new) in [
         ("3;", "4;"),
         ("by: u32 }", "by: u32, more: u32 }"),
@@ -47,20 +47,22 @@ fn only_changes_to_function_bodies_are_combined() {
         ("2 * COUNT", "COUNT"),
         ("fn main", "fn other() {}\n\nfn main"),
     ] {
-        assert_eq!(changed(ORIGINAL, &edited(old, new)), None, "{new}");
+        assert_eq!(changed_bodies(ORIGINAL, &edited(old, new)), None, "{new}");
     }
 }
 
-/// A mutant that cannot be combined takes as long to build as ten runs of it. If there were many, the daily matrix
-/// would quietly grow to half an hour.
+/// A mutant that cannot be combined needs a separate build, which takes as long as ten runs. With many such mutants,
+/// the daily matrix would creep up to half an hour.
 #[test]
 fn nearly_all_mutants_can_be_combined() {
     let files = crate::files();
     let mutants = corpus::mutants(&files).expect("the mutants are valid");
-    let sources = Sources::of(&files).expect("the sources are valid Rust");
+    let sources = Sources::parse(&files).expect("the sources are valid Rust");
     let alone = mutants.iter().filter(|mutant| {
         let texts = sources.apply(&mutant.edits).expect("the edits apply");
-        texts.iter().any(|(path, text)| changed(&String::from_utf8_lossy(&files[path]), text).is_none())
+        texts
+            .iter()
+            .any(|(path, text)| changed_bodies(&String::from_utf8_lossy(&files[path]), text).is_none())
     });
     let alone: Vec<&str> = alone.map(|mutant| mutant.id.as_str()).collect();
     assert!(10 * alone.len() < mutants.len(), "too many mutants change more than function bodies: {alone:?}");

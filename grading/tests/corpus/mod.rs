@@ -6,14 +6,14 @@ use labs::files::Files;
 const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n";
 const SOURCE: &str = "fn vote() { yes }\n";
 const KIT: &str = "fn drive() { yes }\n";
-const GOOD: &str = "sentence = \"It votes twice.\"\npaper = \"§5.2\"\nexpect = [\"E3\"]\n";
+const VALID_HEADER: &str = "sentence = \"It votes twice.\"\npaper = \"§5.2\"\nexpect = [\"E3\"]\n";
 
-fn edit_of(item: &str, old: &str, new: &str) -> String {
+fn edit_toml(item: &str, old: &str, new: &str) -> String {
     format!("\n[[edit]]\nin = \"{item}\"\nold = \"{old}\"\nnew = \"{new}\"\n")
 }
 
-fn good_edit() -> String {
-    edit_of("vote", "yes", "no")
+fn valid_edit() -> String {
+    edit_toml("vote", "yes", "no")
 }
 
 fn workspace(sheets: &[(&str, String)]) -> Files {
@@ -29,10 +29,10 @@ fn workspace(sheets: &[(&str, String)]) -> Files {
 
 #[test]
 fn mutants_and_variants_are_parsed() {
-    let sheet = format!("# Why.\n{GOOD}{}", good_edit());
-    let variant = format!("sentence = \"Another.\"\nallows = \"§5.3\"\n{}", good_edit());
+    let sheet = format!("# Why.\n{VALID_HEADER}{}", valid_edit());
+    let variant = format!("sentence = \"Another.\"\nallows = \"§5.3\"\n{}", valid_edit());
     let files = workspace(&[
-        ("grading/mutants/100-later.toml", GOOD.to_owned() + &edit_of("drive", "yes", "no")),
+        ("grading/mutants/100-later.toml", VALID_HEADER.to_owned() + &edit_toml("drive", "yes", "no")),
         ("grading/mutants/02-votes-twice.toml", format!("package = \"kvserver\"\n{sheet}")),
         ("grading/variants/no-hint.toml", variant),
         ("grading/variants/README.md", "not a sheet".to_owned()),
@@ -50,31 +50,37 @@ fn mutants_and_variants_are_parsed() {
 #[test]
 fn invalid_mutants_are_rejected() {
     let cases = [
-        (format!("paper = \"x\"\nexpect = [\"E3\"]\n{}", good_edit()), "missing field `sentence`"),
+        (format!("paper = \"x\"\nexpect = [\"E3\"]\n{}", valid_edit()), "missing field `sentence`"),
         (
-            format!("sentence = \"x\"\npaper = \"x\"\n{}", good_edit()),
+            format!("sentence = \"x\"\npaper = \"x\"\n{}", valid_edit()),
             "`expect` is missing; name the rule or scenario",
         ),
-        (format!("{GOOD}equivalent = \"x\"\n{}", good_edit()), "`expect` conflicts with `equivalent`"),
-        (format!("{GOOD}papers = \"x\"\n{}", good_edit()), "unknown field `papers`"),
         (
-            format!("{GOOD}package = \"kv\"\n{}", good_edit()),
+            format!("{VALID_HEADER}equivalent = \"x\"\n{}", valid_edit()),
+            "`expect` conflicts with `equivalent`",
+        ),
+        (format!("{VALID_HEADER}papers = \"x\"\n{}", valid_edit()), "unknown field `papers`"),
+        (
+            format!("{VALID_HEADER}package = \"kv\"\n{}", valid_edit()),
             "unknown package `kv`, or it has no scenarios; packages with scenarios: kvserver and raft",
         ),
         (
-            format!("{GOOD}package = \"kvserver\"\nexplore = \"x\"\n{}", good_edit()),
+            format!("{VALID_HEADER}package = \"kvserver\"\nexplore = \"x\"\n{}", valid_edit()),
             "`explore` is only supported for raft",
         ),
-        (GOOD.to_owned(), "at least one [[edit]] is required; without it, the code is the reference"),
+        (VALID_HEADER.to_owned(), "at least one [[edit]] is required; without it, the code is the reference"),
         (
-            GOOD.replace("E3", "E33") + &good_edit(),
+            VALID_HEADER.replace("E3", "E33") + &valid_edit(),
             "unknown rule or scenario `E33` in `expect`; the rules are",
         ),
         (
-            GOOD.replace("E3", "lab2b_05_figure9") + &good_edit(),
+            VALID_HEADER.replace("E3", "lab2b_05_figure9") + &valid_edit(),
             "in `expect`: unknown test `lab2b_05_figure9`; did you mean lab2b_05_figure8?",
         ),
-        (GOOD.to_owned() + &good_edit() + &good_edit(), "edit 2, in `vote`: `yes` does not occur there"),
+        (
+            VALID_HEADER.to_owned() + &valid_edit() + &valid_edit(),
+            "edit 2, in `vote`: `yes` does not occur in this item",
+        ),
     ];
     for (sheet, sentence) in cases {
         let files = workspace(&[("grading/mutants/01-x.toml", sheet.clone())]);
@@ -87,10 +93,10 @@ fn invalid_mutants_are_rejected() {
 
 #[test]
 fn invalid_file_names_are_rejected() {
-    let sheet = format!("{GOOD}{}", good_edit());
+    let sheet = format!("{VALID_HEADER}{}", valid_edit());
     for (names, sentence) in [
-        (&["votes"][..], "the file name must have at least two digits, then words"),
-        (&["1-votes"], "the file name must have at least two digits, then words"),
+        (&["votes"][..], "the file name must be at least two digits followed by words"),
+        (&["1-votes"], "the file name must be at least two digits followed by words"),
         (&["01-votes", "01-again"], "grading/mutants/01-votes.toml: 01-again has the same number"),
         (&[], "grading/mutants contains no .toml files, so there is nothing to run"),
     ] {
@@ -102,7 +108,7 @@ fn invalid_file_names_are_rejected() {
 }
 
 #[test]
-fn variants_must_justify_themselves() {
+fn variants_require_a_justification() {
     for (sheet, sentence) in [
         ("sentence = \"x\"\n", "missing field `allows`"),
         ("sentence = \"x\"\nallows = \"x\"\nexpect = [\"E3\"]\n", "unknown field `expect`"),
@@ -111,7 +117,7 @@ fn variants_must_justify_themselves() {
             "`only_raft` conflicts with the package kvserver",
         ),
     ] {
-        let files = workspace(&[("grading/variants/x.toml", sheet.to_owned() + &good_edit())]);
+        let files = workspace(&[("grading/variants/x.toml", sheet.to_owned() + &valid_edit())]);
         let stop = corpus::variants(&files).expect_err(sheet);
         assert!(
             stop.sentence.starts_with(&format!("{VARIANTS}/x.toml: ")) && stop.sentence.contains(sentence),
@@ -123,26 +129,26 @@ fn variants_must_justify_themselves() {
 #[test]
 fn mutants_are_selected_by_name_or_number() {
     let ids = || ["01-votes-twice", "15-commits-by-counting", "100-old-install"].map(str::to_owned).to_vec();
-    let only = |asked: &str| corpus::only(ids(), |id| id, &[asked.to_owned()], "mutant");
+    let only = |asked: &str| corpus::select(ids(), |id| id, &[asked.to_owned()], "mutant");
     assert_eq!(only("15"), Ok(vec!["15-commits-by-counting".to_owned()]));
     assert_eq!(only("1"), Ok(vec!["01-votes-twice".to_owned()]));
     assert_eq!(only("100-old-install"), Ok(vec!["100-old-install".to_owned()]));
-    assert_eq!(corpus::only(ids(), |id| id, &[], "mutant").map(|all| all.len()), Ok(3));
+    assert_eq!(corpus::select(ids(), |id| id, &[], "mutant").map(|all| all.len()), Ok(3));
     for (asked, sentence) in [
         ("votes-twice", "unknown mutant `votes-twice`; did you mean 01-votes-twice?"),
         (
             "15-commit-by-counting",
             "unknown mutant `15-commit-by-counting`; did you mean 15-commits-by-counting?",
         ),
-        ("77", "unknown mutant `77`; they range from 01-votes-twice to 100-old-install"),
-        ("", "unknown mutant ``; they range from 01-votes-twice to 100-old-install"),
+        ("77", "unknown mutant `77`; valid names range from 01-votes-twice to 100-old-install"),
+        ("", "unknown mutant ``; valid names range from 01-votes-twice to 100-old-install"),
     ] {
         let stop = only(asked).expect_err(asked);
         assert_eq!((stop.code, stop.sentence.as_str()), (2, sentence));
     }
 }
 
-/// Checks this workspace's own corpus, so that an edit that no longer applies is noticed before the next hour of runs.
+/// Checks this workspace's own corpus, so that a stale edit is caught before an hour-long run starts.
 #[test]
 fn the_corpus_applies_to_the_reference() {
     let files = crate::files();

@@ -70,7 +70,7 @@ fn edits_apply_after_a_byte_order_mark_or_shebang() {
 fn an_edit_may_replace_a_whole_file() {
     let whole = "fn other() {}\n";
     assert_eq!(edited("raft/src/core.rs", "", whole).as_deref(), Ok(whole));
-    // Without the path of a whole file, an edit must say what it replaces.
+    // Unless it targets a whole file, an edit must specify what it replaces.
     let why = edited("Core::on_vote", "", whole).expect_err("`old` is required");
     assert!(why.contains("`old` is empty"), "{why}");
 }
@@ -110,7 +110,7 @@ fn invalid_edits_are_rejected() {
             "Core::on_vote",
             "args.terms",
             "0",
-            "edit 1, in `Core::on_vote`: `args.terms` does not occur there; copy `old` again from \
+            "edit 1, in `Core::on_vote`: `args.terms` does not occur in this item; copy `old` again from \
              raft/src/core.rs",
         ),
         (
@@ -122,7 +122,7 @@ fn invalid_edits_are_rejected() {
         ),
         ("Core::on_vote", "self.log(", "", "`old` is incomplete: brackets and quotes must be balanced"),
         ("Core::on_vote", "free", "(", "`new` is incomplete"),
-        ("Core::on_vote", " // free", "", "`old` is empty; copy the code to replace"),
+        ("Core::on_vote", " // free", "", "`old` is empty; set it to the code to be replaced"),
         ("Core::on_vote", "args . term", "args.term", "`new` equals `old`"),
     ] {
         let why = edited(item, old, new).expect_err(sentence);
@@ -130,10 +130,10 @@ fn invalid_edits_are_rejected() {
     }
 }
 
-/// Random numbers determined by a seed.
-struct Chance(u64);
+/// A seeded random number generator.
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, most: usize) -> usize {
         self.0 = xxh3_64(&self.0.to_le_bytes());
         (self.0 % most as u64) as usize
@@ -158,17 +158,17 @@ impl Chance {
 }
 
 /// Returns the code without insignificant characters.
-fn bare(text: &str) -> String {
+fn normalize(text: &str) -> String {
     let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
     lines.collect::<String>().replace(' ', "").replace(",)", ")")
 }
 
-/// For many functions and fragments in any layout, an edit replaces exactly the fragment that occurs once.
+/// Across many random functions, fragments and layouts, an edit replaces exactly the one matching fragment.
 #[test]
 fn layout_does_not_matter() {
     let mut replaced = 0;
     for seed in 0..500 {
-        let mut chance = Chance(seed);
+        let mut chance = Rng(seed);
         let (body, wanted) = (chance.calls(6), chance.calls(2));
         let source = format!("fn main() {{ {} }}", chance.random_layout(&body));
         let old = chance.random_layout(&wanted);
@@ -182,12 +182,12 @@ fn layout_does_not_matter() {
                 let mut expected = body.clone();
                 expected.splice(*place..place + wanted.len(), ["new();".to_owned()]);
                 assert_eq!(
-                    bare(&texts["a/src/main.rs"]),
-                    bare(&format!("fn main() {{ {} }}", expected.concat()))
+                    normalize(&texts["a/src/main.rs"]),
+                    normalize(&format!("fn main() {{ {} }}", expected.concat()))
                 );
                 replaced += 1;
             }
-            (Err(why), []) => assert!(why.contains("does not occur there"), "seed {seed}: {why}"),
+            (Err(why), []) => assert!(why.contains("does not occur in this item"), "seed {seed}: {why}"),
             (Err(why), several) if several.len() > 1 => {
                 assert!(why.contains(&format!("occurs {} times", several.len())), "seed {seed}: {why}");
             }

@@ -4,15 +4,15 @@
 use raft::core::{AppendArgs, Change, Config, Core, Effect, Entry, Input, Log, Rep, Req, Saved, Snap};
 use tracecheck_schema::{Durability, Server};
 
-/// The maximum length of a log, and its highest term.
+/// The maximum log length and the maximum term.
 const MAX_ENTRIES: usize = 4;
 const MAX_TERM: u64 = 3;
 
 /// Returns all non-decreasing lists of up to `most` terms, starting at `lowest`.
-fn lists(most: usize, lowest: u64) -> Vec<Vec<u64>> {
-    let longer = (lowest..=MAX_TERM)
-        .filter(|_| most > 0)
-        .flat_map(|first| lists(most - 1, first).into_iter().map(move |rest| [vec![first], rest].concat()));
+fn term_sequences(most: usize, lowest: u64) -> Vec<Vec<u64>> {
+    let longer = (lowest..=MAX_TERM).filter(|_| most > 0).flat_map(|first| {
+        term_sequences(most - 1, first).into_iter().map(move |rest| [vec![first], rest].concat())
+    });
     std::iter::once(vec![]).chain(longer).collect()
 }
 
@@ -28,7 +28,7 @@ fn log(terms: &[u64], covered: usize) -> Log {
 
 /// Calls `act` for every log, with its terms and the number of entries that a snapshot covers.
 fn for_every_log(act: impl Fn(&[u64], usize)) {
-    for terms in lists(MAX_ENTRIES, 1) {
+    for terms in term_sequences(MAX_ENTRIES, 1) {
         (0..=terms.len()).for_each(|covered| act(&terms, covered));
     }
 }
@@ -37,7 +37,7 @@ fn for_every_log(act: impl Fn(&[u64], usize)) {
 fn replacing_entries_changes_only_the_suffix() {
     for_every_log(|terms, covered| {
         for kept in covered..=terms.len() {
-            for new in lists(2, terms[..kept].last().copied().unwrap_or(1)) {
+            for new in term_sequences(2, terms[..kept].last().copied().unwrap_or(1)) {
                 let expected = log(&[&terms[..kept], &new].concat(), covered);
                 let change = Change { from: kept as u64 + 1, entries: entries(&new) };
                 let (mut replaced, mut rewritten) = (log(terms, covered), log(terms, covered));
@@ -104,10 +104,10 @@ fn terms_are_looked_up() {
     });
 }
 
-/// Old and repeated messages refer to entries that a snapshot covers by now. If they were rejected, the leader would
-/// resend them for ever.
+/// Stale and duplicate messages can refer to entries that have since been compacted. If they were rejected, the leader
+/// would resend them forever.
 #[test]
-fn a_message_that_a_snapshot_covers_is_accepted() {
+fn messages_covered_by_a_snapshot_are_accepted() {
     let terms = [1, 1, 2, 2, 2, 2];
     let config = Config {
         voters: (1..=3).map(Server).collect(),

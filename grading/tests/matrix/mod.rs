@@ -1,17 +1,17 @@
-//! Tests the text form of a kill matrix with invented results.
+//! Tests the text rendering of a kill matrix, using made-up results.
 
-use crate::{expectation, head, line, mutant, rule};
+use crate::{expectation_finding, head, line, mutant, rule_finding};
 use grading::attempt::Attempt;
-use grading::bench::Tried;
-use grading::line::{Finding, Head, MutantLine, MutantVerdict, Observation, Spared};
+use grading::bench::TrialResult;
+use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observation, SkippedRuns};
 use grading::{matrix, mutants};
 
-fn tried(findings: Vec<Finding>) -> Tried {
-    let attempt = Attempt { findings, runs: 40, spared: None };
-    Tried { attempt, compiler: None, build_ms: 1, run_ms: 1 }
+fn tried(findings: Vec<Finding>) -> TrialResult {
+    let attempt = Attempt { findings, runs: 40, skipped: None };
+    TrialResult { attempt, compiler: None, build_ms: 1, run_ms: 1 }
 }
 
-fn seen(scenario: &str, seen: Observation) -> Finding {
+fn new_finding(scenario: &str, seen: Observation) -> Finding {
     Finding { scenario: scenario.to_owned(), seeds: 1, seen, report: None }
 }
 
@@ -23,9 +23,9 @@ fn the_matrix_is_formatted() {
             "01-votes-twice",
             MutantVerdict::Killed,
             vec![
-                rule("lab2a_02_votes_once", 1, "E3"),
-                rule("lab2b_01_agree", 10, "E3"),
-                expectation("lab2b_05_figure8", 2),
+                rule_finding("lab2a_02_votes_once", 1, "E3"),
+                rule_finding("lab2b_01_agree", 10, "E3"),
+                expectation_finding("lab2b_05_figure8", 2),
             ],
         ),
         line("02-a-very-long-name-of-a-mutant", MutantVerdict::Survived, vec![]),
@@ -49,15 +49,19 @@ already voted. (§5.2) No scenario finds it. E3 should.
 1 of 2 mutants killed by 4 scenarios, after a median of 1 of 10 seeds. 1
 survived. 6 s of work, 2 s of it building.
 ";
-    assert_eq!(matrix::human(&[head()], &names, &lines), expected);
+    assert_eq!(matrix::render_text(&[head()], &names, &lines), expected);
 }
 
 #[test]
 fn skipped_runs_do_not_count_as_passed() {
-    let killed = line("01-votes-twice", MutantVerdict::Killed, vec![rule("lab2a_02_votes_once", 1, "E3")]);
-    let spared = Some(Spared { seeds: 3, not_run: vec!["lab2b_05_figure8".to_owned()] });
-    let text =
-        matrix::human(&[head()], &[mutant("01-votes-twice", &["E3"])], &[MutantLine { spared, ..killed }]);
+    let killed =
+        line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]);
+    let spared = Some(SkippedRuns { seeds: 3, not_run: vec!["lab2b_05_figure8".to_owned()] });
+    let text = matrix::render_text(
+        &[head()],
+        &[mutant("01-votes-twice", &["E3"])],
+        &[MutantLine { spared, ..killed }],
+    );
     assert!(text.contains("01 votes-twice      ·1 ·-\n"), "{text}");
     assert!(text.contains("with 3 seeds, and - that the scenario did not run"), "{text}");
 }
@@ -68,7 +72,7 @@ fn a_wide_matrix_is_split_between_parts() {
         |part: &str, count| (1..=count).map(move |n| format!("lab{part}_{n:02}_x")).collect::<Vec<_>>();
     let scenarios = [part("2a", 30), part("2b", 28), part("2c", 3)].concat();
     let text =
-        matrix::matrix(&Head { scenarios, ..head() }, &[line("01-x", MutantVerdict::Survived, vec![])]);
+        matrix::matrix(&Header { scenarios, ..head() }, &[line("01-x", MutantVerdict::Survived, vec![])]);
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     assert_eq!(text.matches("01 x").count(), 2, "two blocks:\n{text}");
     let second = text.split_once("\n\n").map(|(_, second)| second.trim_start().starts_with("2c\n"));
@@ -78,13 +82,13 @@ fn a_wide_matrix_is_split_between_parts() {
 #[test]
 fn findings_determine_the_verdict() {
     let verdict = |expect: &[&str], findings| {
-        let line = mutants::line(&mutant("01-x", expect), tried(findings));
-        (line.verdict, line.seeds, line.as_expected, line.is_fine())
+        let line = mutants::result_line(&mutant("01-x", expect), tried(findings));
+        (line.verdict, line.seeds, line.as_expected, line.is_ok())
     };
     use MutantVerdict::{Killed, NotJudged, Survived};
-    let e3 = || rule("lab2a_02_votes_once", 3, "E3");
+    let e3 = || rule_finding("lab2a_02_votes_once", 3, "E3");
     assert_eq!(
-        verdict(&["E3"], vec![rule("lab2a_01_first_leader", 5, "E4"), e3()]),
+        verdict(&["E3"], vec![rule_finding("lab2a_01_first_leader", 5, "E4"), e3()]),
         (Killed, Some(3), true, true)
     );
     assert_eq!(verdict(&["E4", "lab2a_02_votes_once"], vec![e3()]), (Killed, Some(3), true, true));
@@ -93,8 +97,9 @@ fn findings_determine_the_verdict() {
     assert_eq!(verdict(&[], vec![]), (Survived, None, true, true), "equivalent");
     assert_eq!(verdict(&[], vec![e3()]), (Killed, Some(3), false, false), "declared equivalent");
 
-    // A timeout or a fault of the kit is not a kill.
-    let silent = seen("lab2a_01_first_leader", Observation::NotJudged("no verdict within 60 s".to_owned()));
+    // A timeout or a failure in the kit is not a kill.
+    let silent =
+        new_finding("lab2a_01_first_leader", Observation::NotJudged("no verdict within 60 s".to_owned()));
     assert_eq!(verdict(&["E3"], vec![silent.clone()]), (NotJudged, None, false, false));
     assert_eq!(
         verdict(&[], vec![silent.clone()]),
@@ -107,16 +112,16 @@ fn findings_determine_the_verdict() {
     let Observation::Failed(cause) = &mut kit.seen else { unreachable!("it was created as a failure") };
     cause.kind = scenario::line::CauseKind::Kit;
     assert_eq!(verdict(&["lab2a_02_votes_once"], vec![kit]), (NotJudged, None, false, false));
-    let died = seen("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
+    let died = new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
     assert_eq!(verdict(&["lab2a_01_first_leader"], vec![died]), (Killed, Some(1), true, true));
 }
 
 #[test]
 fn a_compile_error_is_not_a_kill() {
-    let broken = Tried { compiler: Some("error: no such field".to_owned()), ..tried(vec![]) };
-    let line = mutants::line(&mutant("01-x", &["E3"]), broken);
-    assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_fine());
-    let text = matrix::human(&[head()], &[mutant("01-x", &["E3"])], &[line]);
+    let broken = TrialResult { compiler: Some("error: no such field".to_owned()), ..tried(vec![]) };
+    let line = mutants::result_line(&mutant("01-x", &["E3"]), broken);
+    assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_ok());
+    let text = matrix::render_text(&[head()], &[mutant("01-x", &["E3"])], &[line]);
     assert!(text.contains("DOES NOT COMPILE") && text.contains("  | error: no such field"), "{text}");
     assert!(text.contains("0 of 1 mutants killed by 4 scenarios. 1 not compiled."), "{text}");
 }
@@ -128,13 +133,13 @@ fn each_package_has_its_own_matrix() {
         one
     };
     let lines = [
-        line("01-votes-twice", MutantVerdict::Killed, vec![rule("lab2a_02_votes_once", 1, "E3")]),
-        other(line("34-twice", MutantVerdict::Killed, vec![rule("lab1_04_lost_reply", 2, "K5")])),
+        line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]),
+        other(line("34-twice", MutantVerdict::Killed, vec![rule_finding("lab1_04_lost_reply", 2, "K5")])),
     ];
     let scenarios = vec!["lab1_04_lost_reply".to_owned()];
-    let heads = [head(), Head { package: "kvserver".to_owned(), scenarios, ..head() }];
+    let heads = [head(), Header { package: "kvserver".to_owned(), scenarios, ..head() }];
     let names = [mutant("01-votes-twice", &["E3"]), mutant("34-twice", &["K5"])];
-    let text = matrix::human(&heads, &names, &lines);
+    let text = matrix::render_text(&heads, &names, &lines);
     assert!(text.contains("1 of 1 mutants killed by 4 scenarios"), "{text}");
     assert!(text.contains("1 of 1 mutants killed by 1 scenarios"), "{text}");
     assert_eq!(text.matches("34 twice").count(), 1, "{text}");

@@ -1,5 +1,5 @@
-//! The modules of a crate depend on each other in one direction, like crates do, so each can be read without those
-//! above it.
+//! Checks that the modules of a crate have no dependency cycles, just as crates cannot, so each can be read without the
+//! modules that depend on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,33 +8,35 @@ use syn::{Item, UseTree};
 
 /// What a file uses from its own crate: the first two path segments after `crate::`.
 #[derive(Default)]
-struct Names(BTreeSet<(String, String)>);
+struct Imports(BTreeSet<(String, String)>);
 
-impl Names {
+impl Imports {
     /// Records what a `use` tree imports from the crate's root.
-    fn tree(&mut self, tree: &UseTree, first: Option<&str>) {
+    fn record_use_tree(&mut self, tree: &UseTree, first: Option<&str>) {
         let mut note = |word: &syn::Ident| {
             let word = word.to_string();
             self.0.insert(first.map_or((word.clone(), String::new()), |first| (first.to_owned(), word)));
         };
         match tree {
-            UseTree::Path(path) if first.is_none() => self.tree(&path.tree, Some(&path.ident.to_string())),
+            UseTree::Path(path) if first.is_none() => {
+                self.record_use_tree(&path.tree, Some(&path.ident.to_string()))
+            }
             UseTree::Path(path) => note(&path.ident),
             UseTree::Name(name) => note(&name.ident),
             UseTree::Rename(name) => note(&name.ident),
-            UseTree::Group(group) => group.items.iter().for_each(|tree| self.tree(tree, first)),
-            // A glob names nothing, and its module has been recorded already.
+            UseTree::Group(group) => group.items.iter().for_each(|tree| self.record_use_tree(tree, first)),
+            // A glob import names no item, and its module has already been recorded.
             UseTree::Glob(_) => self.0.extend(first.map(|first| (first.to_owned(), String::new()))),
         }
     }
 }
 
-impl<'a> Visit<'a> for Names {
+impl<'a> Visit<'a> for Imports {
     fn visit_item_use(&mut self, item: &'a syn::ItemUse) {
         if let UseTree::Path(path) = &item.tree
             && path.ident == "crate"
         {
-            self.tree(&path.tree, None);
+            self.record_use_tree(&path.tree, None);
         }
     }
 
@@ -49,19 +51,19 @@ impl<'a> Visit<'a> for Names {
     }
 }
 
-/// Returns the module from which the root's `pub use` takes each name.
-fn offered(root: &syn::File) -> BTreeMap<String, String> {
-    let mut names = Names::default();
+/// Maps each name that the crate root re-exports to its source module.
+fn reexports(root: &syn::File) -> BTreeMap<String, String> {
+    let mut names = Imports::default();
     for item in &root.items {
         if let Item::Use(item) = item {
-            names.tree(&item.tree, None);
+            names.record_use_tree(&item.tree, None);
         }
     }
     names.0.into_iter().map(|(module, name)| (name, module)).collect()
 }
 
 /// Returns the modules that each module uses.
-fn uses(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
+fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let read = |path: &str| {
         let text = std::fs::read_to_string(folder.join(path)).expect("sources are UTF-8");
         syn::parse_file(&text).unwrap_or_else(|why| panic!("{path}: {why}"))
@@ -70,12 +72,12 @@ fn uses(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let files = files.iter().filter(|path| path.ends_with(".rs") && !path.starts_with("bin/"));
     let (roots, files): (Vec<_>, Vec<_>) =
         files.partition(|path| ["lib.rs", "main.rs"].contains(&path.as_str()));
-    let offered: BTreeMap<String, String> = roots.iter().flat_map(|path| offered(&read(path))).collect();
+    let offered: BTreeMap<String, String> = roots.iter().flat_map(|path| reexports(&read(path))).collect();
     let module = |path: &str| path.split('/').next().unwrap_or(path).trim_end_matches(".rs").to_owned();
     let modules: BTreeSet<String> = files.iter().map(|path| module(path)).collect();
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for path in files {
-        let mut names = Names::default();
+        let mut names = Imports::default();
         names.visit_file(&read(path));
         let own = module(path);
         for (first, _) in names.0 {
@@ -87,7 +89,7 @@ fn uses(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 /// Returns the modules that are part of a dependency cycle, each with the modules in the cycle that it uses.
-fn circles(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
+fn find_cycles(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
     // A module without remaining dependencies or dependents is not part of a cycle.
     loop {
         let users: BTreeSet<String> = uses.keys().cloned().collect();
@@ -110,7 +112,7 @@ fn there_are_no_module_cycles() {
     let workspace: toml_edit::DocumentMut = workspace.parse().expect("cargo parses it, too");
     let members = workspace["workspace"]["members"].as_array().expect("it has members");
     for name in members.iter().filter_map(toml_edit::Value::as_str) {
-        let found = circles(uses(&root.join(name).join("src")));
+        let found = find_cycles(module_dependencies(&root.join(name).join("src")));
         assert!(
             found.is_empty(),
             "{name}: module cycles; move these definitions to another file:\n{}",
@@ -126,7 +128,7 @@ fn a_cycle_is_detected() {
         pairs
             .iter()
             .for_each(|(one, other)| uses.entry((*one).into()).or_default().extend([(*other).into()]));
-        circles(uses).len()
+        find_cycles(uses).len()
     };
     assert_eq!(of(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);
     assert_eq!(of(&[("a", "b"), ("b", "c"), ("c", "b"), ("c", "d")]), 2);

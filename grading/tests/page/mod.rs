@@ -1,11 +1,11 @@
-//! Results are read from the output of commands, and the page reports them.
+//! Tests that results are parsed from command output and shown on the results page.
 
-use crate::{expectation, files, head, line, root, rule};
+use crate::{expectation_finding, files, head, line, root, rule_finding};
 use grading::bench::Course;
 use grading::generated::summary::Summary;
-use grading::line::{Head, Line, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
+use grading::json_lines::{Header, Line, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
 use grading::page;
-use grading::results::{self, All, Results, take};
+use grading::results::{self, Results, ResultsByPackage, import};
 use std::path::PathBuf;
 
 /// Creates a file with this text.
@@ -21,15 +21,17 @@ fn printed(lines: impl IntoIterator<Item = Line>) -> String {
 }
 
 /// Returns the results after adding these lines.
-fn taken(mut all: All, lines: impl IntoIterator<Item = Line>) -> All {
+fn with_lines(mut all: ResultsByPackage, lines: impl IntoIterator<Item = Line>) -> ResultsByPackage {
     let (_folder, file) = file(&printed(lines));
-    take::lines(&Course::here().expect("a course"), &file, &mut all).unwrap_or_else(|stop| panic!("{stop}"));
+    import::lines(&Course::discover().expect("a course"), &file, &mut all)
+        .unwrap_or_else(|stop| panic!("{stop}"));
     all
 }
 
-/// Two mutants: one that is found, and one that is not.
+/// Two mutants: one killed and one that survives.
 fn mutants() -> [MutantLine; 2] {
-    let found = vec![expectation("lab2b_05_figure8", 4), rule("lab2a_02_votes_once", 2, "E3")];
+    let found =
+        vec![expectation_finding("lab2b_05_figure8", 4), rule_finding("lab2a_02_votes_once", 2, "E3")];
     [
         line("01-votes-twice", MutantVerdict::Killed, found),
         line("02-longer-log-wins", MutantVerdict::Survived, vec![]),
@@ -52,8 +54,8 @@ fn variant(verdict: VariantVerdict) -> VariantLine {
 
 #[test]
 fn explanations_match_existing_changes() {
-    let stale =
-        grading::generated::stale_arguments(&Course::here().expect("a course")).expect("it can be read");
+    let stale = grading::generated::stale_explanations(&Course::discover().expect("a course"))
+        .expect("it can be read");
     assert!(
         stale.is_empty(),
         "these changes are no longer generated; remove them from grading/harmless.toml\n{}",
@@ -73,7 +75,7 @@ fn generated_mutants_are_summarized_by_part() {
     ];
     let (folder, file) = file(&text.concat());
     std::fs::create_dir(folder.path().join("grading")).expect("the folder is writable");
-    let section = Summary::take(folder.path(), &file).expect("the file is the command's output").section();
+    let section = Summary::import(folder.path(), &file).expect("the file is the command's output").section();
     assert!(
         section.contains("| lab2a | 1 | 1 | 0 |") && section.contains("| lab4a | 0 | 0 | 1 |"),
         "{section}"
@@ -103,10 +105,14 @@ fn results_survive_a_round_trip() {
 
 #[test]
 fn new_results_replace_only_their_own_kind() {
-    let all = taken(All::new(), [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant)));
-    let later = Head { command: "cargo kit mutants --only 2".to_owned(), ..head() };
-    let found = line("02-longer-log-wins", MutantVerdict::Killed, vec![rule("lab2a_02_votes_once", 1, "E7")]);
-    let all = taken(all, [Line::Matrix(later), Line::Mutant(found)]);
+    let all = with_lines(
+        ResultsByPackage::new(),
+        [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant)),
+    );
+    let later = Header { command: "cargo kit mutants --only 2".to_owned(), ..head() };
+    let found =
+        line("02-longer-log-wins", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E7")]);
+    let all = with_lines(all, [Line::Matrix(later), Line::Mutant(found)]);
     let batches = &all["raft"].mutants;
     let told: Vec<_> = batches
         .iter()
@@ -124,11 +130,14 @@ fn new_results_replace_only_their_own_kind() {
 
 #[test]
 fn failures_and_survivors_are_listed() {
-    let all = taken(All::new(), [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant)));
+    let all = with_lines(
+        ResultsByPackage::new(),
+        [Line::Matrix(head())].into_iter().chain(mutants().map(Line::Mutant)),
+    );
     let mut failed = variant(VariantVerdict::Failed);
-    failed.findings.push(expectation("lab2d_05_install_unreliable", 3));
+    failed.findings.push(expectation_finding("lab2d_05_install_unreliable", 3));
     let text =
-        page::render(&taken(all, [Line::Variants(head()), Line::Variant(failed)]), &Summary::default());
+        page::render(&with_lines(all, [Line::Variants(head()), Line::Variant(failed)]), &Summary::default());
     for part in [
         "1 of 2 planted bugs",
         " | 1 | rule E3 |",
@@ -140,7 +149,7 @@ fn failures_and_survivors_are_listed() {
     }
 }
 
-/// A soak report as earlier kits printed it: with `subjects`, and without a commit.
+/// A soak report in the format of earlier kit versions: with `subjects`, and without a commit.
 fn soak(version: u32, scenario: &str) -> String {
     serde_json::json!({
         "soak_report": version, "kit": "0", "fingerprint": "f", "subjects": {"raft": "c0de"}, "labs": ["lab2a_01"],
@@ -157,8 +166,9 @@ fn soak(version: u32, scenario: &str) -> String {
 #[test]
 fn soak_results_are_added() {
     let (_folder, file) = file(&soak(2, "lab2a_01_first_leader"));
-    let mut all = All::new();
-    take::soak(&Course::here().expect("a course"), &file, &mut all).unwrap_or_else(|stop| panic!("{stop}"));
+    let mut all = ResultsByPackage::new();
+    import::soak(&Course::discover().expect("a course"), &file, &mut all)
+        .unwrap_or_else(|stop| panic!("{stop}"));
     let text = page::render(&all, &Summary::default());
     for part in [
         "9 runs of 1 scenarios, of which 1 failed: 1.0 days of virtual time. (Commit unknown.)",
@@ -171,9 +181,9 @@ fn soak_results_are_added() {
 
 #[test]
 fn unrelated_files_are_rejected() {
-    let course = Course::here().expect("a course");
+    let course = Course::discover().expect("a course");
     let unknown = line("77-gone", MutantVerdict::Survived, vec![]);
-    let some = Head { command: "cargo kit variants --scenario lab2a".to_owned(), ..head() };
+    let some = Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..head() };
     for (text, sentence) in [
         ("nonsense".to_owned(), "line 1: expected"),
         (
@@ -192,16 +202,16 @@ fn unrelated_files_are_rejected() {
         ),
     ] {
         let (_folder, file) = file(&text);
-        let stop = take::lines(&course, &file, &mut All::new()).expect_err(sentence);
+        let stop = import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(sentence);
         assert!(stop.code == 2 && stop.sentence.contains(sentence), "{sentence}\n{stop}");
     }
     for (text, sentence) in [
-        (soak(1, "lab2a_01_first_leader"), "it was written by another version"),
+        (soak(1, "lab2a_01_first_leader"), "it was written by a different version"),
         (soak(2, "lab2a_99_gone"), "unknown scenario lab2a_99_gone"),
         (String::new(), "is not the output of `cargo labs soak --format json`: EOF"),
     ] {
         let (_folder, file) = file(&text);
-        let stop = take::soak(&course, &file, &mut All::new()).expect_err(sentence);
+        let stop = import::soak(&course, &file, &mut ResultsByPackage::new()).expect_err(sentence);
         assert!(stop.code == 2 && stop.sentence.contains(sentence), "{sentence}\n{stop}");
     }
 }

@@ -1,24 +1,24 @@
-//! Correct code is never rejected: not the reference, a variant, a mutant, or a solution written for an earlier
-//! release.
+//! Checks that the source check rejects no legitimate code: the reference, variants, mutants, and solutions written for
+//! an earlier release.
 
 use grading::edit::Edit;
-use labs::refused::refused;
+use labs::forbidden::find_forbidden;
 use labs::student_files::{PATH, StudentFiles};
 use serde::Deserialize;
 use std::io::Write;
 use std::process::Command;
 
 /// The first release; students' solutions build on it.
-const RELEASED: &str = "1a2b497";
+const FIRST_RELEASE: &str = "1a2b497";
 
-fn complaints(of: &str, path: &str, text: &str) -> Vec<String> {
-    refused(path, text).iter().map(|one| format!("{of}: {path}:{one}")).collect()
+fn rejections(of: &str, path: &str, text: &str) -> Vec<String> {
+    find_forbidden(path, text).iter().map(|one| format!("{of}: {path}:{one}")).collect()
 }
 
 /// The code that a variant or mutant inserts into the reference. Building each of them would take seconds and add
 /// nothing, because the reference around it is checked once.
 #[derive(Deserialize)]
-struct Sheet {
+struct EditFile {
     #[serde(rename = "edit", default)]
     edits: Vec<Edit>,
 }
@@ -29,17 +29,17 @@ fn no_solution_or_planted_bug_is_rejected() {
     let students = StudentFiles::load(crate::root()).expect("the list is readable");
     let (mut found, mut pieces) = (Vec::new(), 0);
     for path in students.files() {
-        found.extend(complaints("reference", path, &String::from_utf8_lossy(&files[path])));
+        found.extend(rejections("reference", path, &String::from_utf8_lossy(&files[path])));
     }
     let is_sheet = |path: &str| path.starts_with("grading/variants/") || path.starts_with("grading/mutants/");
     for (path, bytes) in files.iter().filter(|(path, _)| is_sheet(path) && path.ends_with(".toml")) {
-        let sheet: Sheet = toml_edit::de::from_slice(bytes).expect("the file is valid");
+        let sheet: EditFile = toml_edit::de::from_slice(bytes).expect("the file is valid");
         for edit in sheet.edits {
             assert!(
                 edit.new.parse::<proc_macro2::TokenStream>().is_ok(),
                 "{path}: a fragment is not valid Rust on its own"
             );
-            found.extend(complaints(path, "raft/src/core/election.rs", &edit.new));
+            found.extend(rejections(path, "raft/src/core/election.rs", &edit.new));
             pieces += 1;
         }
     }
@@ -51,15 +51,18 @@ fn no_solution_or_planted_bug_is_rejected() {
 fn no_released_solution_is_rejected() {
     let show = |path: &str| {
         let mut git = Command::new("git");
-        let output =
-            git.args(["show", &format!("{RELEASED}:{path}")]).current_dir(crate::root()).output().ok()?;
+        let output = git
+            .args(["show", &format!("{FIRST_RELEASE}:{path}")])
+            .current_dir(crate::root())
+            .output()
+            .ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
     };
     let Some(list) = show(PATH) else {
         // Bypasses the test runner, which hides the output of passing tests.
         let _ = writeln!(
             std::io::stderr(),
-            "NOT TESTED: this checkout does not contain commit {RELEASED}. Run `git fetch --unshallow`"
+            "NOT TESTED: this checkout does not contain commit {FIRST_RELEASE}. Run `git fetch --unshallow`"
         );
         return;
     };
@@ -67,7 +70,7 @@ fn no_released_solution_is_rejected() {
     let found: Vec<String> = list
         .files()
         .into_iter()
-        .flat_map(|path| complaints(RELEASED, path, &show(path).expect("a listed file was released")))
+        .flat_map(|path| rejections(FIRST_RELEASE, path, &show(path).expect("a listed file was released")))
         .collect();
     assert!(found.is_empty(), "{found:#?}");
 }

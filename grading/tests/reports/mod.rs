@@ -1,18 +1,18 @@
-//! Checks that each text in `grading/reports` is complete and fits on a screen. `cargo kit reports --check` checks that
-//! they are up to date.
+//! Checks that each report in `grading/reports` is complete and fits on a screen. `cargo kit reports --check` checks
+//! that they are up to date.
 
 use crate::{files, root};
 use grading::corpus;
-use grading::reports::{KIT_ONLY, REPORTS, head, mutant_of, run_of, unmet};
+use grading::reports::{KIT_ONLY, REPORTS, header, mutant_of, parse_run, untriggered_messages};
 use labs::files::Files;
 use std::fs;
 
-/// One screen, minus what the shell adds.
-const LINES: usize = 45;
-const COLUMNS: usize = 80;
+/// The height of a screen, minus the lines that the shell adds.
+const MAX_LINES: usize = 45;
+const MAX_COLUMNS: usize = 80;
 
-/// Returns the reports by the names of their mutants.
-fn texts() -> Vec<(String, String)> {
+/// Returns each report with the name of its mutant.
+fn load_reports() -> Vec<(String, String)> {
     let folder = fs::read_dir(root().join(REPORTS)).expect("the folder exists");
     let mut texts: Vec<(String, String)> = folder
         .flatten()
@@ -30,22 +30,22 @@ fn report(text: &str) -> &str {
     text.split_once("\n\n").map_or("", |(_, report)| report)
 }
 
-/// Returns what is wrong with a report, if anything.
-fn complaint(report: &str) -> Option<String> {
-    // Text to copy is never wrapped.
+/// Validates a report. Returns the problem, if any.
+fn check_report(report: &str) -> Option<String> {
+    // Lines that are meant to be copied are never wrapped.
     let copied = |line: &&str| line.contains("cargo ") || line.contains("target/raftlab/");
     let widest = report.lines().filter(|line| !copied(line)).map(|line| line.chars().count()).max();
-    let (name, seed) = run_of(report)?;
+    let (name, seed) = parse_run(report)?;
     let parts = ["\n  tried  ", &format!("\n  replay      cargo labs replay {name} {seed}\n")];
     // The expected behaviour, the contradicting evidence or, for a panic, the preceding events.
     let answered = ["\n  should  ", "\n  but  ", "\n  before  "].iter().any(|part| report.contains(part));
-    // A source may continue on the next line.
+    // A citation may wrap onto the next line.
     let words = report.split_whitespace().collect::<Vec<&str>>().join(" ");
     let sourced =
         ["§", "Figure", "the course's design", "Raft", "Lab 1"].iter().any(|source| words.contains(source));
-    if widest > Some(COLUMNS) {
+    if widest > Some(MAX_COLUMNS) {
         Some(format!("has a line of {} columns", widest.unwrap_or_default()))
-    } else if report.lines().count() > LINES {
+    } else if report.lines().count() > MAX_LINES {
         Some(format!("has {} lines, which is more than a screen", report.lines().count()))
     } else if let Some(part) = parts.iter().find(|part| !report.contains(**part)) {
         Some(format!("lacks {part:?}"))
@@ -60,7 +60,7 @@ fn complaint(report: &str) -> Option<String> {
 fn every_report_belongs_to_a_mutant_and_fits_a_screen() {
     let files = files();
     let mutants = corpus::mutants(&files).expect("the mutants are valid");
-    let texts = texts();
+    let texts = load_reports();
     assert!(texts.len() >= 20, "there are only {}", texts.len());
     let mut complaints = Vec::new();
     for (name, text) in &texts {
@@ -68,13 +68,13 @@ fn every_report_belongs_to_a_mutant_and_fits_a_screen() {
             complaints.push(format!("{name} does not belong to a mutant"));
             continue;
         };
-        if !text.starts_with(&format!("{}\n", head(mutant))) {
+        if !text.starts_with(&format!("{}\n", header(mutant))) {
             complaints.push(format!("{name} describes a different bug than its mutant"));
         }
-        if run_of(text).is_none() {
+        if parse_run(text).is_none() {
             complaints.push(format!("{name} does not name its run"));
         }
-        complaints.extend(complaint(report(text)).map(|what| format!("{name} {what}")));
+        complaints.extend(check_report(report(text)).map(|what| format!("{name} {what}")));
     }
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
@@ -89,7 +89,7 @@ fn unused_messages_are_listed() {
     let files = Files::from([("raft/tests/labs/a.rs".to_owned(), source.into())]);
     let unmet = |reports: &[&str]| {
         let reports: Vec<String> = reports.iter().map(|report| (*report).to_owned()).collect();
-        unmet(&files, &reports).expect("the source is valid Rust")
+        untriggered_messages(&files, &reports).expect("the source is valid Rust")
     };
     let second = "raft/tests/labs/a.rs: At most ten are needed.";
     assert_eq!(unmet(&["happened s1 sent 40 messages."]), (2, vec![second.to_owned()]));

@@ -41,7 +41,7 @@ impl<W: Write> Writer<W> {
         self.out.write_all(bytes)
     }
 
-    /// Writes the trailer. Without it, the file is not a valid backup.
+    /// Writes the trailer, without which the file is not a valid backup.
     ///
     /// # Errors
     /// Returns an error if writing to `out` fails.

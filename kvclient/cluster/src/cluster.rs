@@ -3,8 +3,8 @@
 //! Invariant: a server that is down or does not respond never blocks a request for long; the next server is tried.
 
 use crate::handshake::{Handshake, Hello, Purpose};
-use crate::protocol::{Lease, NodeClient, NodeRpcClient, NodeStatus, Refused};
-use crate::turns::{STATUS_TIMEOUT, Turns};
+use crate::protocol::{Lease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
+use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
@@ -23,7 +23,7 @@ use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Delay between two rounds of [`Cluster::once`].
+/// Delay between retry rounds in [`Cluster::send_once`].
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Options for connecting to a cluster.
@@ -38,7 +38,7 @@ pub struct Options {
 }
 
 impl Default for Options {
-    /// Any cluster, and a timeout of 5 s.
+    /// Accepts any cluster and uses a timeout of 5 s.
     fn default() -> Self {
         Options { cluster: None, timeout: Duration::from_secs(5), tls: None }
     }
@@ -50,10 +50,10 @@ pub enum ClusterError {
     /// No server address is known.
     #[error("no server address given; specify at least one")]
     NoAddress,
-    /// Every server failed. Contains the address and the cause for each.
+    /// Every server failed. Contains each server's address and error.
     #[error("no server responded: {}", .0.iter().map(|(to, why)| format!("{to}: {why}")).collect::<Vec<_>>().join("; "))]
     NoAnswer(Vec<(String, String)>),
-    /// The operating system provides no random numbers.
+    /// The operating system's random number generator failed.
     #[error("cannot generate random numbers: {0}")]
     Host(#[from] io::Error),
 }
@@ -61,11 +61,11 @@ pub enum ClusterError {
 /// Connections to the servers of a cluster. Use it inside a `LocalSet`.
 pub struct Cluster {
     options: Options,
-    turns: Turns,
+    turns: Rotation,
 }
 
-/// Describes why a call failed, for messages to users.
-pub fn reason(error: &RpcError) -> String {
+/// Returns a user-facing description of a failed call.
+pub fn describe_rpc_error(error: &RpcError) -> String {
     match error {
         RpcError::Send(why) => match why.downcast_ref::<Unreachable>() {
             Some(Unreachable { why, .. }) => why.to_string(),
@@ -92,7 +92,7 @@ impl Cluster {
             );
             (address, NodeRpcClient::from(end))
         });
-        Cluster { turns: Turns::new(nodes.collect()), options }
+        Cluster { turns: Rotation::new(nodes.collect()), options }
     }
 
     /// The configured servers, by address.
@@ -100,8 +100,8 @@ impl Cluster {
         &self.turns.nodes
     }
 
-    /// Sends an idempotent request to one server after another and yields each response with the server's address. A
-    /// server that does not respond may still process the request.
+    /// Sends an idempotent request to each server in turn and yields each response with the server's address. A server
+    /// that does not respond may still process the request.
     pub fn answers<'a, T: 'a>(
         &'a self,
         question: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
@@ -109,7 +109,7 @@ impl Cluster {
         self.turns.ask(question)
     }
 
-    /// Sends an idempotent request to one server after another until one responds.
+    /// Sends an idempotent request to each server in turn until one responds.
     ///
     /// # Errors
     /// Returns an error if no server responds.
@@ -121,60 +121,63 @@ impl Cluster {
         while let Some((address, answer)) = answers.next().await {
             match answer {
                 Ok(answer) => return Ok(answer),
-                Err(error) => reasons.push((address.to_owned(), reason(&error))),
+                Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
             }
         }
         Err(no_answer(reasons))
     }
 
-    /// Sends an idempotent request to one server after another until one executes it or rejects it for a reason that
-    /// applies to all servers.
+    /// Sends an idempotent request to each server in turn until one executes it or rejects it for a reason that applies
+    /// to all servers.
     ///
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn request<T>(
         &self,
-        question: impl AsyncFn(&NodeClient) -> Result<Result<T, Refused>, RpcError>,
-    ) -> Result<Result<T, Refused>, ClusterError> {
+        question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<Result<T, NodeError>, ClusterError> {
         let (mut answers, mut reasons, mut refusal) = (self.answers(&question), Vec::new(), None);
         while let Some((address, answer)) = answers.next().await {
             match answer {
                 // Another server may know the leader.
-                Ok(Err(why @ (Refused::NoLeader | Refused::Busy | Refused::Removed | Refused::Stopping))) => {
-                    refusal = Some(why)
-                }
+                Ok(Err(
+                    why @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed | NodeError::Stopping),
+                )) => refusal = Some(why),
                 Ok(answer) => return Ok(answer),
-                Err(error) => reasons.push((address.to_owned(), reason(&error))),
+                Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
             }
         }
         refusal.map_or_else(|| Err(no_answer(reasons)), |why| Ok(Err(why)))
     }
 
-    /// Sends a non-idempotent request; stops once a server may have applied it. Until the deadline, servers that
-    /// certainly did not apply it are tried again.
+    /// Sends a non-idempotent request, and stops as soon as a server may have applied it. Servers that definitely did
+    /// not apply it are retried until the deadline.
     ///
     /// # Errors
-    /// Returns [`Refused::Unknown`] if the outcome is unknown.
-    pub async fn once<T>(
+    /// Returns [`NodeError::Unknown`] if the outcome is unknown.
+    pub async fn send_once<T>(
         &self,
         until: Instant,
-        question: impl AsyncFn(&NodeClient) -> Result<Result<T, Refused>, RpcError>,
-    ) -> Result<T, Refused> {
+        question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, NodeError> {
         loop {
-            let mut reason = Refused::NoLeader;
+            let mut reason = NodeError::NoLeader;
             // Servers that did not respond last time are tried last.
             let mut nodes: Vec<_> = self.nodes().iter().collect();
-            nodes.sort_by_key(|(address, _)| self.turns.is_silent(address));
+            nodes.sort_by_key(|(address, _)| self.turns.is_unresponsive(address));
             for (_, node) in nodes {
                 match timeout(until.saturating_duration_since(Instant::now()), question(node)).await {
                     Ok(Ok(Ok(answer))) => return Ok(answer),
                     Ok(Ok(Err(
-                        why @ (Refused::NoLeader | Refused::Busy | Refused::Removed | Refused::Stopping),
+                        why @ (NodeError::NoLeader
+                        | NodeError::Busy
+                        | NodeError::Removed
+                        | NodeError::Stopping),
                     ))) => reason = why,
                     Ok(Ok(Err(why))) => return Err(why),
                     // The request was never sent.
                     Ok(Err(RpcError::Send(_))) => {}
-                    Ok(Err(_)) | Err(_) => return Err(Refused::Unknown),
+                    Ok(Err(_)) | Err(_) => return Err(NodeError::Unknown),
                 }
             }
             if Instant::now() + RETRY_DELAY >= until {
@@ -190,12 +193,12 @@ impl Cluster {
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn members(&self) -> Result<BTreeMap<Server, String>, ClusterError> {
-        Ok(self.look().await?.1)
+        Ok(self.discover().await?.1)
     }
 
-    /// Sends a request to all these servers at once and returns each response or error. Stops waiting when no further
-    /// response arrives for one second.
-    pub async fn each<T>(
+    /// Sends a request to all the given servers concurrently and returns each response or error. Stops waiting one
+    /// second after the most recent response.
+    pub async fn broadcast<T>(
         &self,
         members: &BTreeMap<Server, String>,
         question: impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
@@ -205,7 +208,7 @@ impl Cluster {
         };
         let asked = members.iter().map(alone).map(async |(server, alone)| {
             let (_, node) = &alone.nodes()[0];
-            (server, question(node).await.map_err(|why| reason(&why)))
+            (server, question(node).await.map_err(|why| describe_rpc_error(&why)))
         });
         let mut asked = asked.collect::<FuturesUnordered<_>>();
         let silent = || Err("no response, although other servers responded".to_owned());
@@ -221,12 +224,14 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns an error if no server responds.
-    pub async fn look(&self) -> Result<(NodeStatus, BTreeMap<Server, String>), ClusterError> {
+    pub async fn discover(&self) -> Result<(NodeStatus, BTreeMap<Server, String>), ClusterError> {
         let (status, begun) = (async |node: &NodeClient| node.status(context()).await, Instant::now());
         // A removed or isolated server may list members that no longer exist.
         let knows = |status: &NodeStatus| status.leader.is_some() && !status.removed;
         let asked = self.request(async |node| {
-            status(node).await.map(|status| if knows(&status) { Ok(status) } else { Err(Refused::NoLeader) })
+            status(node)
+                .await
+                .map(|status| if knows(&status) { Ok(status) } else { Err(NodeError::NoLeader) })
         });
         let told = match asked.await? {
             Ok(told) => told,
@@ -236,7 +241,7 @@ impl Cluster {
             told.members.iter().map(|member| (member.server, member.address.clone())).collect();
         let unknown =
             self.nodes().iter().filter(|(address, _)| !members.values().any(|known| known == address));
-        // An address that takes longer than the first answer did is considered unresponsive.
+        // An address that takes noticeably longer than the first response is considered unresponsive.
         let patience = begun.elapsed() + STATUS_TIMEOUT;
         let met = join_all(unknown.map(async |(address, node)| {
             let status = timeout(patience, node.status(context())).await.ok()?.ok()?;
@@ -247,28 +252,29 @@ impl Cluster {
         Ok((told, members))
     }
 
-    /// Returns a client with its own ID. Each of its operations is applied at most once, whatever fails.
+    /// Returns a client with its own ID. Each of its operations is applied at most once, regardless of failures.
     ///
     /// # Errors
     /// Returns an error if no server responds.
     pub async fn client(&self, patience: Patience) -> Result<KvClient, ClusterError> {
-        let (told, members) = self.look().await?;
+        let (told, members) = self.discover().await?;
         let Lease { client_id, last_op } = self.ask(async |node| node.lease(context()).await).await?;
         let host = RealHost::without_disk(Node::Client(client_id), 1, HostOptions::default(), false)?;
         // The client tries the first server in the list first, so start with the one that has just responded.
         let mut members: Vec<_> = members.iter().collect();
-        members.sort_by_key(|(server, address)| (**server != told.server, self.turns.is_silent(address)));
-        // A member's address may meanwhile lead to a server of another cluster, which must not receive the writes. A
-        // cluster that is not created yet has no fixed name, because it may be restored from a backup.
+        members
+            .sort_by_key(|(server, address)| (**server != told.server, self.turns.is_unresponsive(address)));
+        // A member's address may since have been reused by a server in another cluster, which must not receive the
+        // writes. A cluster that has not been created yet has no fixed name, because it may be restored from a backup.
         let is_new = told.last_index == 0;
         let cluster = if is_new { self.options.cluster.clone() } else { Some(told.cluster) };
         let options = Options { cluster, ..self.options.clone() };
         Ok(client_on(host, Lease { client_id, last_op }, members, patience, &options))
     }
 
-    /// Stops a client whose operations have all succeeded and releases its ID, and with it the session on the servers.
-    /// Otherwise, each program that writes once would leave a session behind forever.
-    pub async fn give_back(&self, client: KvClient) {
+    /// Stops a client whose operations have all succeeded, and releases its ID and server-side session. Otherwise,
+    /// every program that makes a single write would leak a session.
+    pub async fn release_client(&self, client: KvClient) {
         let Op { client_id, op_id: last_op } = client.last();
         client.stop();
         // If the request is lost or reaches a server that did not assign the ID, the ID is simply not reused.
@@ -299,13 +305,13 @@ fn client_on<'a>(
     let recorder = host.recorder().clone();
     let ends = members.into_iter().map(|(server, address)| {
         let recorder = recorder.clone();
-        let last = Rc::new(move || if recorder.keeps() { recorder.last() } else { None });
+        let last = Rc::new(move || if recorder.is_enabled() { recorder.last() } else { None });
         (*server, End::over_tcp(me, last, connection(address, me, Purpose::Kv, options)))
     });
     KvClient::start_after(host, lease.client_id, lease.last_op, ends, patience)
 }
 
-/// Returns a connection for one purpose.
+/// Returns a connection for the given purpose.
 fn connection<Req, Resp>(
     address: &str,
     from: Node,

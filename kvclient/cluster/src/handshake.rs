@@ -23,11 +23,11 @@ pub const PROTOCOL: u32 = 1;
 /// Maximum length of a hello.
 const MAX_HELLO_BYTES: u16 = 4096;
 /// Maximum length of a response, which contains at most an error message with two cluster names. The first two bytes of
-/// an HTTP response would be a larger number.
+/// an HTTP response decode to a larger length.
 const MAX_REPLY_BYTES: u16 = 4 * MAX_HELLO_BYTES;
-/// The first bytes that a TLS client sends, and of a TLS server's response to a client without TLS. Read as a length,
-/// the latter exceeds that of any response with a realistic cluster name.
-const TLS: [[u8; 2]; 2] = [[0x16, 0x03], [0x15, 0x03]];
+/// The first bytes of a TLS client's hello, and of a TLS server's response to a plaintext client. Interpreted as a
+/// length, the latter is larger than any response with a realistic cluster name.
+const TLS_PREFIXES: [[u8; 2]; 2] = [[0x16, 0x03], [0x15, 0x03]];
 
 /// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,9 +40,9 @@ pub enum Purpose {
     Node,
     /// Other requests between servers.
     Peer,
-    /// Requests between servers about the cluster itself, also before they belong to one.
+    /// Requests between servers about the cluster itself, which they can send even before they belong to one.
     Control,
-    /// Requests that servers forward to the leader for their clients.
+    /// Client requests that servers forward to the leader.
     Replica,
     /// Lease requests from servers to the leader.
     Store,
@@ -53,7 +53,7 @@ pub enum Purpose {
 /// The client's part of the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The expected cluster. Clients may leave it open.
+    /// The expected cluster. Optional for clients.
     pub cluster: Option<String>,
     /// The sender.
     pub from: Node,
@@ -70,9 +70,9 @@ pub struct Hello {
 pub struct ServerIdentity {
     /// The ID of the disk.
     pub disk: u64,
-    /// The number of starts from this disk.
+    /// The number of times the server has started from this disk.
     pub start: u32,
-    /// A random number chosen at this start.
+    /// A random number generated at startup.
     pub drawn: u64,
     /// The initial members of its cluster.
     pub members: Vec<Server>,
@@ -89,7 +89,7 @@ pub struct Welcome {
     pub card: ServerIdentity,
 }
 
-/// Checks a server's response. Returns an error message if the server is not acceptable.
+/// Validates a server's response. Returns an error message to reject the server.
 pub type Check = Rc<dyn Fn(&Welcome) -> Result<(), String>>;
 
 /// The client's side of the handshake on each new connection. If either side rejects the other, the result is an error
@@ -104,7 +104,7 @@ pub struct Handshake {
 }
 
 impl Handshake {
-    /// Sends this hello and accepts any server that accepts it.
+    /// Creates a handshake that sends `hello` and accepts any server that does not reject it.
     pub fn new(hello: Hello, tls: Option<Tls>) -> Handshake {
         Handshake { hello, check: Rc::new(|_| Ok(())), tls }
     }
@@ -124,7 +124,7 @@ impl Connector for Handshake {
 /// A server's response to a hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// The server's identity, or why it rejects the client.
+    /// The server's identity, or its reason for rejecting the client.
     pub answer: Result<Welcome, String>,
     /// The extension after the response; empty for versions without extensions.
     pub extension: Vec<u8>,
@@ -185,7 +185,7 @@ pub async fn exchange(
         ),
         _ => error,
     })?;
-    if length.to_be_bytes() == TLS[1] {
+    if length.to_be_bytes() == TLS_PREFIXES[1] {
         return Err(invalid(
             "the server requires TLS, but no certificate is configured. For `kv`, set --tls; for a server, \
              set --security-authority, --security-certificate and --security-key",
@@ -215,7 +215,7 @@ fn split<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Vec<u8>)> {
 ///
 /// # Errors
 /// Returns an error if the data is not a hello, in which case no response should be sent, or if the version is not
-/// supported, in which case the response was already sent.
+/// supported, in which case a response has already been sent.
 pub async fn read_hello(stream: &mut (impl Stream + ?Sized)) -> io::Result<Hello> {
     read_extended_hello(stream).await.map(|(hello, _)| hello)
 }
@@ -223,11 +223,11 @@ pub async fn read_hello(stream: &mut (impl Stream + ?Sized)) -> io::Result<Hello
 /// Reads a client's hello and its extension, which is empty for versions without extensions.
 ///
 /// # Errors
-/// Returns an error as [`read_hello`] does.
+/// Fails in the same cases as [`read_hello`].
 pub async fn read_extended_hello(stream: &mut (impl Stream + ?Sized)) -> io::Result<(Hello, Vec<u8>)> {
     let mut magic = [0; MAGIC.len()];
     stream.read_exact(&mut magic).await?;
-    if magic.starts_with(&TLS[0]) {
+    if magic.starts_with(&TLS_PREFIXES[0]) {
         let why = "rejected a TLS connection: no certificate is configured on this server. Either all \
             servers and clients use TLS, or none";
         warn_limited(why);

@@ -1,38 +1,38 @@
-//! Finds the pairs that [`list`](crate::NodeClient::list) omits: keys or values that are not text, and empty values.
-//! Servers of earlier versions have no call that lists every pair.
+//! Finds the pairs that [`list`](crate::NodeClient::list) omits: non-text keys or values, and empty values. Older
+//! servers have no call that lists every pair.
 
-use kv_store::{Bytes, Found, Keys, Pair, Read};
+use kv_store::{Bytes, Keys, Pair, Read, ReadResult};
 
-/// Number of pairs per read. A pair may have 1.5 MiB, and a message 16 MiB.
-const PAGE: u64 = 8;
+/// Number of pairs per read. A pair can be up to 1.5 MiB, and a message up to 16 MiB.
+const PAGE_SIZE: u64 = 8;
 
 /// Scans all keys with a prefix for hidden pairs.
 #[derive(Clone, Debug)]
 pub struct HiddenPairs {
-    /// The keys that have not been read yet; none at the end.
+    /// The keys that have not been read yet, or `None` when the scan is complete.
     rest: Option<Keys>,
 }
 
 impl HiddenPairs {
     /// Starts at the first key with this prefix.
-    pub fn beginning_with(prefix: impl AsRef<[u8]>) -> HiddenPairs {
+    pub fn with_prefix(prefix: impl AsRef<[u8]>) -> HiddenPairs {
         let prefix = prefix.as_ref();
-        let all = if prefix.is_empty() { Keys::all() } else { Keys::beginning_with(prefix) };
+        let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
         HiddenPairs { rest: Some(all) }
     }
 
-    /// The next read; none at the end.
-    pub fn read(&self) -> Option<Read> {
-        self.rest.clone().map(|rest| Read { limit: Some(PAGE), ..Read::of(rest) })
+    /// Returns the next read to perform, or `None` when the scan is complete.
+    pub fn next_read(&self) -> Option<Read> {
+        self.rest.clone().map(|rest| Read { limit: Some(PAGE_SIZE), ..Read::of(rest) })
     }
 
-    /// Counts the keys that have not been read yet.
-    pub fn count(&self) -> Option<Read> {
-        self.read().map(|read| Read { only_count: true, ..read })
+    /// Returns a read that counts the remaining keys.
+    pub fn count_read(&self) -> Option<Read> {
+        self.next_read().map(|read| Read { only_count: true, ..read })
     }
 
-    /// Takes the result of a read and returns the hidden pairs in it.
-    pub fn take(&mut self, found: Found) -> Vec<Pair> {
+    /// Advances the scan past the result of a read and returns the hidden pairs in that result.
+    pub fn advance(&mut self, found: ReadResult) -> Vec<Pair> {
         let last = found.pairs.last().filter(|_| found.more).map(|pair| pair.key.clone());
         self.rest = self.rest.take().zip(last).map(|(rest, last)| {
             let next = Bytes::from([&*last, &[0]].concat());

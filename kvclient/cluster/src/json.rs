@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 /// `{"if":[{"key":"a","value":"1"}],"then":[{"put":{"key":"a","value":"2"}}],"else":[{"get":{"key":"a"}}]}`.
 ///
 /// # Errors
-/// Returns a message if the transaction is invalid.
-pub fn transaction(json: &str) -> Result<Txn, String> {
+/// Returns an error message if the transaction is invalid.
+pub fn parse_transaction(json: &str) -> Result<Txn, String> {
     let read: Transaction = serde_json::from_str(json).map_err(|why| {
         format!(
             r#"invalid transaction: {why}. Expected for example {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
@@ -26,15 +26,15 @@ pub fn transaction(json: &str) -> Result<Txn, String> {
 }
 
 /// Formats a lease ID as etcd clients do: hexadecimal, with a sign if it is negative.
-pub fn lease_id(lease: LeaseId) -> String {
+pub fn format_lease_id(lease: LeaseId) -> String {
     format!("{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs())
 }
 
 /// Parses a lease ID.
 ///
 /// # Errors
-/// Returns a message if the ID is invalid.
-pub fn lease(text: &str) -> Result<LeaseId, String> {
+/// Returns an error message if the ID is invalid.
+pub fn parse_lease_id(text: &str) -> Result<LeaseId, String> {
     LeaseId::from_str_radix(text.trim(), 16).ok().filter(|lease| *lease != 0).ok_or_else(|| {
         format!("invalid lease ID `{}`; expected a non-zero hexadecimal number", text.escape_debug())
     })
@@ -69,7 +69,7 @@ struct Condition {
     key_base64: Option<String>,
     prefix: Option<String>,
     #[serde(default)]
-    is: Is,
+    is: Comparison,
     value: Option<String>,
     value_base64: Option<String>,
     exists: Option<bool>,
@@ -81,7 +81,7 @@ struct Condition {
 
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Is {
+enum Comparison {
     #[default]
     Equal,
     NotEqual,
@@ -99,12 +99,12 @@ impl Condition {
         operands.extend(self.version.map(Operand::Version));
         operands.extend(self.created.map(Operand::Created));
         operands.extend(self.revision.map(Operand::Modified));
-        operands.extend(self.lease.map(|text| lease(&text)).transpose()?.map(Operand::Lease));
+        operands.extend(self.lease.map(|text| parse_lease_id(&text)).transpose()?.map(Operand::Lease));
         let is = match self.is {
-            Is::Equal => Relation::Equal,
-            Is::NotEqual => Relation::NotEqual,
-            Is::Greater => Relation::Greater,
-            Is::Less => Relation::Less,
+            Comparison::Equal => Relation::Equal,
+            Comparison::NotEqual => Relation::NotEqual,
+            Comparison::Greater => Relation::Greater,
+            Comparison::Less => Relation::Less,
         };
         match (operands.pop(), operands.is_empty(), self.exists) {
             (Some(to), true, None) => Ok(Compare { keys, is, to }),
@@ -170,7 +170,7 @@ impl Step {
                 Operation::Put(Put {
                     key: bytes("key", key, key_base64)?,
                     value: Some(bytes("value", value, value_base64)?),
-                    lease: Some(of.map_or(Ok(0), |text| lease(&text))?),
+                    lease: Some(of.map_or(Ok(0), |text| parse_lease_id(&text))?),
                     previous,
                 })
             }
@@ -186,7 +186,7 @@ impl Step {
 fn keys(key: Option<String>, base64: Option<String>, prefix: Option<String>) -> Result<Keys, String> {
     match (&key, &base64, prefix) {
         (None, None, Some(prefix)) if prefix.is_empty() => Ok(Keys::all()),
-        (None, None, Some(prefix)) => Ok(Keys::beginning_with(prefix.as_bytes())),
+        (None, None, Some(prefix)) => Ok(Keys::with_prefix(prefix.as_bytes())),
         (_, _, None) => bytes("key", key, base64).map(Keys::One),
         _ => Err("expected either `key` or `prefix`".to_owned()),
     }
@@ -195,7 +195,7 @@ fn keys(key: Option<String>, base64: Option<String>, prefix: Option<String>) -> 
 /// Returns the bytes of a field that is given either as text or as base64.
 ///
 /// # Errors
-/// Returns a message if the field is given in neither or both forms, or if the base64 is invalid.
+/// Returns an error message unless the field is given in exactly one form, or if the base64 is invalid.
 pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
     match (text, base64) {
         (Some(text), None) => Ok(text.as_bytes().into()),
@@ -221,7 +221,7 @@ pub struct KeyValue {
     value_base64: Option<String>,
 }
 
-/// Returns a key, a value or both for JSON output.
+/// Converts a key, a value or both for JSON output.
 pub fn key_value(key: Option<&[u8]>, value: Option<&[u8]>) -> KeyValue {
     let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
     let base64 = |bytes: &[u8]| text(bytes).is_none().then(|| STANDARD.encode(bytes));
@@ -235,7 +235,7 @@ pub fn key_value(key: Option<&[u8]>, value: Option<&[u8]>) -> KeyValue {
 
 /// A pair: `{"key":"a","value":"1","revision":5,"created":2,"version":3}`, and its `lease` if it has one.
 #[derive(Serialize)]
-pub struct ShownPair {
+pub struct JsonPair {
     #[serde(flatten)]
     pair: KeyValue,
     revision: Revision,
@@ -250,24 +250,24 @@ pub struct ShownPair {
 /// An event: a pair with `"event":"put"`, or `{"event":"delete","key":"a","revision":6}`. Either may contain the
 /// previous pair as `previous`.
 #[derive(Serialize)]
-pub struct ShownEvent {
+pub struct JsonEvent {
     event: &'static str,
     #[serde(flatten)]
-    pair: ShownPair,
+    pair: JsonPair,
     #[serde(skip_serializing_if = "Option::is_none")]
-    previous: Option<ShownPair>,
+    previous: Option<JsonPair>,
 }
 
 /// The result of a command.
 #[derive(Serialize)]
-pub struct ShownAnswer {
+pub struct JsonAnswer {
     revision: Revision,
     #[serde(skip_serializing_if = "Option::is_none")]
     succeeded: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    answers: Option<Vec<ShownAnswer>>,
+    answers: Option<Vec<JsonAnswer>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pairs: Option<Vec<ShownPair>>,
+    pairs: Option<Vec<JsonPair>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     more: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -275,39 +275,37 @@ pub struct ShownAnswer {
     #[serde(skip_serializing_if = "Option::is_none")]
     deleted: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    previous: Vec<ShownPair>,
+    previous: Vec<JsonPair>,
 }
 
 /// Converts a pair for JSON output.
-pub fn pair(pair: &Pair) -> ShownPair {
-    ShownPair {
+pub fn pair(pair: &Pair) -> JsonPair {
+    JsonPair {
         pair: key_value(Some(&pair.key), Some(&pair.value)),
         revision: pair.modified,
         created: Some(pair.created),
         version: Some(pair.version),
-        lease: (pair.lease != 0).then(|| lease_id(pair.lease)),
+        lease: (pair.lease != 0).then(|| format_lease_id(pair.lease)),
     }
 }
 
 /// Converts an event for JSON output.
-pub fn event(event: &Event) -> ShownEvent {
+pub fn event(event: &Event) -> JsonEvent {
     match event {
-        Event::Put(new, old) => {
-            ShownEvent { event: "put", pair: pair(new), previous: old.as_ref().map(pair) }
-        }
+        Event::Put(new, old) => JsonEvent { event: "put", pair: pair(new), previous: old.as_ref().map(pair) },
         Event::Delete(key, revision, old) => {
             let gone = key_value(Some(key), None);
             let gone =
-                ShownPair { pair: gone, revision: *revision, created: None, version: None, lease: None };
-            ShownEvent { event: "delete", pair: gone, previous: old.as_ref().map(pair) }
+                JsonPair { pair: gone, revision: *revision, created: None, version: None, lease: None };
+            JsonEvent { event: "delete", pair: gone, previous: old.as_ref().map(pair) }
         }
     }
 }
 
 /// Converts an answer for JSON output.
-pub fn answer(answer: &Answer) -> ShownAnswer {
+pub fn answer(answer: &Answer) -> JsonAnswer {
     let pairs = |pairs: &[Pair]| pairs.iter().map(pair).collect::<Vec<_>>();
-    let mut told = ShownAnswer {
+    let mut told = JsonAnswer {
         revision: answer.revision,
         succeeded: None,
         answers: None,
@@ -342,7 +340,7 @@ mod tests {
 
     #[test]
     fn transactions_are_parsed() {
-        let txn = transaction(
+        let txn = parse_transaction(
             r#"{"if":[{"key":"a","exists":false},{"prefix":"b/","is":"less","version":3}],
                 "then":[{"put":{"key":"a","valueBase64":"/w==","lease":"1f"}},{"delete":{"prefix":""}}],
                 "else":[{"get":{"key":"a","revision":4}}]}"#,
@@ -367,7 +365,7 @@ mod tests {
             (r#"{"then":[{"get":{"key":"a","prefix":"b"}}]}"#, "expected either `key` or `prefix`"),
             ("nonsense", "invalid transaction:"),
         ] {
-            let why = transaction(json).expect_err("accepted an invalid transaction");
+            let why = parse_transaction(json).expect_err("accepted an invalid transaction");
             assert!(why.contains(words), "{json}: {why}");
         }
     }

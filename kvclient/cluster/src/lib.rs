@@ -4,30 +4,26 @@
 //! Invariants
 //! - Every connection starts with a [`handshake`], so servers of another cluster or an incompatible version reject it
 //!   with an error message.
-//! - Servers assign client IDs, and reuse one only after millions of others.
+//! - Servers assign client IDs, and reuse an ID only after assigning millions of others.
 //!
 //! Contains no server logic.
 
 pub mod backup;
 mod cluster;
+mod deprecated;
 pub mod handshake;
 mod hidden;
 pub mod json;
 pub mod protocol;
+mod rotation;
 pub mod services;
 pub mod tolerance;
-mod turns;
 
-pub use cluster::{Cluster, ClusterError, Options, reason};
+pub use cluster::{Cluster, ClusterError, Options, describe_rpc_error};
 pub use hidden::HiddenPairs;
-pub use kv_tls::{Ends, Files, Tls, TlsError, certificates, server_name};
-pub use protocol::{NodeClient, id, named};
+pub use kv_tls::{Expiry, Files, Tls, TlsError, certificates, server_name};
+pub use protocol::{NodeClient, parse_server_id, resolve_server_name};
 
-/// The handshake module under its original names, which external programs import.
 #[doc(hidden)]
-pub mod greeting {
-    pub use crate::handshake::*;
-    pub use crate::handshake::{
-        Handshake as Greeter, ServerIdentity as Card, read_hello as be_greeted, say_hello as greet,
-    };
-}
+#[allow(deprecated, reason = "former names")]
+pub use deprecated::{Ends, greeting, id, named, reason};

@@ -1,4 +1,4 @@
-//! The calls that servers of a real cluster answer, in addition to the key/value protocol that students implement.
+//! The RPCs that production servers provide in addition to the key/value protocol that students implement.
 //!
 //! The HTTP API, `kv` and the servers themselves all use these calls, so each operation is implemented once. Operations
 //! sent this way need no client session: the receiving server acts as the client.
@@ -11,16 +11,20 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::{Done, Held, HowRead, Refused, Told, id, named};
+
 /// Parses a server name: `s1`, `1` and `node1` all mean server s1.
-pub fn id(text: &str) -> Option<Server> {
+pub fn parse_server_id(text: &str) -> Option<Server> {
     let number =
         text.trim_start_matches(|letter: char| letter.is_ascii_alphabetic() || matches!(letter, '-' | '_'));
     number.parse().ok().filter(|number| *number > 0 && text.len() < 64).map(Server)
 }
 
-/// Resolves a server name in a cluster with these members. Names may count from 0, as the pods of a StatefulSet do. If
-/// the members' host names show this, `kv-0` means s1.
-pub fn named(name: &str, members: &[Member]) -> Option<Server> {
+/// Resolves a server name against the given members. Names can be zero-based, like the pods of a StatefulSet: if the
+/// members' host names follow that pattern, `kv-0` means s1.
+pub fn resolve_server_name(name: &str, members: &[Member]) -> Option<Server> {
     let prefix = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
     let more = members.iter().find_map(|member| {
         let host = member.address.split(['.', ':']).next()?;
@@ -30,7 +34,7 @@ pub fn named(name: &str, members: &[Member]) -> Option<Server> {
         Some(more) if !prefix.is_empty() => {
             name[prefix.len()..].parse::<u8>().ok()?.checked_add(more).map(Server)
         }
-        _ => id(name),
+        _ => parse_server_id(name),
     }
 }
 
@@ -41,10 +45,9 @@ pub enum Consistency {
     /// Linearizable: a majority confirms the leader before it answers.
     #[default]
     Strong,
-    /// Answered by the leader without a round trip. After a leader change, the result may lack recent writes for a
-    /// short time.
+    /// Served by the leader without a round trip. After a leader change, the result may briefly miss recent writes.
     Leader,
-    /// Answered by any server from its own data, even without a leader. The result may be arbitrarily stale.
+    /// Served by any server from its local data, even without a leader. The result may be arbitrarily stale.
     Stale,
 }
 
@@ -63,7 +66,7 @@ impl FromStr for Consistency {
 
 /// The result of an executed operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Done {
+pub struct OperationResult {
     /// The outcome; never failed or unknown.
     pub outcome: KvOutcome,
     /// The applied index at the time of the response. Any server that has applied this index has applied the operation.
@@ -72,31 +75,31 @@ pub struct Done {
 
 /// The value of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct ReadValue {
     /// The value; empty if the key does not exist.
     pub value: String,
-    /// How it was read.
-    pub how: HowRead,
+    /// The consistency and staleness of the read.
+    pub how: ReadInfo,
 }
 
 /// The consistency and staleness of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HowRead {
+pub struct ReadInfo {
     /// The consistency level of the result.
     pub consistency: Consistency,
     /// The applied index when the key was read.
     pub index: Index,
-    /// The maximum age of the result in milliseconds. None if unknown, because the server has not heard from a leader
-    /// since it started.
+    /// The maximum age of the result in milliseconds. `None` if the server has not heard from a leader since it
+    /// started.
     pub age_ms: Option<u64>,
 }
 
-impl HowRead {
-    /// Returns whether the result may lack committed writes, because the server has not heard from a leader for longer
-    /// than a heartbeat allows. An export must then not be presented as complete.
-    pub fn may_lack(&self) -> bool {
-        const LATELY_MS: u64 = 1_000;
-        self.consistency == Consistency::Stale && self.age_ms.is_none_or(|age| age > LATELY_MS)
+impl ReadInfo {
+    /// Returns whether the result may be missing committed writes because leader heartbeats are overdue. If so, an
+    /// export must not be presented as complete.
+    pub fn may_miss_writes(&self) -> bool {
+        const MAX_FRESH_AGE_MS: u64 = 1_000;
+        self.consistency == Consistency::Stale && self.age_ms.is_none_or(|age| age > MAX_FRESH_AGE_MS)
     }
 }
 
@@ -107,8 +110,8 @@ pub struct Page {
     pub keys: BTreeMap<String, String>,
     /// Whether more keys follow.
     pub more: bool,
-    /// How they were read.
-    pub how: HowRead,
+    /// The consistency and staleness of the read.
+    pub how: ReadInfo,
 }
 
 /// Pairs in key order. Keys and values are arbitrary bytes.
@@ -120,8 +123,8 @@ pub struct Pairs {
     pub more: bool,
     /// The store's revision at the time of the read.
     pub revision: Revision,
-    /// How they were read.
-    pub how: HowRead,
+    /// The consistency and staleness of the read.
+    pub how: ReadInfo,
 }
 
 impl From<Page> for Pairs {
@@ -138,13 +141,13 @@ impl From<Page> for Pairs {
 /// Maximum size of a request to the store, as encoded in its log. etcd has the same limit.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;
 
-/// Why a cluster that has not migrated to the store rejects binary or empty values.
-pub const ONLY_TEXT: &str = "this cluster still runs the key/value service of earlier versions, which \
+/// The error for binary or empty values in a cluster that has not migrated to the store.
+pub const TEXT_ONLY_MESSAGE: &str = "this cluster still runs the key/value service of earlier versions, which \
     accepts only non-empty text of up to 1 MiB. To migrate to the store, run `kv cluster finalize-upgrade`";
 
 /// Why a server did not execute a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Refused {
+pub enum NodeError {
     /// The operation was not applied and can be retried.
     #[error("no leader with a quorum accepted the request in time. It was not applied; retry it")]
     NoLeader,
@@ -186,7 +189,7 @@ pub struct NodeStatus {
     pub server: Server,
     /// The version of the program.
     pub version: String,
-    /// How often the server has started.
+    /// The number of times the server has started.
     pub incarnation: u32,
     /// Milliseconds since the last start.
     pub up_ms: u64,
@@ -196,7 +199,8 @@ pub struct NodeStatus {
     pub term: Term,
     /// The leader, if the server knows it.
     pub leader: Option<Server>,
-    /// Whether the server can serve requests that need a quorum: it knows the leader and has caught up since its start.
+    /// Whether the server can serve requests that need a quorum: it knows the leader and has caught up since it
+    /// started.
     pub ready: bool,
     /// The index of the last log entry.
     pub last_index: Index,
@@ -232,8 +236,8 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Minimum free space for accepting entries. A server whose log fills the disk would have to stop.
-    pub const LEAST_BYTES: u64 = 32 << 20;
+    /// Minimum free space required to accept entries. A server whose log fills the disk would have to stop.
+    pub const MIN_FREE_BYTES: u64 = 32 << 20;
 }
 
 /// A member of the cluster, as seen by another server.
@@ -247,16 +251,17 @@ pub struct Member {
     pub http: Option<String>,
     /// Whether it is a voter. New servers are learners until they have caught up.
     pub votes: bool,
-    /// Milliseconds since it was last heard from; none if never since this server started, 0 for the server itself.
+    /// Milliseconds since the member was last heard from. `None` if it has not been heard from since this server
+    /// started; 0 for this server itself.
     pub heard_ms: Option<u64>,
     /// The highest index known to be replicated to it. Only the leader knows this for other servers.
     pub matched: Option<Index>,
-    /// Why one of the two servers rejects the other, if it does.
+    /// The reason, if either of the two servers rejects the other.
     pub refused: Option<String>,
 }
 
-/// An ID for a [`KvClient`](kvclient::KvClient). Unless it is released, it is reused only after millions of others, and
-/// the earlier client's operations then fail with an unknown outcome.
+/// An ID for a [`KvClient`](kvclient::KvClient). Unless it is released, it is reused only after millions of other IDs
+/// have been assigned; the previous client's operations then fail with an unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     /// The client ID.
@@ -272,21 +277,21 @@ pub struct Lease {
 pub struct Check {
     /// The name of the check, a single word.
     pub name: String,
-    /// What is wrong and what to do; none if the check passes.
+    /// What is wrong and how to fix it, or `None` if the check passes.
     pub problem: Option<String>,
-    /// Whether the server can still serve requests: the message is only a warning.
+    /// Whether the problem is only a warning, so the server can still serve requests.
     pub harmless: bool,
 }
 
 /// The store's response to a request, or why the request did not reach it.
-pub type Told<T> = Result<Result<T, Refusal>, Refused>;
+pub type StoreResult<T> = Result<Result<T, Refusal>, NodeError>;
 
 /// Events for some keys, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Events {
-    /// The events. A revision is never split; empty if nothing happened in time.
+    /// The events; empty if none occurred before the timeout. A revision is never split across responses.
     pub events: Vec<Event>,
-    /// The revision from which to continue.
+    /// The revision from which to resume.
     pub next: Revision,
 }
 
@@ -301,78 +306,80 @@ pub struct BackupPart {
     pub bytes: Vec<u8>,
 }
 
-/// The calls that a server of a real cluster answers, in addition to its key/value protocol.
+/// The RPCs that a production server provides in addition to the key/value protocol.
 ///
-/// Released calls keep their order and encoding. Servers of earlier versions close the connection when they receive a
-/// call that they do not know.
+/// Released calls keep their order and encoding. Older servers close the connection when they receive an unknown call.
 #[tarpc::service]
 pub trait NodeRpc {
-    /// Executes an operation, whichever server leads. A get is linearizable.
-    async fn operate(call: KvCall) -> Result<Done, Refused>;
+    /// Executes an operation, regardless of which server is the leader. A get is linearizable.
+    async fn operate(call: KvCall) -> Result<OperationResult, NodeError>;
     /// Reads a key.
-    async fn read(key: String, consistency: Consistency) -> Result<Held, Refused>;
+    async fn read(key: String, consistency: Consistency) -> Result<ReadValue, NodeError>;
     /// Reads the keys that start with `prefix` and come after `after`: at most `most` keys, and about one megabyte.
     async fn list(
         prefix: String,
         after: Option<String>,
         most: u32,
         consistency: Consistency,
-    ) -> Result<Page, Refused>;
+    ) -> Result<Page, NodeError>;
     /// Returns the server's status.
     async fn status() -> NodeStatus;
     /// Assigns an ID to a client.
     async fn lease() -> Lease;
-    /// Takes a snapshot now. Returns the last index that it covers once it is on disk.
-    async fn snapshot() -> Result<Index, Refused>;
-    /// Releases the ID of a client that has stopped. All its operations, up to the one in the lease, have succeeded.
+    /// Takes a snapshot now. Once the snapshot is on disk, returns the last index that it covers.
+    async fn snapshot() -> Result<Index, NodeError>;
+    /// Releases the ID of a stopped client. All its operations up to the lease's `last_op` must have succeeded.
     async fn give_back(lease: Lease);
     /// Transfers leadership to a server, by default to the most up-to-date one. Returns the new leader.
-    async fn transfer(to: Option<Server>) -> Result<Server, Refused>;
+    async fn transfer(to: Option<Server>) -> Result<Server, NodeError>;
     /// Adds a server at the given address, or at its previous one, and waits for a limited time until it becomes a
     /// voter. It may replace another server.
-    async fn join(server: Server, address: Option<String>, instead_of: Option<Server>)
-    -> Result<(), Refused>;
+    async fn join(
+        server: Server,
+        address: Option<String>,
+        instead_of: Option<Server>,
+    ) -> Result<(), NodeError>;
     /// Removes a server from the cluster.
-    async fn leave(server: Server) -> Result<(), Refused>;
+    async fn leave(server: Server) -> Result<(), NodeError>;
     /// Returns the results of the server's health checks.
     async fn checks() -> Vec<Check>;
-    /// Allows a server to be stopped if the others keep a quorum without it and no other server is about to stop.
-    /// Otherwise returns the reason.
-    async fn may_stop(server: Server) -> Result<Option<String>, Refused>;
-    /// Creates the cluster without these servers, which do not respond. Only a server that is waiting for them can do
-    /// this.
-    async fn bootstrap(without: Vec<Server>) -> Result<(), Refused>;
+    /// Grants a server permission to stop if the others keep a quorum without it and no other server is about to stop.
+    /// Otherwise, returns the reason for refusing.
+    async fn may_stop(server: Server) -> Result<Option<String>, NodeError>;
+    /// Creates the cluster without the given unresponsive servers. Only a server that is waiting for them can do this.
+    async fn bootstrap(without: Vec<Server>) -> Result<(), NodeError>;
     /// Reads pairs from the store.
-    async fn find(read: Read, consistency: Consistency) -> Told<Answer>;
-    /// Executes a command on the store, whichever server leads.
-    async fn execute(command: Command) -> Told<Answer>;
-    /// Returns the next events for these keys, or none after the given time. Without `from`, it starts after the last
+    async fn find(read: Read, consistency: Consistency) -> StoreResult<Answer>;
+    /// Executes a command on the store, regardless of which server is the leader.
+    async fn execute(command: Command) -> StoreResult<Answer>;
+    /// Returns the next events for these keys, or no events after `within_ms`. Without `from`, starts after the latest
     /// write.
-    async fn events(keys: Keys, from: Option<Revision>, within_ms: u64) -> Told<Events>;
-    /// Renews leases. Returns the remaining seconds of each, counted from the call; 0 for a lease that has expired.
-    async fn renew(leases: Vec<LeaseId>) -> Result<Vec<i64>, Refused>;
-    /// Returns the next part of a backup, given its ID and the number of parts received so far; none at the end.
-    /// Without them, the server starts a new backup. A client that pauses for a minute or loses a part must start
-    /// again.
-    async fn backup(next: Option<(u64, u64)>) -> Result<Option<BackupPart>, Refused>;
-    /// Returns the remaining and the granted seconds of a lease; none if it does not exist.
-    async fn remaining(lease: LeaseId) -> Result<Option<(i64, i64)>, Refused>;
-    /// Returns the server's address for etcd clients; none if it does not serve them.
+    async fn events(keys: Keys, from: Option<Revision>, within_ms: u64) -> StoreResult<Events>;
+    /// Renews leases. Returns the remaining TTL of each in seconds, measured from the time of the call; 0 for an
+    /// expired lease.
+    async fn renew(leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError>;
+    /// Returns the next part of a backup, or `None` at the end. `next` is the backup ID and the number of parts
+    /// received so far; without it, the server starts a new backup. A client that pauses for a minute or loses a part
+    /// must start over.
+    async fn backup(next: Option<(u64, u64)>) -> Result<Option<BackupPart>, NodeError>;
+    /// Returns the remaining and granted TTL of a lease in seconds, or `None` if the lease does not exist.
+    async fn remaining(lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError>;
+    /// Returns the server's address for etcd clients, or `None` if it does not serve them.
     async fn etcd_address() -> Option<String>;
-    /// Migrates a cluster of an earlier version to the store, permanently. Returns whether the migration is complete;
-    /// otherwise it has started.
-    async fn finalize_upgrade() -> Result<bool, Refused>;
-    /// Returns all leases and their granted seconds.
-    async fn leases() -> Result<Vec<(LeaseId, i64)>, Refused>;
+    /// Irreversibly migrates a cluster from an earlier version to the store. Returns true if the migration is complete,
+    /// and false if it is still in progress.
+    async fn finalize_upgrade() -> Result<bool, NodeError>;
+    /// Returns all leases with their granted TTL in seconds.
+    async fn leases() -> Result<Vec<(LeaseId, i64)>, NodeError>;
     /// Reads the pairs whose keys start with `prefix` and come after `after`: at most `limit` pairs and about one
-    /// megabyte, but always at least one if there is any.
+    /// megabyte, but at least one pair if any match.
     async fn pairs(
         prefix: Bytes,
         after: Option<Bytes>,
         limit: u32,
         consistency: Consistency,
-    ) -> Result<Pairs, Refused>;
-    /// Returns how many kinds of [`Command`] this server can decode. Later versions add theirs at the end.
+    ) -> Result<Pairs, NodeError>;
+    /// Returns how many [`Command`] variants this server can decode. Later versions only append new variants.
     async fn known_commands() -> u32;
 }
 
@@ -405,7 +412,7 @@ mod tests {
             ("kv-0", &from_1, None),
             ("kv-", &from_0, None),
         ] {
-            assert_eq!(named(name, members), server.map(Server), "{name}");
+            assert_eq!(resolve_server_name(name, members), server.map(Server), "{name}");
         }
     }
 }

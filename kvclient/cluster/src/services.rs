@@ -1,16 +1,16 @@
 //! Service discovery on top of the store. Each address is a key, `services/NAME/ADDRESS`, attached to a lease, so
 //! clients can watch these keys to see addresses appear and disappear.
 
-use kv_store::{Command, Delete, Keys, LeaseId, MOST_OPERATIONS, Operation, Put, Txn};
+use kv_store::{Command, Delete, Keys, LeaseId, MAX_OPERATIONS, Operation, Put, Txn};
 use std::collections::BTreeSet;
 
-const ALL: &str = "services/";
+const KEY_PREFIX: &str = "services/";
 
 /// Validates a service name.
 ///
 /// # Errors
-/// Returns a message if the name is invalid.
-pub fn name(text: &str) -> Result<String, String> {
+/// Returns an error message if the name is invalid.
+pub fn validate_name(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains('/') {
         return Err("invalid service name; it must not be empty or contain a slash".to_owned());
     }
@@ -19,18 +19,18 @@ pub fn name(text: &str) -> Result<String, String> {
 
 /// Returns the key for an address.
 pub fn key(name: &str, address: &str) -> String {
-    format!("{ALL}{name}/{address}")
+    format!("{KEY_PREFIX}{name}/{address}")
 }
 
 /// Returns the keys of one service, or of all services.
 pub fn keys(name: Option<&str>) -> Keys {
-    Keys::beginning_with(name.map_or(ALL.to_owned(), |name| key(name, "")).as_bytes())
+    Keys::with_prefix(name.map_or(KEY_PREFIX.to_owned(), |name| key(name, "")).as_bytes())
 }
 
 /// Returns the service name and the address that a key represents.
-pub fn parts(key: &[u8]) -> Option<(String, String)> {
+pub fn parse_key(key: &[u8]) -> Option<(String, String)> {
     let text = String::from_utf8_lossy(key);
-    let (name, address) = text.strip_prefix(ALL)?.split_once('/')?;
+    let (name, address) = text.strip_prefix(KEY_PREFIX)?.split_once('/')?;
     Some((name.to_owned(), address.to_owned()))
 }
 
@@ -42,7 +42,7 @@ pub fn register(name: &str, addresses: &[String], lease: LeaseId) -> Vec<Command
         Operation::Put(Put { key, value, lease: Some(lease), previous: false })
     };
     let txn = |some: &[&String]| Txn { success: some.iter().map(put).collect(), ..Txn::default() };
-    addresses.chunks(MOST_OPERATIONS).map(|some| Command::Do(Operation::Txn(txn(some)))).collect()
+    addresses.chunks(MAX_OPERATIONS).map(|some| Command::Do(Operation::Txn(txn(some)))).collect()
 }
 
 /// Returns the command that deregisters an address.
@@ -52,6 +52,6 @@ pub fn deregister(name: &str, address: &str) -> Command {
 }
 
 /// Returns the error message for an address that is not registered.
-pub fn gone(name: &str, address: &str) -> String {
+pub fn not_registered_message(name: &str, address: &str) -> String {
     format!("{name} is not registered at {address}, or its registration has expired. Register it again")
 }

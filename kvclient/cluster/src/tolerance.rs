@@ -1,45 +1,54 @@
 //! Calculates how many servers can fail before the cluster can no longer write.
 //!
-//! A majority of running servers is not enough. Two servers that reject each other cannot replicate the same entry, and
-//! either of them may have to lead.
+//! It is not enough for a majority of the servers to be running. Two servers that reject each other cannot replicate
+//! the same entry, and either of them may have to become the leader.
 
 use raft_words::Server;
 use std::collections::BTreeSet;
 
 /// The healthy servers, and the pairs that reject each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Working {
+pub struct ClusterHealth {
     /// The voters that are running and follow the leader.
     pub up: BTreeSet<Server>,
     /// Pairs in which at least one server rejects the other.
     pub conflicts: BTreeSet<(Server, Server)>,
 }
 
-impl Working {
-    /// Returns how many servers can fail, in any combination, so that the rest can still write. None if the cluster
-    /// cannot write now. `voters` is the total number of voters.
+impl ClusterHealth {
+    /// Returns how many servers can fail, in any combination, while the rest can still accept writes. `None` if the
+    /// cluster already cannot accept writes. `voters` is the total number of voters.
     pub fn tolerance(&self, voters: usize) -> Option<usize> {
         let majority = voters / 2 + 1;
-        (0..voters).take_while(|failures| self.remains_after(&self.up, *failures, Server(0), majority)).last()
+        (0..voters)
+            .take_while(|failures| self.survives_failures(&self.up, *failures, Server(0), majority))
+            .last()
     }
 
-    /// Returns whether a quorum of servers that accept each other remains without these servers.
+    /// Returns whether, without the given servers, a quorum of servers that accept each other remains.
     pub fn can_write_without(&self, gone: &BTreeSet<Server>, voters: usize) -> bool {
         self.has_quorum(&self.up - gone, voters / 2 + 1)
     }
 
     /// Returns whether a quorum remains after any combination of `failures` further failures. Servers fail in ID order,
     /// after `last`, so each combination is checked once.
-    fn remains_after(&self, up: &BTreeSet<Server>, failures: usize, last: Server, majority: usize) -> bool {
+    fn survives_failures(
+        &self,
+        up: &BTreeSet<Server>,
+        failures: usize,
+        last: Server,
+        majority: usize,
+    ) -> bool {
         let Some(more) = failures.checked_sub(1) else { return self.has_quorum(up.clone(), majority) };
         up.len() >= majority
             && up.iter().filter(|gone| **gone > last).all(|gone| {
                 let left = up.iter().filter(|server| *server != gone).copied().collect();
-                self.remains_after(&left, more, *gone, majority)
+                self.survives_failures(&left, more, *gone, majority)
             })
     }
 
-    /// Returns whether enough of these servers accept each other. Of two that do not, only one counts.
+    /// Returns whether these servers contain a majority that accept each other. If two servers reject each other, only
+    /// one of them counts.
     fn has_quorum(&self, up: BTreeSet<Server>, majority: usize) -> bool {
         if up.len() < majority {
             return false;
@@ -63,7 +72,7 @@ mod tests {
     fn tolerance(up: &[u8], conflicts: &[(u8, u8)], voters: usize) -> Option<usize> {
         let up = up.iter().copied().map(Server).collect();
         let conflicts = conflicts.iter().map(|(one, other)| (Server(*one), Server(*other))).collect();
-        Working { up, conflicts }.tolerance(voters)
+        ClusterHealth { up, conflicts }.tolerance(voters)
     }
 
     #[test]
@@ -76,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_reject_each_other_form_no_quorum() {
+    fn conflicting_servers_cannot_form_a_quorum() {
         // If s3 fails, the remaining two reject each other.
         assert_eq!(tolerance(&[1, 2, 3], &[(1, 2)], 3), Some(0));
         assert_eq!(tolerance(&[1, 2], &[(1, 2)], 3), None);

@@ -1,22 +1,22 @@
 //! `kv backup`: writes the complete state of the store at one revision to a file.
 
 use crate::Failure;
-use crate::ask::Asking;
 use crate::output::Output;
+use crate::requester::Requester;
 use kv_cluster::backup::Writer;
 use kv_cluster::protocol::BackupPart;
-use kv_cluster::{NodeClient, reason};
+use kv_cluster::{NodeClient, describe_rpc_error};
 use labrpc::context;
 use std::io;
 use std::path::Path;
 
-pub(crate) async fn backup(asking: &Asking, file: &Path) -> Result<(), Failure> {
+pub(crate) async fn backup(asking: &Requester, file: &Path) -> Result<(), Failure> {
     let mut last = Failure::Cluster("no server address given".to_owned());
     for (address, node) in asking.cluster.nodes() {
         let named = |why| Failure::Cluster(format!("{address}: {why}"));
-        // A backup cannot continue on another server once data has been written to a pipe, so write nothing before the
-        // first part has arrived.
-        let first = match next(node, None).await {
+        // Once data has been written to a pipe, the backup cannot be retried on another server, so write nothing until
+        // the first part has arrived.
+        let first = match next_part(node, None).await {
             Ok(first) => first,
             Err(why) => {
                 last = named(why);
@@ -31,39 +31,39 @@ pub(crate) async fn backup(asking: &Asking, file: &Path) -> Result<(), Failure> 
                 eprintln!("backed up revision {revision} to {name}");
                 return Ok(());
             }
-            Err(Stopped::Write(why)) => return Err(out.failed(&why)),
-            Err(Stopped::Server(why)) if out.is_file() => last = named(why),
-            Err(Stopped::Server(why)) => return Err(named(format!("{why}; the backup is incomplete"))),
+            Err(BackupError::Write(why)) => return Err(out.write_error(&why)),
+            Err(BackupError::Server(why)) if out.is_file() => last = named(why),
+            Err(BackupError::Server(why)) => return Err(named(format!("{why}; the backup is incomplete"))),
         }
     }
     Err(last)
 }
 
 /// Why a backup failed.
-enum Stopped {
+enum BackupError {
     Server(String),
     Write(io::Error),
 }
 
-impl From<io::Error> for Stopped {
-    fn from(why: io::Error) -> Stopped {
-        Stopped::Write(why)
+impl From<io::Error> for BackupError {
+    fn from(why: io::Error) -> BackupError {
+        BackupError::Write(why)
     }
 }
 
-async fn next(node: &NodeClient, had: Option<(u64, u64)>) -> Result<Option<BackupPart>, String> {
-    let told = node.backup(context(), had).await.map_err(|why| reason(&why))?;
+async fn next_part(node: &NodeClient, had: Option<(u64, u64)>) -> Result<Option<BackupPart>, String> {
+    let told = node.backup(context(), had).await.map_err(|why| describe_rpc_error(&why))?;
     told.map_err(|why| why.to_string())
 }
 
 /// Writes the backup that starts with the given part. Returns its revision.
-async fn fetch(node: &NodeClient, first: Option<BackupPart>, out: &mut Output) -> Result<i64, Stopped> {
+async fn fetch(node: &NodeClient, first: Option<BackupPart>, out: &mut Output) -> Result<i64, BackupError> {
     let mut writer = Writer::begin(out)?;
     let (mut part, mut had, mut of) = (first, 0, 0);
     while let Some(BackupPart { number, revision, bytes }) = part {
         (had, of) = (had + 1, revision);
         writer.push(&bytes)?;
-        part = next(node, Some((number, had))).await.map_err(Stopped::Server)?;
+        part = next_part(node, Some((number, had))).await.map_err(BackupError::Server)?;
     }
     writer.finish()?;
     Ok(of)

@@ -2,10 +2,10 @@
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use kv_store::Bytes;
-use kvclient::protocol::MOST_BYTES;
+use kvclient::protocol::MAX_OPERATION_BYTES;
 
-/// Parses an argument without changes, even if it is not UTF-8.
-pub(crate) fn bytes() -> impl TypedValueParser<Value = Bytes> {
+/// Parses an argument as raw bytes, even if it is not UTF-8.
+pub(crate) fn bytes_parser() -> impl TypedValueParser<Value = Bytes> {
     OsStringValueParser::new().map(|argument| Bytes::from(argument.into_encoded_bytes()))
 }
 
@@ -15,9 +15,9 @@ pub(crate) fn quoted(key: &[u8]) -> String {
         .map_or_else(|_| format!("\"{}\"", key.escape_ascii()), |text| format!("{text:?}"))
 }
 
-/// Returns the key and value if clients without revisions can write them: non-empty text of up to one megabyte. Such
+/// Returns the key and value if the session-based client can write them: non-empty text of up to one megabyte. Such
 /// writes are preferred because they can be retried safely.
-pub(crate) fn plain<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(&'a str, &'a str)> {
-    let fits = !value.is_empty() && key.len() + value.len() <= MOST_BYTES;
+pub(crate) fn as_text_pair<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(&'a str, &'a str)> {
+    let fits = !value.is_empty() && key.len() + value.len() <= MAX_OPERATION_BYTES;
     Some((std::str::from_utf8(key).ok()?, std::str::from_utf8(value).ok()?)).filter(|_| fits)
 }

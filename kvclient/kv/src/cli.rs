@@ -1,8 +1,8 @@
 //! The command-line interface.
 
-use crate::ask::{Asking, RESPONSE_TIMEOUT};
-use crate::bytes::bytes;
+use crate::bytes::bytes_parser;
 use crate::keys::Value;
+use crate::requester::{RESPONSE_TIMEOUT, Requester};
 use crate::service::ServiceCommand;
 use crate::store::KeySelection;
 use crate::{
@@ -19,7 +19,7 @@ const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example 
      could not execute the command.";
 
 /// The default timeout.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Read and write the keys of a cluster.
 #[derive(Parser)]
@@ -40,8 +40,8 @@ pub(crate) struct Arguments {
     /// leadership (no limit by default; `0s` tries once).
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
-    /// Read consistency: `strong` is linearizable, `leader` may be stale for a moment after a leader change, `stale`
-    /// reads the data of any server.
+    /// Read consistency: `strong` is linearizable, `leader` may be briefly stale after a leader change, `stale` reads
+    /// any server's local data.
     #[arg(long, global = true, value_name = "LEVEL", default_value = "strong")]
     consistency: Consistency,
     #[command(subcommand)]
@@ -54,20 +54,20 @@ enum Command {
     #[command(override_usage = "kv put <KEY> <VALUE|--file FILE>")]
     Put {
         /// The key.
-        #[arg(value_parser = bytes())]
+        #[arg(value_parser = bytes_parser())]
         key: Bytes,
         #[command(flatten)]
         value: Value,
-        /// Delete the key when this lease ends.
-        #[arg(long, value_parser = kv_cluster::json::lease, allow_hyphen_values = true)]
+        /// Delete the key when this lease expires or is revoked.
+        #[arg(long, value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
         lease: Option<i64>,
     },
     /// Print the value of a key.
     Get {
         /// The key.
-        #[arg(value_parser = bytes())]
+        #[arg(value_parser = bytes_parser())]
         key: Bytes,
-        /// Print JSON, including how the value was read.
+        /// Print JSON, including the consistency of the read.
         #[arg(long)]
         json: bool,
         /// Print the value unchanged and without a trailing newline, even to a terminal.
@@ -86,7 +86,7 @@ enum Command {
     #[command(override_usage = "kv append <KEY> <VALUE|--file FILE>")]
     Append {
         /// The key.
-        #[arg(value_parser = bytes())]
+        #[arg(value_parser = bytes_parser())]
         key: Bytes,
         #[command(flatten)]
         value: Value,
@@ -94,19 +94,19 @@ enum Command {
     /// Set a key only if it has the expected value (compare-and-swap). An empty FROM means that the key must not exist.
     Cas {
         /// The key.
-        #[arg(value_parser = bytes())]
+        #[arg(value_parser = bytes_parser())]
         key: Bytes,
         /// The expected value.
-        #[arg(allow_negative_numbers = true, value_parser = bytes())]
+        #[arg(allow_negative_numbers = true, value_parser = bytes_parser())]
         from: Bytes,
         /// The new value.
-        #[arg(allow_negative_numbers = true, value_parser = bytes())]
+        #[arg(allow_negative_numbers = true, value_parser = bytes_parser())]
         to: Bytes,
     },
     /// List keys and their values.
     List {
         /// Only include keys with this prefix.
-        #[arg(default_value = "", value_parser = bytes())]
+        #[arg(default_value = "", value_parser = bytes_parser())]
         prefix: Bytes,
         /// Print one JSON object per line.
         #[arg(long)]
@@ -117,7 +117,7 @@ enum Command {
         /// The output file. Defaults to standard output, which `-` also selects.
         file: Option<PathBuf>,
         /// Only include keys with this prefix.
-        #[arg(long, default_value = "", value_parser = bytes())]
+        #[arg(long, default_value = "", value_parser = bytes_parser())]
         prefix: Bytes,
     },
     /// Back up the whole store to a file, as of one revision, including leases and history. `kvserver restore` creates
@@ -146,7 +146,7 @@ enum Command {
         /// The transaction as JSON; `-` reads it from standard input.
         json: String,
     },
-    /// Print every change of a key, or of all keys with a prefix.
+    /// Print every change to a key, or to all keys with a prefix.
     Watch {
         #[command(flatten)]
         which: KeySelection,
@@ -168,12 +168,12 @@ enum Command {
         /// Time until others can take the lock if this machine fails.
         #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = clap::value_parser!(u32).range(3..))]
         ttl: u32,
-        /// The command to run. Its environment variable KV_LOCK_REVISION contains a number that increases with each
-        /// holder. Without a command, hold the lock until Ctrl-C.
+        /// The command to run. It receives KV_LOCK_REVISION, a fencing token that increases with each holder. Without a
+        /// command, hold the lock until Ctrl-C.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
-    /// Run for leadership, then lead until Ctrl-C. Without a value, print the current leader.
+    /// Campaign for leadership, then hold it until Ctrl-C. Without a value, print the current leader.
     Elect {
         /// Name of the election.
         name: String,
@@ -195,12 +195,12 @@ enum Command {
     /// Manage the servers of the cluster.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Discard old revisions, which frees the space of deleted and replaced values.
+    /// Discard old revisions to free the space used by deleted and overwritten values.
     Compact {
         /// Oldest revision to keep. Defaults to the current one.
         revision: Option<i64>,
     },
-    /// Take a snapshot on one server now, which shortens its log.
+    /// Take a snapshot on one server now, which compacts its log.
     Snapshot,
     /// Run a load test and report throughput and latency.
     Load(load::Load),
@@ -215,7 +215,7 @@ enum Command {
         #[arg(value_name = "DIR")]
         folder: PathBuf,
     },
-    /// Create and renew the certificates of a cluster with TLS.
+    /// Create and renew a cluster's TLS certificates.
     #[command(subcommand)]
     Tls(TlsCommand),
 }
@@ -231,13 +231,13 @@ enum LeaseCommand {
     /// Renew a lease once.
     Renew {
         /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::lease, allow_hyphen_values = true)]
+        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
         lease: i64,
     },
     /// Keep renewing a lease until Ctrl-C.
     KeepAlive {
         /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::lease, allow_hyphen_values = true)]
+        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
         lease: i64,
     },
     /// List all leases with their TTL.
@@ -249,13 +249,13 @@ enum LeaseCommand {
     /// Revoke a lease and delete its keys.
     Revoke {
         /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::lease, allow_hyphen_values = true)]
+        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
         lease: i64,
     },
-    /// Show the remaining time of a lease.
+    /// Show the remaining TTL of a lease.
     Show {
         /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::lease, allow_hyphen_values = true)]
+        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
         lease: i64,
     },
 }
@@ -287,12 +287,12 @@ enum ClusterCommand {
     MayStop {
         /// The server, for example s2.
         server: String,
-        /// Wait until it can be stopped, for up to --timeout.
+        /// Wait until the server can be stopped, for up to --timeout.
         #[arg(long)]
         wait: bool,
     },
-    /// Create a new cluster although some of its initial members do not respond. By default, the others wait for them,
-    /// because a missing server may have data.
+    /// Create a new cluster even though some of its initial members are not responding. By default, the others wait for
+    /// them, because a missing server may have data.
     Bootstrap {
         /// All missing servers, for example s1,s4.
         #[arg(long, required = true, value_delimiter = ',')]
@@ -301,7 +301,7 @@ enum ClusterCommand {
     /// Finish an upgrade once all servers run this version. The cluster gains revisions, transactions, watches and
     /// leases, and cannot be downgraded afterwards.
     FinalizeUpgrade,
-    /// Transfer leadership, for example before maintenance. Writes are briefly delayed, but none fails.
+    /// Transfer leadership, for example before maintenance. Writes are briefly delayed but do not fail.
     Transfer {
         /// The new leader, for example s2. Defaults to the most up-to-date server.
         server: Option<String>,
@@ -328,7 +328,7 @@ enum TlsCommand {
     /// Renew certificates for another ten years, with the same keys and certificate authority. The old ones remain
     /// valid.
     Renew {
-        /// Directory with the files.
+        /// Directory containing the certificates.
         #[arg(value_name = "DIR")]
         folder: PathBuf,
         /// Servers to renew, by default all. Host names and addresses after `=` replace the old ones.
@@ -360,18 +360,18 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let folder = tls.or_else(|| env::var_os("KV_TLS").map(PathBuf::from));
     let tls = folder.map(|folder| tls::open(&folder)).transpose()?;
-    let mut patience = timeout.unwrap_or(TIMEOUT);
+    let mut patience = timeout.unwrap_or(DEFAULT_TIMEOUT);
     if matches!(command, Command::Lock { .. } | Command::Elect { value: Some(_), .. }) {
         // The timeout limits how long to wait for the lock, not for the servers.
         patience = patience.max(RESPONSE_TIMEOUT);
     }
-    let asking = Asking::new(servers::find(servers)?, name, tls, patience);
+    let asking = Requester::new(servers::find(servers)?, name, tls, patience);
     let turn = |name, seconds| lock::LockRequest { name, seconds, patience: timeout };
     let shows_why = matches!(command, Command::Status { .. });
     let done = match command {
         Command::Put { key, value, lease } => keys::put(&asking, key, value, lease).await,
         Command::Get { key, json, raw, rev: Some(revision) } => {
-            keys::get_at(&asking, key, revision, keys::Shown::new(json, raw)).await
+            keys::get_at(&asking, key, revision, keys::OutputFormat::new(json, raw)).await
         }
         Command::Txn { json } => store::txn(&asking, json).await,
         Command::Watch { which, rev, json } => store::watch(&asking, &which, rev, json).await,
@@ -400,7 +400,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Command::Elect { name, value: None, .. } => lock::leader(&asking, &name).await,
         Command::Get { key, json, raw, rev: None } => {
-            keys::get(&asking, key, consistency, keys::Shown::new(json, raw)).await
+            keys::get(&asking, key, consistency, keys::OutputFormat::new(json, raw)).await
         }
         Command::Compact { revision } => store::compact(&asking, revision).await,
         Command::Delete { which } if which.prefix => store::delete_all(&asking, &which).await,
@@ -416,20 +416,22 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Status { json } => status::main(&asking, json).await,
         Command::Cluster(of) => match of {
             ClusterCommand::Join { server, address, instead_of } => {
-                let gone = asking.servers(instead_of.as_slice()).await?.first().copied();
-                cluster::join(&asking, asking.server(&server).await?, address, gone).await
+                let gone = asking.resolve_servers(instead_of.as_slice()).await?.first().copied();
+                cluster::join(&asking, asking.resolve_server(&server).await?, address, gone).await
             }
-            ClusterCommand::Leave { server } => cluster::leave(&asking, asking.server(&server).await?).await,
+            ClusterCommand::Leave { server } => {
+                cluster::leave(&asking, asking.resolve_server(&server).await?).await
+            }
             ClusterCommand::Peers { json } => cluster::peers(&asking, json).await,
             ClusterCommand::MayStop { server, wait } => {
-                cluster::may_stop(&asking, asking.server(&server).await?, wait).await
+                cluster::may_stop(&asking, asking.resolve_server(&server).await?, wait).await
             }
             ClusterCommand::Bootstrap { without } => {
-                cluster::bootstrap(&asking, asking.servers(&without).await?).await
+                cluster::bootstrap(&asking, asking.resolve_servers(&without).await?).await
             }
             ClusterCommand::FinalizeUpgrade => cluster::finalize_upgrade(&asking).await,
             ClusterCommand::Transfer { server } => {
-                let to = asking.servers(server.as_slice()).await?.first().copied();
+                let to = asking.resolve_servers(server.as_slice()).await?.first().copied();
                 cluster::transfer(&asking, to).await
             }
         },

@@ -1,10 +1,10 @@
 //! `kv cluster`: membership, leadership, and whether a server can be stopped.
 
 use crate::Failure;
-use crate::ask::Asking;
-use crate::show::{harmless, json, print, table};
-use kv_cluster::protocol::{Member, NodeStatus, Refused};
-use kv_cluster::{Cluster, NodeClient, reason};
+use crate::requester::Requester;
+use crate::show::{escape_line, json, print, table};
+use kv_cluster::protocol::{Member, NodeError, NodeStatus};
+use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use labrpc::context;
 use raft_words::{Role, Server};
 use std::cell::Cell;
@@ -19,31 +19,32 @@ const MAX_LAG: u64 = 1_000;
 /// Interval between attempts while an operation is in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(crate) async fn transfer(asking: &Asking, to: Option<Server>) -> Result<(), Failure> {
+pub(crate) async fn transfer(asking: &Requester, to: Option<Server>) -> Result<(), Failure> {
     let leader = asking.ask(async |node| node.transfer(context(), to).await).await?;
     print(&format!("{leader} is now the leader\n"))
 }
 
 pub(crate) async fn join(
-    asking: &Asking,
+    asking: &Requester,
     server: Server,
     address: Option<String>,
     instead_of: Option<Server>,
 ) -> Result<(), Failure> {
-    change(asking, async |node| node.join(context(), server, address.clone(), instead_of).await).await?;
+    change_membership(asking, async |node| node.join(context(), server, address.clone(), instead_of).await)
+        .await?;
     match instead_of {
         Some(gone) => print(&format!("added {server} and removed {gone}\n")),
         None => print(&format!("added {server}\n")),
     }
 }
 
-pub(crate) async fn leave(asking: &Asking, server: Server) -> Result<(), Failure> {
-    change(asking, async |node| node.leave(context(), server).await).await?;
+pub(crate) async fn leave(asking: &Requester, server: Server) -> Result<(), Failure> {
+    change_membership(asking, async |node| node.leave(context(), server).await).await?;
     print(&format!("removed {server}. Stop it and delete its data\n"))
 }
 
-/// Migrates a cluster of an earlier version to the store.
-pub(crate) async fn finalize_upgrade(asking: &Asking) -> Result<(), Failure> {
+/// Migrates a cluster from an earlier version to the store.
+pub(crate) async fn finalize_upgrade(asking: &Requester) -> Result<(), Failure> {
     let end = Instant::now() + asking.timeout;
     while !asking.ask(async |node| node.finalize_upgrade(context()).await).await? {
         if Instant::now() >= end {
@@ -55,26 +56,26 @@ pub(crate) async fn finalize_upgrade(asking: &Asking) -> Result<(), Failure> {
     print("upgrade finished. The cluster can no longer be downgraded\n")
 }
 
-/// Creates a cluster although its other servers have never responded.
-pub(crate) async fn bootstrap(asking: &Asking, without: Vec<Server>) -> Result<(), Failure> {
+/// Creates a cluster even though some of its servers have never responded.
+pub(crate) async fn bootstrap(asking: &Requester, without: Vec<Server>) -> Result<(), Failure> {
     asking.ask(async |node| node.bootstrap(context(), without.clone()).await).await?;
     print("cluster created\n")
 }
 
-/// Repeats a membership change until it is complete. A new server may need a long time to receive all data; the leader
+/// Retries a membership change until it is complete. A new server may need a long time to receive all data; the leader
 /// aborts the change if there is no progress.
-async fn change(
-    asking: &Asking,
-    question: impl AsyncFn(&NodeClient) -> Result<Result<(), Refused>, RpcError>,
+async fn change_membership(
+    asking: &Requester,
+    question: impl AsyncFn(&NodeClient) -> Result<Result<(), NodeError>, RpcError>,
 ) -> Result<(), Failure> {
     // Whether a leader may have started the change.
     let perhaps = Cell::new(false);
     loop {
         let asked = asking.ask(async |node| match question(node).await {
             Ok(Ok(())) => Ok(Ok(false)),
-            Ok(Err(Refused::UnderWay)) => Ok(Ok(true)),
+            Ok(Err(NodeError::UnderWay)) => Ok(Ok(true)),
             Ok(Err(why)) => {
-                perhaps.set(perhaps.get() || why == Refused::Unknown);
+                perhaps.set(perhaps.get() || why == NodeError::Unknown);
                 Ok(Err(why))
             }
             Err(why) => {
@@ -98,8 +99,8 @@ async fn change(
     }
 }
 
-pub(crate) async fn peers(asking: &Asking, as_json: bool) -> Result<(), Failure> {
-    let status = leader(asking).await?;
+pub(crate) async fn peers(asking: &Requester, as_json: bool) -> Result<(), Failure> {
+    let status = leader_status(asking).await?;
     if as_json {
         return json(&status.members);
     }
@@ -117,21 +118,21 @@ pub(crate) async fn peers(asking: &Asking, as_json: bool) -> Result<(), Failure>
             role.to_owned(),
             lag.unwrap_or_else(|| "unknown".to_owned()),
             heard.unwrap_or_else(|| "never".to_owned()),
-            harmless(&member.address),
+            escape_line(&member.address),
         ]
     };
     print(&table(&std::iter::once(titles).chain(status.members.iter().map(row)).collect::<Vec<_>>()))
 }
 
-pub(crate) async fn may_stop(asking: &Asking, server: Server, wait: bool) -> Result<(), Failure> {
+pub(crate) async fn may_stop(asking: &Requester, server: Server, wait: bool) -> Result<(), Failure> {
     let end = Instant::now() + asking.timeout;
     loop {
         let asked = asking.cluster.request(async |node| node.may_stop(context(), server).await).await;
         let why = match asked {
             Ok(Ok(why)) => why,
-            Ok(Err(wrong @ Refused::Invalid(_))) => return Err(Failure::Usage(wrong.to_string())),
+            Ok(Err(wrong @ NodeError::Invalid(_))) => return Err(Failure::Usage(wrong.to_string())),
             // There is no leader yet, or it runs an earlier version without this call.
-            _ => why_not(&leader(asking).await?, server)?,
+            _ => reason_not_to_stop(&leader_status(asking).await?, server)?,
         };
         match why {
             None => return print(&format!("yes: the other servers keep a quorum without {server}\n")),
@@ -141,8 +142,8 @@ pub(crate) async fn may_stop(asking: &Asking, server: Server, wait: bool) -> Res
     }
 }
 
-/// Returns why the cluster would lose its quorum without that server, as seen by the leader.
-fn why_not(leader: &NodeStatus, server: Server) -> Result<Option<String>, Failure> {
+/// Returns why the cluster would lose its quorum without `server`, according to the leader, or `None` if it would not.
+fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<String>, Failure> {
     let Some(stopped) = leader.members.iter().find(|member| member.server == server) else {
         return Err(Failure::Usage(format!("{server} is not a member of this cluster")));
     };
@@ -158,7 +159,7 @@ fn why_not(leader: &NodeStatus, server: Server) -> Result<Option<String>, Failur
         match member.heard_ms {
             Some(ms) if ms < HEARTBEAT_TIMEOUT_MS && lag <= MAX_LAG => None,
             Some(ms) if ms < HEARTBEAT_TIMEOUT_MS => Some(format!("{} lags by {lag} entries", member.server)),
-            _ => Some(format!("{} does not respond", member.server)),
+            _ => Some(format!("{} is not responding", member.server)),
         }
     };
     let all = voters.clone().count();
@@ -175,7 +176,7 @@ fn why_not(leader: &NodeStatus, server: Server) -> Result<Option<String>, Failur
 }
 
 /// Returns the leader's status, which includes its view of all servers.
-async fn leader(asking: &Asking) -> Result<NodeStatus, Failure> {
+async fn leader_status(asking: &Requester) -> Result<NodeStatus, Failure> {
     asking
         .ask(async |node| {
             let status = node.status(context()).await?;
@@ -183,15 +184,16 @@ async fn leader(asking: &Asking) -> Result<NodeStatus, Failure> {
                 return Ok(Ok(status));
             }
             let known = status.members.into_iter().find(|member| Some(member.server) == status.leader);
-            let Some(known) = known else { return Ok(Err(Refused::NoLeader)) };
+            let Some(known) = known else { return Ok(Err(NodeError::NoLeader)) };
             let alone = Cluster::new(vec![known.address], asking.options.clone());
             let (_, node) = &alone.nodes()[0];
             match node.status(context()).await {
                 Ok(status) if status.role == Role::Leader => Ok(Ok(status)),
-                Ok(_) => Ok(Err(Refused::NoLeader)),
-                Err(why) => {
-                    Ok(Err(Refused::Invalid(format!("the leader does not respond: {}", reason(&why)))))
-                }
+                Ok(_) => Ok(Err(NodeError::NoLeader)),
+                Err(why) => Ok(Err(NodeError::Invalid(format!(
+                    "the leader is not responding: {}",
+                    describe_rpc_error(&why)
+                )))),
             }
         })
         .await

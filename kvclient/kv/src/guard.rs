@@ -1,16 +1,16 @@
-//! Runs a command and ensures that every process that it starts, directly or indirectly, ends with the lease.
+//! Runs a command and ensures that every process it starts, directly or indirectly, is terminated when the lease ends.
 //!
 //! ```text
 //! kv lock ──orders──▶ guard ──▶ the command ──▶ its child processes
 //! ```
 //!
-//! The guard is a second process of this program. Orphaned descendants become its children, so it can find them all. It
-//! terminates them when `kv` orders it to, when `kv` has exited, and when `kv` has not renewed the lease in time. If
-//! the guard is killed, `kv` terminates them.
+//! The guard is a second instance of this program. It adopts orphaned descendants, so it can find them all. It
+//! terminates them when `kv` tells it to, when `kv` exits, or when `kv` fails to renew the lease in time. If the guard
+//! is killed, `kv` terminates them itself.
 //!
 //! Decision: the command stays in the process group of `kv`, so an interactive command keeps its terminal, Ctrl-C and
-//! Ctrl-Z. Only the guard has its own session, so that it survives a signal to the whole group. Rejected: a separate
-//! process group or session for the command and signals to that, because shells and daemons leave it.
+//! Ctrl-Z. Only the guard has its own session, so that it survives a signal to the whole group. Rejected: signalling a
+//! separate process group or session for the command, because shells and daemons leave the group.
 
 use crate::signals::{self, stat};
 use crate::terminal::Terminal;
@@ -33,20 +33,20 @@ use tokio::sync::watch;
 
 /// The name under which this program runs as a guard. Its command line contains neither `kv` nor the command, so
 /// killing those by name does not kill the guard.
-const NAME: &str = "lock-guard";
+const GUARD_NAME: &str = "lock-guard";
 /// Grace period for terminating processes while the lock is still held.
-const GRACE_HELD: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// Interval between checks for processes that have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Added to the signal number in the exit code of a killed command, as shells do.
 const SIGNAL_EXIT_CODE: i32 = 128;
 
-/// The orders from `kv` to the guard, one JSON object per line.
+/// Messages from `kv` to the guard, one JSON object per line.
 #[derive(Serialize, Deserialize)]
-enum Order {
-    /// Run this command. Always the first order. If the lock is lost, its processes have `grace` to exit.
+enum GuardMessage {
+    /// Run this command. Always the first message. If the lock is lost, the command's processes have `grace` to exit.
     Run { command: Vec<String>, grace: Duration },
-    /// The lease was renewed. Unless this order is repeated within the given time, the lock is lost.
+    /// The lease was renewed. Unless this message is repeated within the given time, the lock is lost.
     Renewed(Duration),
     /// Terminate the command: `kv` is stopping, but still holds the lock.
     End,
@@ -71,12 +71,12 @@ impl Running {
     ) -> io::Result<Running> {
         // If the guard is killed, its descendants become children of this process.
         set_child_subreaper(true)?;
-        let terminal = Terminal::note();
+        let terminal = Terminal::save();
         let (reader, orders) = io::pipe()?;
         fcntl_setfd(&reader, FdFlags::empty())?;
-        // The program file may have been replaced by another version.
+        // The executable on disk may have been replaced by another version.
         let mut guard = Command::new("/proc/self/exe");
-        guard.arg0(NAME).arg(reader.as_raw_fd().to_string());
+        guard.arg0(GUARD_NAME).arg(reader.as_raw_fd().to_string());
         let mut guard = guard.envs(environment.iter().map(|(name, value)| (name, value))).spawn()?;
         drop(reader);
         let (tell, ended) = watch::channel(None);
@@ -85,32 +85,32 @@ impl Running {
             let code = status.as_ref().ok().and_then(|status| status.code()).unwrap_or_else(|| {
                 eprintln!("the guard process was killed, so the command is terminated");
                 let mut children = Children::default();
-                children.end(grace);
+                children.terminate(grace);
                 status.ok().and_then(|status| status.signal()).map_or(1, |signal| SIGNAL_EXIT_CODE + signal)
             });
             tell.send_replace(Some(code));
         });
         let running = Running { orders: Some(orders), waiter: Some(waiter), ended, terminal };
-        running.order(&Order::Run { command: command.to_vec(), grace });
+        running.send_to_guard(&GuardMessage::Run { command: command.to_vec(), grace });
         Ok(running)
     }
 
-    fn order(&self, order: &Order) {
+    fn send_to_guard(&self, order: &GuardMessage) {
         let line = serde_json::to_string(order).expect("orders are always serializable") + "\n";
         if let Some(mut orders) = self.orders.as_ref() {
-            // A guard that has exited needs no orders.
+            // The write fails if the guard has exited, which is harmless.
             let _ = orders.write_all(line.as_bytes());
         }
     }
 
-    /// Extends the time after which the command is terminated.
+    /// Postpones the deadline at which the command is terminated.
     pub(crate) fn renewed(&self, left: Duration) {
-        self.order(&Order::Renewed(left));
+        self.send_to_guard(&GuardMessage::Renewed(left));
     }
 
     /// Terminates the command, and kills it after a grace period.
     pub(crate) fn end(&self) {
-        self.order(&Order::End);
+        self.send_to_guard(&GuardMessage::End);
     }
 
     /// Waits until the command and all its processes have exited. Returns its exit code.
@@ -127,7 +127,8 @@ impl Drop for Running {
         if let Some(waiter) = self.waiter.take() {
             let _ = waiter.join();
         }
-        // As shells do. A command that exits normally may have changed the settings on purpose.
+        // Restore the terminal only if the command was killed, as shells do. A command that exits normally may have
+        // changed the settings on purpose.
         let killed = self.ended.borrow().is_none_or(|code| code > SIGNAL_EXIT_CODE);
         if let Some(terminal) = self.terminal.as_ref().filter(|_| killed) {
             terminal.restore();
@@ -138,7 +139,7 @@ impl Drop for Running {
 /// Runs as a guard if this process was started as one. Returns when all its processes have exited.
 pub(crate) fn main() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
-    if arguments.next()? != NAME {
+    if arguments.next()? != GUARD_NAME {
         return None;
     }
     let orders = arguments.next()?.to_str()?.parse().ok()?;
@@ -151,27 +152,27 @@ pub(crate) fn main() -> Option<ExitCode> {
     })
 }
 
-/// Runs the command in the first order. Returns its exit code.
+/// Runs the command given in the first message. Returns its exit code.
 fn guard(orders: RawFd) -> Result<i32, String> {
     signals::survive_signals().map_err(|why| format!("cannot handle signals: {why}"))?;
     let opened = File::open(format!("/proc/self/fd/{orders}"));
     let orders = opened.and_then(|opened| Ok(close(orders).map(|()| opened)?));
     let orders = listen(orders.map_err(|why| format!("cannot read orders from `kv`: {why}"))?);
     set_child_subreaper(true).map_err(|why| format!("cannot adopt the processes of the command: {why}"))?;
-    let Ok(Order::Run { command, grace }) = orders.recv() else { return Ok(1) };
+    let Ok(GuardMessage::Run { command, grace }) = orders.recv() else { return Ok(1) };
     let (program, arguments) = command.split_first().ok_or("the command is empty")?;
     let started = Command::new(program).args(arguments).spawn();
     let main = started.map_err(|why| format!("cannot run `{}`: {why}", program.escape_debug()))?.id();
     let mut children = Children { main: Some(Pid::from_raw(main as i32)), code: None };
-    // Called after the command has started, so that it stays in the session of `kv`. This fails only for a process
-    // group leader, which the guard never is.
+    // Called after the command has started, so that the command stays in the session of `kv`. This fails only for a
+    // process group leader, which the guard never is.
     let _ = setsid();
     supervise(&mut children, &orders, grace);
     Ok(children.code.unwrap_or(1))
 }
 
-/// Forwards the orders from `kv`. The channel closes when `kv` exits.
-fn listen(orders: File) -> Receiver<Order> {
+/// Forwards messages from `kv` to a channel, which closes when `kv` exits.
+fn listen(orders: File) -> Receiver<GuardMessage> {
     let (tell, told) = channel();
     spawn(move || {
         for line in BufReader::new(orders).lines().map_while(Result::ok) {
@@ -186,18 +187,18 @@ fn listen(orders: File) -> Receiver<Order> {
 
 /// Returns when all descendants have exited, either on their own or because the command has finished or the lock was
 /// lost.
-fn supervise(children: &mut Children, orders: &Receiver<Order>, grace_lost: Duration) {
+fn supervise(children: &mut Children, orders: &Receiver<GuardMessage>, grace_lost: Duration) {
     let (mut lost_at, mut kill_at) = (None, None);
-    while children.any_left() && kill_at.is_none_or(|at| Instant::now() < at) {
-        let mut grace = children.code.map(|_| GRACE_HELD);
+    while children.reap() && kill_at.is_none_or(|at| Instant::now() < at) {
+        let mut grace = children.code.map(|_| SHUTDOWN_GRACE_PERIOD);
         match orders.recv_timeout(POLL_INTERVAL) {
-            Ok(Order::Renewed(left)) => lost_at = Some(Instant::now() + left),
-            Ok(Order::End) => grace = Some(GRACE_HELD),
+            Ok(GuardMessage::Renewed(left)) => lost_at = Some(Instant::now() + left),
+            Ok(GuardMessage::End) => grace = Some(SHUTDOWN_GRACE_PERIOD),
             Err(RecvTimeoutError::Disconnected) => {
                 lost_at = Some(Instant::now());
                 sleep(POLL_INTERVAL);
             }
-            Ok(Order::Run { .. }) | Err(RecvTimeoutError::Timeout) => {}
+            Ok(GuardMessage::Run { .. }) | Err(RecvTimeoutError::Timeout) => {}
         }
         if lost_at.is_some_and(|at| Instant::now() >= at) {
             grace = Some(grace_lost);
@@ -224,7 +225,7 @@ struct Children {
 
 impl Children {
     /// Reaps processes that have exited. Returns whether any are left.
-    fn any_left(&mut self) -> bool {
+    fn reap(&mut self) -> bool {
         loop {
             let (pid, code) = match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
                 Ok(WaitStatus::Exited(pid, code)) => (pid, code),
@@ -240,18 +241,18 @@ impl Children {
     }
 
     /// Terminates all processes, and kills those that are still running after `grace`.
-    fn end(&mut self, grace: Duration) {
+    fn terminate(&mut self, grace: Duration) {
         let kill_at = Instant::now() + grace;
         terminate_all();
-        while self.any_left() && Instant::now() < kill_at {
+        while self.reap() && Instant::now() < kill_at {
             sleep(POLL_INTERVAL);
         }
         self.kill();
     }
 
     fn kill(&mut self) {
-        while self.any_left() {
-            let (reached, refused) = send(Signal::SIGKILL);
+        while self.reap() {
+            let (reached, refused) = signal_all(Signal::SIGKILL);
             if reached == 0 && !refused.is_empty() {
                 let pids: Vec<String> = refused.iter().map(ToString::to_string).collect();
                 eprintln!(
@@ -267,15 +268,15 @@ impl Children {
 
 /// Sends SIGTERM to every descendant.
 fn terminate_all() {
-    send(Signal::SIGTERM);
+    signal_all(Signal::SIGTERM);
     // A stopped process does not handle SIGTERM until it continues.
-    send(Signal::SIGCONT);
+    signal_all(Signal::SIGCONT);
 }
 
-/// Sends a signal to every descendant. Returns how many received it, and those for which permission was denied.
-fn send(signal: Signal) -> (usize, Vec<Pid>) {
+/// Sends a signal to every descendant. Returns how many received it, and the PIDs for which permission was denied.
+fn signal_all(signal: Signal) -> (usize, Vec<Pid>) {
     let (mut reached, mut refused) = (0, Vec::new());
-    for pid in below(Pid::this()) {
+    for pid in descendants(Pid::this()) {
         match kill(pid, signal) {
             Ok(()) => reached += 1,
             Err(Errno::EPERM) => refused.push(pid),
@@ -287,7 +288,7 @@ fn send(signal: Signal) -> (usize, Vec<Pid>) {
 }
 
 /// Returns all descendants of a process.
-fn below(root: Pid) -> Vec<Pid> {
+fn descendants(root: Pid) -> Vec<Pid> {
     let names = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.file_name());
     let pids = names.filter_map(|name| name.to_str()?.parse::<i32>().ok());
     let all: Vec<(i32, i32)> = pids.filter_map(|pid| Some((pid, stat(pid)?.parent))).collect();

@@ -1,13 +1,13 @@
 //! Commands for single keys, and `kv list`.
 
 use crate::Failure;
-use crate::ask::Asking;
-use crate::bytes::{bytes, plain, quoted};
+use crate::bytes::{as_text_pair, bytes_parser, quoted};
 use crate::reads::Pages;
-use crate::show::{harmless, json, print, print_bytes, value_bytes};
+use crate::requester::Requester;
+use crate::show::{escape_line, json, print, print_bytes, value_bytes};
 use clap::Args;
 use kv_cluster::json::{KeyValue, key_value, pair};
-use kv_cluster::protocol::{Consistency, HowRead, MAX_REQUEST_BYTES, ONLY_TEXT};
+use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, ReadInfo, TEXT_ONLY_MESSAGE};
 use kv_store::{
     Bytes, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation, Txn,
 };
@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 #[group(required = true, multiple = false)]
 pub(crate) struct Value {
     /// The value; `-` reads it from standard input.
-    #[arg(allow_negative_numbers = true, value_parser = bytes())]
+    #[arg(allow_negative_numbers = true, value_parser = bytes_parser())]
     pub(crate) value: Option<Bytes>,
     /// Read the value from a file.
     #[arg(long)]
@@ -30,50 +30,60 @@ pub(crate) struct Value {
 }
 
 /// The output format for a value.
-pub(crate) enum Shown {
+pub(crate) enum OutputFormat {
     Text,
     Json,
     /// The exact bytes.
     Raw,
 }
 
-impl Shown {
-    pub(crate) fn new(json: bool, raw: bool) -> Shown {
+impl OutputFormat {
+    pub(crate) fn new(json: bool, raw: bool) -> OutputFormat {
         match (json, raw) {
-            (true, _) => Shown::Json,
-            (_, true) => Shown::Raw,
-            _ => Shown::Text,
+            (true, _) => OutputFormat::Json,
+            (_, true) => OutputFormat::Raw,
+            _ => OutputFormat::Text,
         }
     }
 }
 
-pub(crate) async fn get(asking: &Asking, key: Bytes, how: Consistency, shown: Shown) -> Result<(), Failure> {
+pub(crate) async fn get(
+    asking: &Requester,
+    key: Bytes,
+    how: Consistency,
+    shown: OutputFormat,
+) -> Result<(), Failure> {
     #[derive(Serialize)]
-    struct Got {
+    struct GetOutput {
         #[serde(flatten)]
         pair: KeyValue,
         #[serde(flatten)]
-        how: HowRead,
+        how: ReadInfo,
     }
     let (held, how) = asking.read(&key, how).await?;
     let held = held.ok_or_else(|| Failure::No(format!("key not found: {}", quoted(&key))))?;
     match shown {
-        Shown::Text => value_bytes(&held),
-        Shown::Json => json(&Got { pair: key_value(Some(&key), Some(&held)), how }),
-        Shown::Raw => print_bytes(&held),
+        OutputFormat::Text => value_bytes(&held),
+        OutputFormat::Json => json(&GetOutput { pair: key_value(Some(&key), Some(&held)), how }),
+        OutputFormat::Raw => print_bytes(&held),
     }
 }
 
-pub(crate) async fn get_at(asking: &Asking, key: Bytes, revision: i64, shown: Shown) -> Result<(), Failure> {
+pub(crate) async fn get_at(
+    asking: &Requester,
+    key: Bytes,
+    revision: i64,
+    shown: OutputFormat,
+) -> Result<(), Failure> {
     let held = crate::store::get_at(asking, &key, revision).await?;
     match shown {
-        Shown::Text => value_bytes(&held.value),
-        Shown::Json => json(&pair(&held)),
-        Shown::Raw => print_bytes(&held.value),
+        OutputFormat::Text => value_bytes(&held.value),
+        OutputFormat::Json => json(&pair(&held)),
+        OutputFormat::Raw => print_bytes(&held.value),
     }
 }
 
-impl Asking {
+impl Requester {
     /// Sets a key to arbitrary bytes, which requires the store.
     pub(crate) async fn put_bytes(&self, key: Bytes, value: Bytes, lease: LeaseId) -> Result<(), Failure> {
         check_size(&key, &value)?;
@@ -81,17 +91,17 @@ impl Asking {
         self.execute(&Command::Do(Operation::Put(put))).await.map(drop)
     }
 
-    async fn need_store(&self) -> Result<(), Failure> {
-        if self.runs_store().await? { Ok(()) } else { Err(Failure::Usage(ONLY_TEXT.to_owned())) }
+    async fn require_store(&self) -> Result<(), Failure> {
+        if self.runs_store().await? { Ok(()) } else { Err(Failure::Usage(TEXT_ONLY_MESSAGE.to_owned())) }
     }
 
-    /// Sets a key to the value that `change` computes from its current one. Returns false if `change` returns none.
+    /// Sets a key to the value that `change` computes from its current one. Returns false if `change` returns `None`.
     async fn update(
         &self,
         key: &Bytes,
         change: impl Fn(Option<&Bytes>) -> Option<Bytes>,
     ) -> Result<bool, Failure> {
-        self.need_store().await?;
+        self.require_store().await?;
         loop {
             let one = Read::of(Keys::One(key.clone()));
             let found = self.find_in_store(&one, Consistency::Strong).await?.unwrap_or_default();
@@ -103,7 +113,7 @@ impl Asking {
             let compare = vec![Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to }];
             let put = Put { key: key.clone(), value: Some(value), lease: Some(0), previous: false };
             let txn = Txn { compare, success: vec![Operation::Put(put)], failure: Vec::new() };
-            // Otherwise, another client has changed the key in the meantime. Try again.
+            // If the comparison fails, another client has changed the key in the meantime, so retry.
             if let Done::Txn(true, _) = self.execute(&Command::Do(Operation::Txn(txn))).await?.done {
                 return Ok(true);
             }
@@ -112,18 +122,18 @@ impl Asking {
 }
 
 fn check_size(key: &[u8], value: &[u8]) -> Result<(), Failure> {
-    fits(key, value).map_err(Failure::Usage)
+    validate_pair(key, value).map_err(Failure::Usage)
 }
 
 /// Checks that the key is not empty and that key and value are within the store's size limit.
-pub(crate) fn fits(key: &[u8], value: &[u8]) -> Result<(), String> {
+pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> Result<(), String> {
     let bytes = key.len() + value.len();
     if key.is_empty() {
         return Err("the key must not be empty".to_owned());
     }
     if bytes > MAX_REQUEST_BYTES {
         return Err(format!(
-            "{} and its value have {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the value",
+            "{} and its value total {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the value",
             quoted(key)
         ));
     }
@@ -131,27 +141,27 @@ pub(crate) fn fits(key: &[u8], value: &[u8]) -> Result<(), String> {
 }
 
 pub(crate) async fn put(
-    asking: &Asking,
+    asking: &Requester,
     key: Bytes,
     value: Value,
     lease: Option<i64>,
 ) -> Result<(), Failure> {
-    let value = content(value)?;
+    let value = read_value(value)?;
     check_size(&key, &value)?;
-    let Some((key, value)) = plain(&key, &value).filter(|_| lease.is_none()) else {
-        asking.need_store().await?;
+    let Some((key, value)) = as_text_pair(&key, &value).filter(|_| lease.is_none()) else {
+        asking.require_store().await?;
         return asking.put_bytes(key, value, lease.unwrap_or(0)).await;
     };
     let mut client = asking.client().await?;
     client.put(key, value).await?;
-    asking.cluster.give_back(client).await;
+    asking.cluster.release_client(client).await;
     Ok(())
 }
 
-pub(crate) async fn append(asking: &Asking, key: Bytes, value: Value) -> Result<(), Failure> {
-    let added = content(value)?;
+pub(crate) async fn append(asking: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
+    let added = read_value(value)?;
     check_size(&key, &added)?;
-    if let Some((key, added)) = plain(&key, &added) {
+    if let Some((key, added)) = as_text_pair(&key, &added) {
         let mut client = asking.client().await?;
         // If the value would exceed one megabyte, which only the store supports, servers respond to an append as if it
         // were a comparison.
@@ -159,7 +169,7 @@ pub(crate) async fn append(asking: &Asking, key: Bytes, value: Value) -> Result<
             Err(KvError::Nonsense { .. }) => true,
             done => done.map(|()| false)?,
         };
-        asking.cluster.give_back(client).await;
+        asking.cluster.release_client(client).await;
         if !is_too_long {
             return Ok(());
         }
@@ -168,29 +178,29 @@ pub(crate) async fn append(asking: &Asking, key: Bytes, value: Value) -> Result<
     asking.update(&key, longer).await.map(drop)
 }
 
-pub(crate) async fn delete(asking: &Asking, key: Bytes) -> Result<(), Failure> {
+pub(crate) async fn delete(asking: &Requester, key: Bytes) -> Result<(), Failure> {
     let Ok(text) = std::str::from_utf8(&key) else {
-        asking.need_store().await?;
+        asking.require_store().await?;
         let delete = Delete { keys: Keys::One(key), previous: false };
         return asking.execute(&Command::Do(Operation::Delete(delete))).await.map(drop);
     };
     let mut client = asking.client().await?;
     client.delete(text).await?;
-    asking.cluster.give_back(client).await;
+    asking.cluster.release_client(client).await;
     Ok(())
 }
 
-pub(crate) async fn cas(asking: &Asking, key: Bytes, from: Bytes, to: Bytes) -> Result<(), Failure> {
+pub(crate) async fn cas(asking: &Requester, key: Bytes, from: Bytes, to: Bytes) -> Result<(), Failure> {
     check_size(&key, &to)?;
-    let swapped = match (plain(&key, &to), std::str::from_utf8(&from)) {
-        // Clients without revisions treat an empty value as a missing key.
+    let swapped = match (as_text_pair(&key, &to), std::str::from_utf8(&from)) {
+        // The session-based client treats an empty value as a missing key.
         (Some(_), Ok("")) if asking.read(&key, Consistency::Strong).await?.0.is_some() => false,
         (Some((key, to)), Ok(from))
-            if key.len() + from.len() + to.len() <= kvclient::protocol::MOST_BYTES =>
+            if key.len() + from.len() + to.len() <= kvclient::protocol::MAX_OPERATION_BYTES =>
         {
             let mut client = asking.client().await?;
             let swapped = client.cas(key, from, to).await?;
-            asking.cluster.give_back(client).await;
+            asking.cluster.release_client(client).await;
             swapped
         }
         _ => {
@@ -213,7 +223,7 @@ pub(crate) async fn cas(asking: &Asking, key: Bytes, from: Bytes, to: Bytes) -> 
 }
 
 pub(crate) async fn list(
-    asking: &Asking,
+    asking: &Requester,
     prefix: &Bytes,
     how: Consistency,
     as_json: bool,
@@ -227,7 +237,7 @@ pub(crate) async fn list(
                 json(&key_value(Some(key), Some(value)))?;
                 continue;
             }
-            let line = format!("{}\t{}", harmless(key), harmless(value));
+            let line = format!("{}\t{}", escape_line(key), escape_line(value));
             if line.chars().count() + 8 > width {
                 print(&(line.chars().take(width.saturating_sub(10)).collect::<String>() + " …\n"))?;
             } else {
@@ -238,8 +248,8 @@ pub(crate) async fn list(
     Ok(())
 }
 
-/// Returns the value from its source.
-fn content(value: Value) -> Result<Bytes, Failure> {
+/// Reads the value from the argument, a file or standard input.
+fn read_value(value: Value) -> Result<Bytes, Failure> {
     let (read, from) = match (value.value, value.file) {
         (Some(value), _) if *value != *b"-" => return Ok(value),
         (_, Some(file)) if file != Path::new("-") => (fs::read(&file), file.display().to_string()),

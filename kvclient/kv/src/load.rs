@@ -1,10 +1,10 @@
 //! `kv load`: runs a load test and reports the results.
 
 use crate::Failure;
-use crate::ask::Asking;
 use crate::output::{Output, is_stdout};
+use crate::requester::Requester;
 use clap::Args;
-use kv_load::{Choice, Http, Length, LoadError, Mix, Native, Plan, Report, Store, Work};
+use kv_load::{Http, KeyDistribution, Length, LoadError, Mix, Native, Plan, Report, Store, Workload};
 use labrpc::context;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ pub(crate) struct Load {
     /// Distribution of keys: `uniform` picks them at random, `skewed` sends 80 % of the operations to 20 % of the keys,
     /// `each` uses them in turn.
     #[arg(long, value_name = "DISTRIBUTION", default_value = "uniform")]
-    choice: Choice,
+    choice: KeyDistribution,
     /// Prefix of the keys. Defaults to `load/`, followed by the time if a history is written, because a history
     /// requires new keys.
     #[arg(long, value_name = "TEXT")]
@@ -44,7 +44,7 @@ pub(crate) struct Load {
     /// Size of each value in bytes.
     #[arg(long, value_name = "COUNT", default_value_t = 128)]
     value_bytes: usize,
-    /// Seed for the random operations. The same seed repeats them.
+    /// Seed for the random operations. The same seed generates the same operations.
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     seed: u64,
     /// Number of threads for the clients. One is enough for most clusters.
@@ -76,7 +76,7 @@ impl Load {
             rate: self.rate,
             warm_up: self.warm_up,
             length: self.operations.map_or(Length::Time(self.time), Length::Operations),
-            work: Work {
+            work: Workload {
                 mix: self.mix.clone(),
                 keys: self.keys,
                 choice: self.choice,
@@ -91,8 +91,8 @@ impl Load {
         }
     }
 
-    /// Prints a message, to standard error if standard output contains results.
-    fn say(&self, line: &str) {
+    /// Prints a message, using standard error if the results go to standard output.
+    fn print_message(&self, line: &str) {
         let files = [&self.history, &self.json, &self.svg];
         if files.into_iter().flatten().any(|path| is_stdout(path)) {
             eprintln!("{line}");
@@ -102,7 +102,7 @@ impl Load {
     }
 }
 
-pub(crate) async fn main(asking: &Asking, load: &Load) -> Result<(), Failure> {
+pub(crate) async fn main(asking: &Requester, load: &Load) -> Result<(), Failure> {
     let plan = load.plan();
     if load.http && asking.options.tls.is_some() {
         let why = "--http does not support TLS. Omit --http to use the native protocol";
@@ -122,7 +122,7 @@ pub(crate) async fn main(asking: &Asking, load: &Load) -> Result<(), Failure> {
         let share = load.clients;
         run(load, &Native { servers, options, share, timeout }, &plan)?
     };
-    load.say(&format!("\n{report}"));
+    load.print_message(&format!("\n{report}"));
     if let Some(path) = &load.json {
         let json = serde_json::to_string_pretty(&report).map_err(|why| Failure::Cluster(why.to_string()))?;
         write(path, &(json + "\n"))?;
@@ -134,8 +134,8 @@ pub(crate) async fn main(asking: &Asking, load: &Load) -> Result<(), Failure> {
 }
 
 fn run(load: &Load, store: &impl Store, plan: &Plan) -> Result<Report, Failure> {
-    load.say(&plan.sentence());
-    kv_load::run(store, plan, |second| load.say(&second.to_string())).map_err(|why| match why {
+    load.print_message(&plan.summary());
+    kv_load::run(store, plan, |second| load.print_message(&second.to_string())).map_err(|why| match why {
         LoadError::Plan(_) | LoadError::History { .. } => Failure::Usage(why.to_string()),
         LoadError::Connect(_) | LoadError::Thread(_) => Failure::Cluster(why.to_string()),
     })
@@ -143,6 +143,6 @@ fn run(load: &Load, store: &impl Store, plan: &Plan) -> Result<Report, Failure> 
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let mut out = Output::create(path)?;
-    out.write_all(text.as_bytes()).map_err(|why| out.failed(&why))?;
+    out.write_all(text.as_bytes()).map_err(|why| out.write_error(&why))?;
     out.finish()
 }

@@ -1,12 +1,12 @@
 //! `kv lock` and `kv elect`: mutual exclusion that survives failures.
 //!
-//! Each waiting client has a key with a lease under the same name. The client whose key was created first holds the
+//! Each waiting client creates a leased key under the lock's name. The client whose key was created first holds the
 //! lock. If it fails, its lease expires and the next client takes over. The scheme is compatible with etcd's own tools,
-//! so both can wait for each other.
+//! so both can contend for the same lock.
 
 use crate::Failure;
-use crate::ask::{Asking, RESPONSE_TIMEOUT};
 use crate::held_lease::{HeldLease, with_lease};
+use crate::requester::{RESPONSE_TIMEOUT, Requester};
 use crate::show::print;
 use crate::store::next_events;
 use kv_cluster::protocol::Consistency;
@@ -21,14 +21,14 @@ use tokio::time::{Instant, timeout_at};
 /// A position in the queue.
 struct QueuePosition {
     key: Bytes,
-    /// The revision at which the key was created. Later holders have a higher one, so a protected resource can reject
-    /// requests with a lower one.
+    /// The revision at which the key was created. It increases with each holder, so a protected resource can use it as
+    /// a fencing token.
     created: Revision,
 }
 
 /// Joins the queue for a name.
 async fn join_queue(
-    asking: &Asking,
+    asking: &Requester,
     name: &str,
     lease: LeaseId,
     value: &str,
@@ -42,14 +42,14 @@ async fn join_queue(
 }
 
 /// Returns the first pair that a read finds, and the revision of the read.
-async fn first(asking: &Asking, read: &Read) -> Result<(Option<Pair>, Revision), Failure> {
+async fn first_pair(asking: &Requester, read: &Read) -> Result<(Option<Pair>, Revision), Failure> {
     let answer = asking.retry_forever(async || asking.find(read, Consistency::Strong).await).await?;
     let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
     Ok((found.pairs.into_iter().next(), answer.revision))
 }
 
-/// Returns when the key has changed after this revision, or after a few seconds.
-async fn changes(asking: &Asking, key: Bytes, after: Revision) -> Result<(), Failure> {
+/// Waits until the key changes after the given revision, or for at most a few seconds.
+async fn wait_for_change(asking: &Requester, key: Bytes, after: Revision) -> Result<(), Failure> {
     match next_events(asking, &Keys::One(key), after + 1).await {
         // The history may have been compacted during an outage. The next read of the key shows its state.
         Ok(_) | Err(Failure::No(_)) => Ok(()),
@@ -57,9 +57,9 @@ async fn changes(asking: &Asking, key: Bytes, after: Revision) -> Result<(), Fai
     }
 }
 
-/// Waits until no earlier client is left in the queue. `what` describes the goal, for example a lock.
-async fn wait(
-    asking: &Asking,
+/// Waits until no earlier client is left in the queue. `what` names the resource being waited for, for example a lock.
+async fn wait_for_turn(
+    asking: &Requester,
     LockRequest { name, patience, .. }: LockRequest<'_>,
     what: &str,
     place: &QueuePosition,
@@ -70,10 +70,10 @@ async fn wait(
         created: (None, Some(place.created - 1)),
         order: Some((Field::Created, true)),
         limit: Some(1),
-        ..Read::of(Keys::beginning_with(format!("{name}/").as_bytes()))
+        ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
     loop {
-        let look = first(asking, &before);
+        let look = first_pair(asking, &before);
         let found = match end {
             None => look.await?,
             // Even with a short timeout, allow time for a response: only the servers know who holds the lock.
@@ -96,7 +96,7 @@ async fn wait(
         if !replace(&mut reported, true) {
             eprintln!("waiting for {what}; the previous client in the queue has the key {key:?}");
         }
-        let change = changes(asking, last.key, revision);
+        let change = wait_for_change(asking, last.key, revision);
         match end {
             None => change.await?,
             // After the timeout, the next read checks one last time.
@@ -105,15 +105,15 @@ async fn wait(
     }
 }
 
-/// Returns when the position is lost: its key was deleted, or its lease has expired.
-async fn wait_until_lost(asking: &Asking, place: &QueuePosition) -> Result<(), Failure> {
+/// Waits until the queue position is lost because its key was deleted or its lease expired.
+async fn wait_until_lost(asking: &Requester, place: &QueuePosition) -> Result<(), Failure> {
     let own = Read::of(Keys::One(place.key.clone()));
     loop {
-        let (pair, revision) = first(asking, &own).await?;
+        let (pair, revision) = first_pair(asking, &own).await?;
         if pair.is_none_or(|pair| pair.created != place.created) {
             return Ok(());
         }
-        changes(asking, place.key.clone(), revision).await?;
+        wait_for_change(asking, place.key.clone(), revision).await?;
     }
 }
 
@@ -123,13 +123,13 @@ pub(crate) struct LockRequest<'a> {
     pub(crate) name: &'a str,
     /// The TTL in seconds: how long others wait if this machine fails.
     pub(crate) seconds: u32,
-    /// How long to wait for the lock; forever if none.
+    /// How long to wait for the lock; `None` waits indefinitely.
     pub(crate) patience: Option<Duration>,
 }
 
 /// Waits in the queue, runs `work`, and leaves the queue. `kind` describes what is held, for example a lock.
 async fn with_lock<T>(
-    asking: &Asking,
+    asking: &Requester,
     turn: LockRequest<'_>,
     (kind, value): (&str, &str),
     work: impl AsyncFnOnce(&QueuePosition, &HeldLease<'_>) -> Result<T, Failure>,
@@ -142,8 +142,8 @@ async fn with_lock<T>(
     with_lease(asking, &what, seconds, async |kept| {
         let place = join_queue(asking, name, kept.lease, value).await?;
         tokio::select! {
-            waited = wait(asking, turn, &what, &place) => waited?,
-            () = kept.stop.wanted() => return Err(Failure::No("interrupted while waiting".to_owned())),
+            waited = wait_for_turn(asking, turn, &what, &place) => waited?,
+            () = kept.stop.requested() => return Err(Failure::No("interrupted while waiting".to_owned())),
         }
         tokio::select! {
             done = work(&place, kept) => done,
@@ -161,7 +161,7 @@ async fn with_lock<T>(
 
 /// Runs a command while holding the lock. Returns its exit code.
 pub(crate) async fn lock(
-    asking: &Asking,
+    asking: &Requester,
     turn: LockRequest<'_>,
     command: &[String],
 ) -> Result<Option<i32>, Failure> {
@@ -174,22 +174,22 @@ pub(crate) async fn lock(
     .await
 }
 
-/// Takes part in an election and leads until interrupted. Prints a message when elected.
-pub(crate) async fn elect(asking: &Asking, turn: LockRequest<'_>, value: &str) -> Result<(), Failure> {
+/// Campaigns in an election and holds leadership until interrupted. Prints a message when elected.
+pub(crate) async fn elect(asking: &Requester, turn: LockRequest<'_>, value: &str) -> Result<(), Failure> {
     with_lock(asking, turn, ("the leadership of", value), async |place, kept| {
         print(&format!("elected at revision {}\n", place.created))?;
-        kept.stop.wanted().await;
+        kept.stop.requested().await;
         Ok(())
     })
     .await
 }
 
 /// Prints the current leader.
-pub(crate) async fn leader(asking: &Asking, name: &str) -> Result<(), Failure> {
+pub(crate) async fn leader(asking: &Requester, name: &str) -> Result<(), Failure> {
     let first = Read {
         order: Some((Field::Created, false)),
         limit: Some(1),
-        ..Read::of(Keys::beginning_with(format!("{name}/").as_bytes()))
+        ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
     let answer = asking.find(&first, Consistency::Strong).await?;
     let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };

@@ -1,13 +1,12 @@
 //! The `kv` command: reads and writes the keys of a cluster, and manages its servers.
 //!
 //! Invariants
-//! - A write is applied at most once, whatever fails. If the outcome is unknown, the command reports that.
+//! - A write is applied at most once, regardless of failures. If the outcome is unknown, the command says so.
 //! - Keys and values never send control sequences to a terminal. Pipes and files receive the exact bytes.
 //!
 //! Exit codes: 0 success, 1 negative result (for example a missing key), 2 usage error, 3 the cluster could not execute
 //! the command.
 
-mod ask;
 mod backup;
 mod bytes;
 mod cli;
@@ -20,6 +19,7 @@ mod load;
 mod lock;
 mod output;
 mod reads;
+mod requester;
 mod servers;
 mod service;
 mod show;

@@ -3,7 +3,7 @@
 //! Invariants
 //! - An existing file keeps its content until the new one is complete.
 //! - Anything other than a regular file is written to directly and never replaced.
-//! - An incomplete write is always an error, even if the reading program has exited.
+//! - An incomplete write is always an error, even if the reader of a pipe has exited.
 
 use crate::Failure;
 use std::ffi::OsString;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// An open destination.
 pub(crate) struct Output {
-    /// The name for messages.
+    /// The name to show in messages.
     pub(crate) name: String,
     out: Option<BufWriter<Box<dyn Write>>>,
     /// The temporary file, its path, and the path of the file that it will replace.
@@ -33,7 +33,7 @@ impl Output {
             return Ok(Output { name: "standard output".to_owned(), out, new: None });
         }
         let name = path.display().to_string();
-        let (out, new) = open(path).map_err(|why| failed(&name, &why))?;
+        let (out, new) = open(path).map_err(|why| write_error(&name, &why))?;
         Ok(Output { name, out: Some(BufWriter::new(out)), new })
     }
 
@@ -42,11 +42,11 @@ impl Output {
         self.new.is_some()
     }
 
-    pub(crate) fn failed(&self, why: &io::Error) -> Failure {
-        failed(&self.name, why)
+    pub(crate) fn write_error(&self, why: &io::Error) -> Failure {
+        write_error(&self.name, why)
     }
 
-    /// Completes the output. An existing file is replaced only now.
+    /// Completes the output. An existing file is not replaced until this is called.
     pub(crate) fn finish(mut self) -> Result<(), Failure> {
         let written = (|| {
             self.out.take().map_or(Ok(()), |mut out| out.flush())?;
@@ -56,7 +56,7 @@ impl Output {
             }
             Ok(())
         })();
-        written.map_err(|why| self.failed(&why))?;
+        written.map_err(|why| self.write_error(&why))?;
         self.new = None;
         Ok(())
     }
@@ -81,13 +81,13 @@ impl Drop for Output {
     }
 }
 
-fn failed(name: &str, why: &io::Error) -> Failure {
+fn write_error(name: &str, why: &io::Error) -> Failure {
     Failure::Usage(format!("cannot write {name}: {why}"))
 }
 
-type Opened = (Box<dyn Write>, Option<(File, PathBuf, PathBuf)>);
+type Destination = (Box<dyn Write>, Option<(File, PathBuf, PathBuf)>);
 
-fn open(path: &Path) -> io::Result<Opened> {
+fn open(path: &Path) -> io::Result<Destination> {
     // Follow a symbolic link and replace its target.
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let is_special = fs::symlink_metadata(&target).is_ok_and(|found| !found.is_file());

@@ -1,22 +1,22 @@
 //! Reads single keys or all keys with a prefix, from servers of any version.
 
 use crate::Failure;
-use crate::ask::Asking;
-use kv_cluster::protocol::{Consistency, HowRead, Pairs, Refused};
+use crate::requester::Requester;
+use kv_cluster::protocol::{Consistency, NodeError, Pairs, ReadInfo};
 use kv_cluster::{HiddenPairs, NodeClient};
-use kv_store::{Bytes, Done, Found, Keys, Read};
+use kv_store::{Bytes, Done, Keys, Read, ReadResult};
 use labrpc::context;
 
 /// Maximum number of keys per response. Servers return fewer if the values are large.
-const LIMIT: u32 = 10_000;
+const PAGE_SIZE: u32 = 10_000;
 
-impl Asking {
+impl Requester {
     /// Returns the value of a key, if it exists.
     pub(crate) async fn read(
         &self,
         key: &Bytes,
         how: Consistency,
-    ) -> Result<(Option<Bytes>, HowRead), Failure> {
+    ) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         // The key itself is the first key with this prefix.
         let first = async |node: &NodeClient| node.pairs(context(), key.clone(), None, 1, how).await;
         match self.ask_if_supported(first).await? {
@@ -24,13 +24,13 @@ impl Asking {
                 let pair = page.pairs.into_iter().next().filter(|pair| pair.key == *key);
                 Ok((pair.map(|pair| pair.value), page.how))
             }
-            None => self.read_earlier(key, how).await,
+            None => self.read_legacy(key, how).await,
         }
     }
 
-    /// Like [`read`](Self::read), for servers of earlier versions. Their response is text, and empty if the key does
-    /// not exist; in unclear cases, the store is queried.
-    async fn read_earlier(&self, key: &Bytes, how: Consistency) -> Result<(Option<Bytes>, HowRead), Failure> {
+    /// Like [`next_read`](Self::read), for older servers. They respond with text, which is empty if the key does not exist;
+    /// if the response is ambiguous, the store is queried.
+    async fn read_legacy(&self, key: &Bytes, how: Consistency) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         let text = String::from_utf8_lossy(key).into_owned();
         let held = self.ask(async |node| node.read(context(), text.clone(), how).await).await?;
         let changed = [&text, &held.value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
@@ -43,18 +43,18 @@ impl Asking {
         Ok((exact.unwrap_or(value), held.how))
     }
 
-    /// Reads from the store. Returns none if the cluster has not migrated to it.
+    /// Reads from the store. Returns `None` if the cluster has not migrated to it.
     pub(crate) async fn find_in_store(
         &self,
         read: &Read,
         how: Consistency,
-    ) -> Result<Option<Found>, Failure> {
+    ) -> Result<Option<ReadResult>, Failure> {
         let find = async |node: &NodeClient| match node.find(context(), read.clone(), how).await {
-            Ok(Err(Refused::Invalid(_))) => Ok(Ok(None)),
+            Ok(Err(NodeError::Invalid(_))) => Ok(Ok(None)),
             answer => answer.map(|told| told.map(Some)),
         };
         let answer =
-            self.ask_if_supported(find).await?.flatten().transpose().map_err(crate::store::refusal)?;
+            self.ask_if_supported(find).await?.flatten().transpose().map_err(crate::store::store_error)?;
         Ok(answer.and_then(|answer| match answer.done {
             Done::Read(found) => Some(found),
             _ => None,
@@ -70,36 +70,36 @@ impl Asking {
 
 /// All keys with a prefix, in order, page by page.
 pub(crate) struct Pages<'a> {
-    asking: &'a Asking,
+    asking: &'a Requester,
     prefix: &'a Bytes,
     how: Consistency,
-    next: Next,
+    next: NextRequest,
 }
 
 /// The next request.
-enum Next {
+enum NextRequest {
     /// The pairs after this key.
     Pairs(Option<Bytes>),
-    /// The next texts, from servers of earlier versions, which list nothing else. Contains the number of keys so far
-    /// and the last one.
+    /// The next page of text pairs from older servers, which can list nothing else. Contains the number of keys so far
+    /// and the last key.
     Texts(u64, Option<String>),
-    /// The pairs that these servers have not listed.
+    /// The pairs that older servers omit from their listing.
     Hidden(HiddenPairs),
     End,
 }
 
 impl<'a> Pages<'a> {
-    pub(crate) fn new(asking: &'a Asking, prefix: &'a Bytes, how: Consistency) -> Pages<'a> {
-        Pages { asking, prefix, how, next: Next::Pairs(None) }
+    pub(crate) fn new(asking: &'a Requester, prefix: &'a Bytes, how: Consistency) -> Pages<'a> {
+        Pages { asking, prefix, how, next: NextRequest::Pairs(None) }
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<Pairs>, Failure> {
         loop {
-            let page = match std::mem::replace(&mut self.next, Next::End) {
-                Next::Pairs(after) => self.pairs(after).await?,
-                Next::Texts(count, after) => Some(self.texts(count, after).await?),
-                Next::Hidden(pairs) => self.hidden(pairs).await?,
-                Next::End => return Ok(None),
+            let page = match std::mem::replace(&mut self.next, NextRequest::End) {
+                NextRequest::Pairs(after) => self.fetch_pairs(after).await?,
+                NextRequest::Texts(count, after) => Some(self.fetch_text_pairs(count, after).await?),
+                NextRequest::Hidden(pairs) => self.fetch_hidden_pairs(pairs).await?,
+                NextRequest::End => return Ok(None),
             };
             if page.is_some() {
                 return Ok(page);
@@ -107,52 +107,57 @@ impl<'a> Pages<'a> {
         }
     }
 
-    async fn pairs(&mut self, after: Option<Bytes>) -> Result<Option<Pairs>, Failure> {
+    async fn fetch_pairs(&mut self, after: Option<Bytes>) -> Result<Option<Pairs>, Failure> {
         let (prefix, how) = (self.prefix, self.how);
-        let ask =
-            async |node: &NodeClient| node.pairs(context(), prefix.clone(), after.clone(), LIMIT, how).await;
+        let ask = async |node: &NodeClient| {
+            node.pairs(context(), prefix.clone(), after.clone(), PAGE_SIZE, how).await
+        };
         let page = match &after {
             None => self.asking.ask_if_supported(ask).await?,
             Some(_) => Some(self.asking.ask(ask).await?),
         };
         self.next = match &page {
-            None => Next::Texts(0, None),
+            None => NextRequest::Texts(0, None),
             Some(page) => match page.pairs.last() {
-                Some(last) if page.more => Next::Pairs(Some(last.key.clone())),
-                _ => Next::End,
+                Some(last) if page.more => NextRequest::Pairs(Some(last.key.clone())),
+                _ => NextRequest::End,
             },
         };
         Ok(page)
     }
 
-    async fn texts(&mut self, count: u64, after: Option<String>) -> Result<Pairs, Failure> {
+    async fn fetch_text_pairs(&mut self, count: u64, after: Option<String>) -> Result<Pairs, Failure> {
         let how = self.how;
         let prefix = String::from_utf8_lossy(self.prefix);
         let list = async |node: &NodeClient| {
-            node.list(context(), prefix.clone().into_owned(), after.clone(), LIMIT, how).await
+            node.list(context(), prefix.clone().into_owned(), after.clone(), PAGE_SIZE, how).await
         };
         let page = self.asking.ask(list).await?;
         let count = count + page.keys.len() as u64;
         self.next = match page.keys.last_key_value() {
-            Some((last, _)) if page.more => Next::Texts(count, Some(last.clone())),
+            Some((last, _)) if page.more => NextRequest::Texts(count, Some(last.clone())),
             _ => {
-                let hidden = HiddenPairs::beginning_with(self.prefix);
-                let all = match hidden.count() {
+                let hidden = HiddenPairs::with_prefix(self.prefix);
+                let all = match hidden.count_read() {
                     Some(all) => self.asking.find_in_store(&all, how).await?,
                     None => None,
                 };
-                if all.is_some_and(|all| all.count > count) { Next::Hidden(hidden) } else { Next::End }
+                if all.is_some_and(|all| all.count > count) {
+                    NextRequest::Hidden(hidden)
+                } else {
+                    NextRequest::End
+                }
             }
         };
         Ok(page.into())
     }
 
-    async fn hidden(&mut self, mut hidden: HiddenPairs) -> Result<Option<Pairs>, Failure> {
-        let Some(read) = hidden.read() else { return Ok(None) };
+    async fn fetch_hidden_pairs(&mut self, mut hidden: HiddenPairs) -> Result<Option<Pairs>, Failure> {
+        let Some(read) = hidden.next_read() else { return Ok(None) };
         let Some(found) = self.asking.find_in_store(&read, self.how).await? else { return Ok(None) };
-        let how = HowRead { consistency: self.how, index: 0, age_ms: None };
-        let pairs = hidden.take(found);
-        self.next = Next::Hidden(hidden);
+        let how = ReadInfo { consistency: self.how, index: 0, age_ms: None };
+        let pairs = hidden.advance(found);
+        self.next = NextRequest::Hidden(hidden);
         Ok(Some(Pairs { pairs, more: true, revision: 0, how }))
     }
 }

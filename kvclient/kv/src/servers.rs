@@ -11,14 +11,14 @@ const DEV_SERVERS_FILE: &str = "kv-data/servers";
 /// The default addresses of `kvserver dev`.
 const DEFAULT_ADDRESSES: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
 
-/// Returns the server addresses from the command line, from KV_SERVERS, or of the cluster that runs from this directory
-/// or one of its parents.
+/// Returns the server addresses from the command line, from KV_SERVERS, or from the development cluster running in this
+/// directory or one of its parents.
 pub(crate) fn find(said: Option<String>) -> Result<Vec<String>, Failure> {
     if let Some(said) = said.or_else(|| env::var("KV_SERVERS").ok()) {
-        return read(&said);
+        return parse_addresses(&said);
     }
     let addresses = dev_servers()
-        .map_or_else(|| Ok(DEFAULT_ADDRESSES.map(str::to_owned).to_vec()), |list| read(&list))?;
+        .map_or_else(|| Ok(DEFAULT_ADDRESSES.map(str::to_owned).to_vec()), |list| parse_addresses(&list))?;
     // Fail immediately if no cluster is running.
     let refuses = |address: &String| {
         TcpStream::connect(address).is_err_and(|why| why.kind() == ErrorKind::ConnectionRefused)
@@ -33,7 +33,7 @@ pub(crate) fn find(said: Option<String>) -> Result<Vec<String>, Failure> {
 }
 
 /// Parses a list of addresses.
-fn read(text: &str) -> Result<Vec<String>, Failure> {
+fn parse_addresses(text: &str) -> Result<Vec<String>, Failure> {
     let addresses = text.split(|letter: char| letter == ',' || letter.is_whitespace());
     let addresses: Vec<String> = addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect();
     let has_port =
@@ -44,7 +44,7 @@ fn read(text: &str) -> Result<Vec<String>, Failure> {
             wrong.escape_debug()
         ))),
         None if addresses.is_empty() => {
-            Err(Failure::Usage("no server address given; expected for example 127.0.0.1:7001".to_owned()))
+            Err(Failure::Usage("no server address given; specify one, for example 127.0.0.1:7001".to_owned()))
         }
         None => Ok(addresses),
     }

@@ -1,13 +1,13 @@
 //! `kv service`: service discovery with leases.
 
 use crate::Failure;
-use crate::ask::Asking;
 use crate::held_lease::with_lease;
-use crate::show::{harmless, json as print_json, print};
+use crate::requester::Requester;
+use crate::show::{escape_line, json as print_json, print};
 use crate::store::{grant, next_events};
 use clap::{Args, Subcommand};
 use kv_cluster::protocol::{Consistency, Events};
-use kv_cluster::services::{self, key, keys, name, parts};
+use kv_cluster::services::{self, key, keys, parse_key, validate_name};
 use kv_store::{Done, Event, LeaseId, Pair, Read, Revision};
 use labrpc::context;
 use serde_json::json;
@@ -18,7 +18,7 @@ pub(crate) enum ServiceCommand {
     /// Register a service while a command runs, or until Ctrl-C.
     Run {
         /// Name of the service.
-        #[arg(value_parser = name)]
+        #[arg(value_parser = validate_name)]
         name: String,
         /// Address of the service.
         address: String,
@@ -44,7 +44,7 @@ pub(crate) enum ServiceCommand {
     /// List the addresses of services. Fails if the named service has none.
     List {
         /// Name of the service. Defaults to all services.
-        #[arg(value_parser = name)]
+        #[arg(value_parser = validate_name)]
         name: Option<String>,
         /// Print JSON.
         #[arg(long)]
@@ -53,7 +53,7 @@ pub(crate) enum ServiceCommand {
     /// Print all registered addresses, and then each change.
     Watch {
         /// Name of the service. Defaults to all services.
-        #[arg(value_parser = name)]
+        #[arg(value_parser = validate_name)]
         name: Option<String>,
     },
 }
@@ -62,38 +62,43 @@ pub(crate) enum ServiceCommand {
 #[derive(Args)]
 pub(crate) struct Addresses {
     /// Name of the service.
-    #[arg(value_parser = name)]
+    #[arg(value_parser = validate_name)]
     name: String,
     /// Addresses of the service.
     #[arg(required = true)]
     addresses: Vec<String>,
 }
 
-fn gone(name: &str, address: &str) -> Failure {
-    Failure::No(services::gone(name, address))
+fn not_registered(name: &str, address: &str) -> Failure {
+    Failure::No(services::not_registered_message(name, address))
 }
 
 /// Returns the registered addresses of one service, or of all services, and the revision of the read.
-async fn registered(asking: &Asking, name: Option<&str>) -> Result<(Revision, Vec<Pair>), Failure> {
+async fn registered(asking: &Requester, name: Option<&str>) -> Result<(Revision, Vec<Pair>), Failure> {
     let answer = asking.find(&Read::of(keys(name)), Consistency::Strong).await?;
     let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
     Ok((answer.revision, found.pairs))
 }
 
-async fn register(asking: &Asking, name: &str, addresses: &[String], lease: LeaseId) -> Result<(), Failure> {
+async fn register(
+    asking: &Requester,
+    name: &str,
+    addresses: &[String],
+    lease: LeaseId,
+) -> Result<(), Failure> {
     for command in services::register(name, addresses, lease) {
         asking.execute(&command).await?;
     }
     Ok(())
 }
 
-async fn renew(asking: &Asking, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
+async fn renew(asking: &Requester, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
     let (_, pairs) = registered(asking, Some(name)).await?;
     let mut leases = Vec::new();
     for address in addresses {
         let key = key(name, address);
         let pair = pairs.iter().find(|pair| *pair.key == *key.as_bytes());
-        leases.push((address, pair.ok_or_else(|| gone(name, address))?.lease));
+        leases.push((address, pair.ok_or_else(|| not_registered(name, address))?.lease));
     }
     let all: Vec<LeaseId> =
         leases.iter().map(|(_, lease)| *lease).collect::<BTreeSet<_>>().into_iter().collect();
@@ -101,13 +106,13 @@ async fn renew(asking: &Asking, Addresses { name, addresses }: &Addresses) -> Re
     for (address, lease) in leases {
         let left = all.iter().zip(&seconds).find(|(one, _)| **one == lease).map_or(0, |(_, left)| *left);
         if left == 0 {
-            return Err(gone(name, address));
+            return Err(not_registered(name, address));
         }
     }
     print(&format!("{} s\n", seconds.iter().min().copied().unwrap_or_default()))
 }
 
-async fn deregister(asking: &Asking, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
+async fn deregister(asking: &Requester, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
     for address in addresses {
         let answer = asking.execute(&services::deregister(name, address)).await?;
         if answer.done == Done::Delete(0, Vec::new()) {
@@ -117,13 +122,13 @@ async fn deregister(asking: &Asking, Addresses { name, addresses }: &Addresses) 
     Ok(())
 }
 
-async fn list(asking: &Asking, name: Option<&str>, as_json: bool) -> Result<(), Failure> {
+async fn list(asking: &Requester, name: Option<&str>, as_json: bool) -> Result<(), Failure> {
     let (_, pairs) = registered(asking, name).await?;
-    for (service, address) in pairs.iter().filter_map(|pair| parts(&pair.key)) {
+    for (service, address) in pairs.iter().filter_map(|pair| parse_key(&pair.key)) {
         if as_json {
             print_json(&json!({"name": service, "address": address}))?;
         } else {
-            print(&format!("{}\t{}\n", harmless(&service), harmless(&address)))?;
+            print(&format!("{}\t{}\n", escape_line(&service), escape_line(&address)))?;
         }
     }
     match name.filter(|_| pairs.is_empty()) {
@@ -133,9 +138,11 @@ async fn list(asking: &Asking, name: Option<&str>, as_json: bool) -> Result<(), 
 }
 
 /// Prints the registered addresses, and then each change.
-async fn watch(asking: &Asking, name: Option<&str>) -> Result<(), Failure> {
-    let tell = |what: &str, key: &[u8]| match parts(key) {
-        Some((name, address)) => print(&format!("{what}\t{}\t{}\n", harmless(&name), harmless(&address))),
+async fn watch(asking: &Requester, name: Option<&str>) -> Result<(), Failure> {
+    let tell = |what: &str, key: &[u8]| match parse_key(key) {
+        Some((name, address)) => {
+            print(&format!("{what}\t{}\t{}\n", escape_line(&name), escape_line(&address)))
+        }
         None => Ok(()),
     };
     let (revision, pairs) = registered(asking, name).await?;
@@ -155,8 +162,8 @@ async fn watch(asking: &Asking, name: Option<&str>) -> Result<(), Failure> {
     }
 }
 
-/// Runs a subcommand. Returns the exit code of the program that it ran, if any.
-pub(crate) async fn main(asking: &Asking, of: ServiceCommand) -> Result<Option<i32>, Failure> {
+/// Runs a subcommand. Returns the exit code of the child program, if there is one.
+pub(crate) async fn main(asking: &Requester, of: ServiceCommand) -> Result<Option<i32>, Failure> {
     match of {
         ServiceCommand::Run { name, address, ttl, command } => {
             return with_lease(asking, &format!("the registration of {name:?}"), ttl, async |kept| {

@@ -23,8 +23,8 @@ pub(crate) fn json(what: &impl Serialize) -> Result<(), Failure> {
     print(&(serde_json::to_string(what).expect("results are always serializable") + "\n"))
 }
 
-/// Prints a value: unchanged to a pipe or file, and with control characters escaped to a terminal. Adds a newline if
-/// there is none at the end.
+/// Prints a value. Control characters are escaped on a terminal, but not in a pipe or file. Adds a trailing newline if
+/// it is missing.
 pub(crate) fn value(value: &str) -> Result<(), Failure> {
     value_bytes(value.as_bytes())
 }
@@ -35,12 +35,12 @@ pub(crate) fn value_bytes(value: &[u8]) -> Result<(), Failure> {
     if !io::stdout().is_terminal() {
         return print_bytes(&[value, end.as_bytes()].concat());
     }
-    let lines: Vec<String> = value.split(|byte| *byte == b'\n').map(harmless).collect();
+    let lines: Vec<String> = value.split(|byte| *byte == b'\n').map(escape_line).collect();
     print(&(lines.join("\n") + end))
 }
 
 /// Formats text as a single line. Control characters and bytes that are not UTF-8 are escaped.
-pub(crate) fn harmless(text: impl AsRef<[u8]>) -> String {
+pub(crate) fn escape_line(text: impl AsRef<[u8]>) -> String {
     let mut shown = String::with_capacity(text.as_ref().len());
     for part in text.as_ref().utf8_chunks() {
         for letter in part.valid().chars() {

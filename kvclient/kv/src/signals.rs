@@ -7,31 +7,31 @@ use tokio::sync::Notify;
 
 /// Notifies tasks when the process should stop.
 #[derive(Default)]
-pub(crate) struct Stop {
+pub(crate) struct StopSignal {
     wanted: Notify,
-    /// Whether a command is running. It receives Ctrl-C itself and decides how to react.
+    /// Whether a command is running. If so, the command receives Ctrl-C directly and decides how to react.
     command_runs: AtomicBool,
 }
 
-impl Stop {
+impl StopSignal {
     /// Installs the signal handlers.
-    pub(crate) fn listen() -> io::Result<Arc<Stop>> {
-        let stop = Arc::new(Stop::default());
+    pub(crate) fn listen() -> io::Result<Arc<StopSignal>> {
+        let stop = Arc::new(StopSignal::default());
         system::listen(stop.clone())?;
         Ok(stop)
     }
 
-    /// Returns when the process should stop.
-    pub(crate) async fn wanted(&self) {
+    /// Waits until the process is asked to stop.
+    pub(crate) async fn requested(&self) {
         self.wanted.notified().await;
     }
 
-    /// Leaves Ctrl-C to the command from now on.
-    pub(crate) fn leave_keys_to_command(&self) {
+    /// Lets the command handle Ctrl-C from now on.
+    pub(crate) fn delegate_ctrl_c(&self) {
         self.command_runs.store(true, Ordering::Relaxed);
     }
 
-    fn came(&self, from_keys: bool) {
+    fn on_signal(&self, from_keys: bool) {
         if !(from_keys && self.command_runs.load(Ordering::Relaxed)) {
             self.wanted.notify_one();
         }
@@ -45,8 +45,8 @@ mod system {
     use signal_hook::iterator::Signals;
     use std::fs;
 
-    /// Returns the signals that stop a process, without SIGHUP if it is ignored, as after `nohup`.
-    fn all() -> Vec<i32> {
+    /// Returns the termination signals, excluding SIGHUP if it is ignored, as it is under `nohup`.
+    fn termination_signals() -> Vec<i32> {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
         let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or_default();
@@ -54,28 +54,28 @@ mod system {
         [SIGINT, SIGQUIT, SIGTERM, SIGHUP].into_iter().filter(heard).collect()
     }
 
-    pub(super) fn listen(stop: Arc<Stop>) -> io::Result<()> {
-        let mut signals = Signals::new(all())?;
+    pub(super) fn listen(stop: Arc<StopSignal>) -> io::Result<()> {
+        let mut signals = Signals::new(termination_signals())?;
         std::thread::spawn(move || {
             for signal in signals.forever() {
-                stop.came([SIGINT, SIGQUIT].contains(&signal) && has_keys());
+                stop.on_signal([SIGINT, SIGQUIT].contains(&signal) && is_foreground());
             }
         });
         Ok(())
     }
 
     /// Returns whether Ctrl-C in the terminal reaches this process, and therefore also its command.
-    fn has_keys() -> bool {
+    fn is_foreground() -> bool {
         super::stat("self").is_none_or(|stat| stat.group == stat.foreground)
     }
 
-    /// Lets this process survive every signal that can be handled.
+    /// Prevents the termination signals from killing this process.
     ///
-    /// Decision: a handler that does nothing. Rejected: ignoring the signals, because the commands that this process
-    /// runs would inherit that.
+    /// Decision: install a no-op handler. Rejected: ignoring the signals, because child processes would inherit that
+    /// disposition.
     #[cfg(target_os = "linux")]
     pub(crate) fn survive_signals() -> io::Result<()> {
-        for signal in all() {
+        for signal in termination_signals() {
             signal_hook::flag::register(signal, Arc::default())?;
         }
         Ok(())
@@ -86,8 +86,8 @@ mod system {
 mod system {
     use super::*;
 
-    pub(super) fn listen(stop: Arc<Stop>) -> io::Result<()> {
-        ctrlc::set_handler(move || stop.came(true)).map_err(io::Error::other)
+    pub(super) fn listen(stop: Arc<StopSignal>) -> io::Result<()> {
+        ctrlc::set_handler(move || stop.on_signal(true)).map_err(io::Error::other)
     }
 }
 
@@ -105,7 +105,7 @@ pub(crate) struct Stat {
     foreground: i32,
 }
 
-/// Reads `/proc/PID/stat`. Returns none if the process does not exist or the system has no such file.
+/// Reads `/proc/PID/stat`. Returns `None` if the process does not exist or the system has no such file.
 #[cfg(unix)]
 pub(crate) fn stat(pid: impl std::fmt::Display) -> Option<Stat> {
     let text = std::fs::read(format!("/proc/{pid}/stat")).ok()?;

@@ -1,24 +1,24 @@
 //! `kv status`: the state of each server and of the cluster.
 //!
 //! Invariant: a server counts as available only if it follows the leader and is healthy. A server that merely responds
-//! may belong to another cluster, may be rejected by the others because its disk was replaced, or may lack log entries
-//! or disk space.
+//! may belong to another cluster, may be rejected by the others because its disk was replaced, may be missing log
+//! entries, or may be out of disk space.
 
 use crate::Failure;
-use crate::ask::Asking;
-use crate::show::{harmless, json, print, table};
+use crate::requester::Requester;
+use crate::show::{escape_line, json, print, table};
 use bytesize::ByteSize;
 use futures::future::join_all;
 use kv_cluster::NodeClient;
 use kv_cluster::protocol::{Check, Disk, NodeStatus};
-use kv_cluster::tolerance::Working;
+use kv_cluster::tolerance::ClusterHealth;
 use labrpc::context;
 use raft_words::{Role, Server};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A server's response, and why the server does not count as available.
+/// A server's status and, if it does not count as available, the reason.
 #[derive(Serialize)]
 struct ServerReport {
     server: Server,
@@ -36,9 +36,10 @@ struct ServerReport {
 }
 
 impl ServerReport {
-    /// Returns the failed health checks: either those that make the server unavailable, or the others.
+    /// Returns the problems found by health checks: those that make the server unavailable if `severe` is set, and the
+    /// rest otherwise.
     fn problems(&self, severe: bool) -> impl Iterator<Item = &String> {
-        // A missing leader affects all servers, and low disk space only prevents a server from leading.
+        // A missing leader affects all servers, and low disk space only prevents a server from becoming the leader.
         let is_severe = |check: &&Check| !check.harmless && !matches!(&*check.name, "leader" | "disk");
         self.checks
             .iter()
@@ -50,25 +51,25 @@ impl ServerReport {
 /// Timeout for the health checks that explain a failure.
 const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Number of attempts, and the delay between them, while a server does not follow the leader yet.
+/// The number of attempts and the delay between them while a server is not yet following the leader.
 const RETRIES: (usize, Duration) = (5, Duration::from_millis(200));
 
-pub(crate) async fn main(asking: &Asking, as_json: bool) -> Result<(), Failure> {
-    let (mut asked, mut leader) = look(asking).await?;
+pub(crate) async fn main(asking: &Requester, as_json: bool) -> Result<(), Failure> {
+    let (mut asked, mut leader) = query_servers(asking).await?;
     for _ in 1..RETRIES.0 {
         // A server that has just started, or a new leader, needs a moment.
         if leader.is_none() || asked.iter().all(|one| one.status.is_none() || one.error.is_none()) {
             break;
         }
         tokio::time::sleep(RETRIES.1).await;
-        (asked, leader) = look(asking).await?;
+        (asked, leader) = query_servers(asking).await?;
     }
     if as_json {
         json(&asked)?;
     } else {
         print(&table(&rows(&asked)))?;
-        for why in asked.iter().flat_map(sentences) {
-            print(&format!("\n{}\n", harmless(&why)))?;
+        for why in asked.iter().flat_map(problem_messages) {
+            print(&format!("\n{}\n", escape_line(&why)))?;
         }
     }
     let voters: Vec<&ServerReport> = asked.iter().filter(|one| one.votes).collect();
@@ -76,7 +77,7 @@ pub(crate) async fn main(asking: &Asking, as_json: bool) -> Result<(), Failure> 
     let leads = |one: &&&ServerReport| Some(one.server) == leader;
     let full =
         voters.iter().find(leads).and_then(|one| one.status.as_ref()).is_some_and(|it| it.disk.nearly_full);
-    let working = working(&voters);
+    let working = cluster_health(&voters);
     let spare = working.tolerance(voters.len()).unwrap_or(0);
     match leader {
         Some(leader) if up >= majority && full => Err(Failure::Cluster(format!(
@@ -104,7 +105,7 @@ pub(crate) async fn main(asking: &Asking, as_json: bool) -> Result<(), Failure> 
 }
 
 /// Returns the healthy servers, and the pairs that reject each other.
-fn working(voters: &[&ServerReport]) -> Working {
+fn cluster_health(voters: &[&ServerReport]) -> ClusterHealth {
     let up: BTreeSet<Server> =
         voters.iter().filter(|one| one.error.is_none()).map(|one| one.server).collect();
     let refused = voters.iter().flat_map(|one| {
@@ -112,7 +113,7 @@ fn working(voters: &[&ServerReport]) -> Working {
         members.filter(|member| member.refused.is_some()).map(|member| (one.server, member.server))
     });
     let conflicts = refused.filter(|(one, other)| up.contains(one) && up.contains(other));
-    Working { conflicts: conflicts.map(|(one, other)| (one.min(other), one.max(other))).collect(), up }
+    ClusterHealth { conflicts: conflicts.map(|(one, other)| (one.min(other), one.max(other))).collect(), up }
 }
 
 /// Returns why the cluster does not accept writes, and what to do.
@@ -135,14 +136,14 @@ fn unavailable_message(voters: &[&ServerReport], up: usize, majority: usize) -> 
     )
 }
 
-/// Returns the messages about a server that responds.
-fn sentences(one: &ServerReport) -> Vec<String> {
+/// Returns the problems to report for a responding server.
+fn problem_messages(one: &ServerReport) -> Vec<String> {
     let own = one.problems(false).map(|problem| format!("{}: {problem}", one.server));
     one.error.iter().filter(|_| one.status.is_some()).cloned().chain(own).collect()
 }
 
 /// Adds failed health checks to an error message, for example a missing quorum or a full disk.
-pub(crate) async fn explain(asking: &Asking, why: String) -> String {
+pub(crate) async fn explain(asking: &Requester, why: String) -> String {
     let problems = async |node: &NodeClient| node.checks(context()).await;
     let asked = asking
         .cluster
@@ -156,14 +157,14 @@ pub(crate) async fn explain(asking: &Asking, why: String) -> String {
 }
 
 /// Queries every server once. Returns the results and the leader, if there is one.
-async fn look(asking: &Asking) -> Result<(Vec<ServerReport>, Option<Server>), Failure> {
+async fn query_servers(asking: &Requester) -> Result<(Vec<ServerReport>, Option<Server>), Failure> {
     let failed = |why: kv_cluster::ClusterError| Failure::Cluster(why.to_string());
-    let (told, members) = asking.cluster.look().await.map_err(failed)?;
+    let (told, members) = asking.cluster.discover().await.map_err(failed)?;
     let question = async |node: &NodeClient| {
-        // Servers of earlier versions have no health checks.
+        // Older servers have no health checks.
         Ok((node.status(context()).await?, node.checks(context()).await.unwrap_or_default()))
     };
-    let answers = asking.cluster.each(&members, question).await;
+    let answers = asking.cluster.broadcast(&members, question).await;
     let mut asked: Vec<ServerReport> = answers
         .into_iter()
         .map(|(server, answer)| {
@@ -184,7 +185,7 @@ async fn look(asking: &Asking) -> Result<(Vec<ServerReport>, Option<Server>), Fa
         })
         .collect();
     let statuses = || asked.iter().filter_map(|one| one.status.as_ref());
-    // The first server may not belong to a cluster yet, although others do.
+    // The first server may not belong to a cluster yet, even if others do.
     let leads = [&told].into_iter().chain(statuses()).find(|status| status.leader.is_some());
     let cluster = leads.unwrap_or(&told).cluster.clone();
     let own = statuses().filter(|status| status.cluster == cluster);
@@ -195,12 +196,11 @@ async fn look(asking: &Asking) -> Result<(Vec<ServerReport>, Option<Server>), Fa
             leader.iter().flat_map(|leader| &leader.members).find(|member| member.server == one.server);
         one.votes = member.map_or(leader.is_none(), |member| member.votes);
         if let Some(status) = &one.status {
-            one.error = apart(one, status, &cluster, leader.as_ref());
+            one.error = unavailable_reason(one, status, &cluster, leader.as_ref());
             let severe = one.problems(true).next().map(|problem| format!("{}: {problem}", one.server));
-            let full = (status.disk.free_bytes < Disk::LEAST_BYTES)
-                .then(|| format!("{} accepts no entries because its disk is full", one.server));
-            // For a server that does not belong to a cluster yet, its own health checks explain best what it is waiting
-            // for.
+            let full = (status.disk.free_bytes < Disk::MIN_FREE_BYTES)
+                .then(|| format!("{} is not accepting entries because its disk is full", one.server));
+            // If a server does not belong to a cluster yet, its own health checks best explain what it is waiting for.
             let apart = one.error.take();
             let same = cluster.starts_with(&status.cluster);
             one.error = if same { severe.or(apart) } else { apart.or(severe) }.or(full);
@@ -209,8 +209,8 @@ async fn look(asking: &Asking) -> Result<(Vec<ServerReport>, Option<Server>), Fa
     Ok((asked, leader.map(|leader| leader.server)))
 }
 
-/// Returns why a server that responds is not available to the cluster, if so.
-fn apart(
+/// Returns the reason if a responding server is unavailable to the cluster.
+fn unavailable_reason(
     one: &ServerReport,
     status: &NodeStatus,
     cluster: &str,
@@ -263,10 +263,10 @@ fn rows(asked: &[ServerReport]) -> Vec<Vec<String>> {
     let committed = own.map(|status| status.commit_index).max().unwrap_or(0);
     let row = |one: &ServerReport| {
         let Some(status) = &one.status else {
-            let why = harmless(one.error.as_deref().unwrap_or_default());
+            let why = escape_line(one.error.as_deref().unwrap_or_default());
             return vec![
                 one.server.to_string(),
-                format!("no response from {}: {why}", harmless(&one.address)),
+                format!("no response from {}: {why}", escape_line(&one.address)),
             ];
         };
         let role = match status.role {
@@ -288,14 +288,14 @@ fn rows(asked: &[ServerReport]) -> Vec<Vec<String>> {
             size(status.log_bytes),
             size(status.disk.free_bytes) + full,
             humantime::format_duration(Duration::from_secs(status.up_ms / 1000)).to_string(),
-            harmless(&one.address),
+            escape_line(&one.address),
         ]
     };
     let titles = titles.map(str::to_owned).to_vec();
     std::iter::once(titles).chain(asked.iter().map(row)).collect()
 }
 
-pub(crate) async fn snapshot(asking: &Asking) -> Result<(), Failure> {
+pub(crate) async fn snapshot(asking: &Requester) -> Result<(), Failure> {
     let index = asking.ask(async |node| node.snapshot(context()).await).await?;
     print(&format!("took a snapshot up to index {index}\n"))
 }

@@ -1,13 +1,13 @@
 //! Commands that require the store: transactions, revisions, watches and leases.
 
 use crate::Failure;
-use crate::ask::Asking;
-use crate::bytes::{bytes, quoted};
-use crate::show::{harmless, json as print_json, print};
+use crate::bytes::{bytes_parser, quoted};
+use crate::requester::Requester;
+use crate::show::{escape_line, json as print_json, print};
 use clap::Args;
 use kv_cluster::NodeClient;
 use kv_cluster::json;
-use kv_cluster::protocol::{Consistency, Events, Refused, Told};
+use kv_cluster::protocol::{Consistency, Events, NodeError, StoreResult};
 use kv_store::{
     Answer, Bytes, Command, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read, Refusal, Revision,
 };
@@ -17,14 +17,14 @@ use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::time::Instant;
 
-/// Maximum time that a server may delay its response to a watch.
+/// Maximum time that a server may hold a watch request before responding.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 
 /// A selection of keys.
 #[derive(Args)]
 pub(crate) struct KeySelection {
     /// The key.
-    #[arg(value_parser = bytes())]
+    #[arg(value_parser = bytes_parser())]
     pub(crate) key: Bytes,
     /// Select all keys that start with KEY.
     #[arg(long)]
@@ -35,48 +35,50 @@ impl KeySelection {
     pub(crate) fn keys(&self) -> Keys {
         match (self.prefix, self.key.is_empty()) {
             (true, true) => Keys::all(),
-            (true, false) => Keys::beginning_with(&self.key),
+            (true, false) => Keys::with_prefix(&self.key),
             (false, _) => Keys::One(self.key.clone()),
         }
     }
 }
 
-impl Asking {
+impl Requester {
     /// Reads from the store.
     pub(crate) async fn find(&self, read: &Read, how: Consistency) -> Result<Answer, Failure> {
         let answer = self.ask(async |node| node.find(context(), read.clone(), how).await).await?;
-        answer.map_err(refusal)
+        answer.map_err(store_error)
     }
 
     /// Executes a command on the store at most once: no other server is tried once one may have executed it.
     pub(crate) async fn execute(&self, command: &Command) -> Result<Answer, Failure> {
-        self.once(async |node: &NodeClient| node.execute(context(), command.clone()).await)
+        self.send_once(async |node: &NodeClient| node.execute(context(), command.clone()).await)
             .await?
-            .map_err(refusal)
+            .map_err(store_error)
     }
 
-    /// Tries one server after another until one may have executed the request.
-    async fn once<T>(
+    /// Tries each server in turn, and stops as soon as one may have executed the request.
+    async fn send_once<T>(
         &self,
-        question: impl AsyncFn(&NodeClient) -> Result<Told<T>, RpcError>,
+        question: impl AsyncFn(&NodeClient) -> Result<StoreResult<T>, RpcError>,
     ) -> Result<Result<T, Refusal>, Failure> {
-        match self.cluster.once(Instant::now() + self.timeout, question).await {
+        match self.cluster.send_once(Instant::now() + self.timeout, question).await {
             Ok(answer) => Ok(answer),
-            Err(why @ (Refused::Invalid(_) | Refused::TooLarge(_))) => Err(Failure::Usage(why.to_string())),
+            Err(why @ (NodeError::Invalid(_) | NodeError::TooLarge(_))) => {
+                Err(Failure::Usage(why.to_string()))
+            }
             Err(why) => Err(Failure::Cluster(why.to_string())),
         }
     }
 }
 
 /// Converts an error from the store.
-pub(crate) fn refusal(why: Refusal) -> Failure {
+pub(crate) fn store_error(why: Refusal) -> Failure {
     match why {
         Refusal::NoLease | Refusal::Compacted(_) | Refusal::Future(_) => Failure::No(why.to_string()),
         _ => Failure::Usage(why.to_string()),
     }
 }
 
-pub(crate) async fn txn(asking: &Asking, text: String) -> Result<(), Failure> {
+pub(crate) async fn txn(asking: &Requester, text: String) -> Result<(), Failure> {
     let text = if text == "-" {
         let mut read = String::new();
         std::io::stdin()
@@ -86,7 +88,7 @@ pub(crate) async fn txn(asking: &Asking, text: String) -> Result<(), Failure> {
     } else {
         text
     };
-    let txn = json::transaction(&text).map_err(Failure::Usage)?;
+    let txn = json::parse_transaction(&text).map_err(Failure::Usage)?;
     let answer = asking.execute(&Command::Do(Operation::Txn(txn))).await?;
     print_json(&json::answer(&answer))?;
     match answer.done {
@@ -96,7 +98,7 @@ pub(crate) async fn txn(asking: &Asking, text: String) -> Result<(), Failure> {
 }
 
 /// Returns the pair for a key as of a revision.
-pub(crate) async fn get_at(asking: &Asking, key: &Bytes, revision: Revision) -> Result<Pair, Failure> {
+pub(crate) async fn get_at(asking: &Requester, key: &Bytes, revision: Revision) -> Result<Pair, Failure> {
     let read = Read { revision: Some(revision), ..Read::of(Keys::One(key.clone())) };
     let Done::Read(found) = asking.find(&read, Consistency::Strong).await?.done else {
         unreachable!("a read returns pairs")
@@ -108,7 +110,7 @@ pub(crate) async fn get_at(asking: &Asking, key: &Bytes, revision: Revision) -> 
         .ok_or_else(|| Failure::No(format!("key {} does not exist at revision {revision}", quoted(key))))
 }
 
-pub(crate) async fn delete_all(asking: &Asking, which: &KeySelection) -> Result<(), Failure> {
+pub(crate) async fn delete_all(asking: &Requester, which: &KeySelection) -> Result<(), Failure> {
     let delete = Delete { keys: which.keys(), previous: false };
     let answer = asking.execute(&Command::Do(Operation::Delete(delete))).await?;
     let Done::Delete(count, _) = answer.done else { unreachable!("a deletion returns a count") };
@@ -116,7 +118,7 @@ pub(crate) async fn delete_all(asking: &Asking, which: &KeySelection) -> Result<
 }
 
 /// Discards revisions before the given one, or before the current one.
-pub(crate) async fn compact(asking: &Asking, before: Option<Revision>) -> Result<(), Failure> {
+pub(crate) async fn compact(asking: &Requester, before: Option<Revision>) -> Result<(), Failure> {
     let revision = match before {
         Some(revision) => revision,
         None => {
@@ -129,13 +131,13 @@ pub(crate) async fn compact(asking: &Asking, before: Option<Revision>) -> Result
 
 /// Prints events until interrupted.
 pub(crate) async fn watch(
-    asking: &Asking,
+    asking: &Requester,
     which: &KeySelection,
     from: Option<Revision>,
     as_json: bool,
 ) -> Result<(), Failure> {
     let keys = which.keys();
-    // The first response arrives immediately and contains the revision from which to continue after any failure.
+    // The first response arrives immediately and contains the revision from which to resume after a failure.
     let mut told = events(asking, &keys, from, 0).await?;
     loop {
         let Events { events, next } = told;
@@ -146,35 +148,40 @@ pub(crate) async fn watch(
             }
             print(&match event {
                 Event::Put(pair, _) => {
-                    format!("{}\tput\t{}\t{}\n", pair.modified, harmless(&pair.key), harmless(&pair.value))
+                    format!(
+                        "{}\tput\t{}\t{}\n",
+                        pair.modified,
+                        escape_line(&pair.key),
+                        escape_line(&pair.value)
+                    )
                 }
-                Event::Delete(key, revision, _) => format!("{revision}\tdelete\t{}\n", harmless(key)),
+                Event::Delete(key, revision, _) => format!("{revision}\tdelete\t{}\n", escape_line(key)),
             })?;
         }
         told = next_events(asking, &keys, next).await?;
     }
 }
 
-/// Returns the events for these keys from a revision on, or none after `within_ms`.
+/// Returns the events for these keys starting at a revision, or no events after `within_ms`.
 async fn events(
-    asking: &Asking,
+    asking: &Requester,
     keys: &Keys,
     from: Option<Revision>,
     within_ms: u64,
 ) -> Result<Events, Failure> {
     let asked = asking.ask(async |node| node.events(context(), keys.clone(), from, within_ms).await);
-    asked.await?.map_err(refusal)
+    asked.await?.map_err(store_error)
 }
 
-/// Returns the next events, or none after a few seconds. Retries while no server responds.
-pub(crate) async fn next_events(asking: &Asking, keys: &Keys, from: Revision) -> Result<Events, Failure> {
+/// Returns the next events, or no events after a few seconds. Retries until a server responds.
+pub(crate) async fn next_events(asking: &Requester, keys: &Keys, from: Revision) -> Result<Events, Failure> {
     // The response must arrive before the server is considered unresponsive.
     let within_ms = WATCH_TIMEOUT_MS.min(asking.timeout.as_millis() as u64 / 2);
     asking.retry_forever(async || events(asking, keys, Some(from), within_ms).await).await
 }
 
 /// Creates a lease with this TTL.
-pub(crate) async fn grant(asking: &Asking, seconds: u32) -> Result<LeaseId, Failure> {
+pub(crate) async fn grant(asking: &Requester, seconds: u32) -> Result<LeaseId, Failure> {
     loop {
         let lease = rand::random_range(1..=LeaseId::MAX);
         match asking.execute(&Command::Grant { lease, seconds: seconds.into() }).await {
@@ -186,17 +193,17 @@ pub(crate) async fn grant(asking: &Asking, seconds: u32) -> Result<LeaseId, Fail
     }
 }
 
-/// Renews a lease. Returns its remaining seconds, counted from the call.
-pub(crate) async fn renew(asking: &Asking, lease: LeaseId) -> Result<i64, Failure> {
+/// Renews a lease. Returns its remaining TTL in seconds, measured from the time of the call.
+pub(crate) async fn renew(asking: &Requester, lease: LeaseId) -> Result<i64, Failure> {
     let seconds = asking.ask(async |node| node.renew(context(), vec![lease]).await).await?;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(*seconds),
-        _ => Err(refusal(Refusal::NoLease)),
+        _ => Err(store_error(Refusal::NoLease)),
     }
 }
 
 /// Renews a lease until interrupted or until it has expired.
-pub(crate) async fn keep_alive(asking: &Asking, lease: LeaseId) -> Result<(), Failure> {
+pub(crate) async fn keep_alive(asking: &Requester, lease: LeaseId) -> Result<(), Failure> {
     loop {
         let seconds = renew(asking, lease).await?;
         print(&format!("{seconds} s\n"))?;
@@ -204,23 +211,23 @@ pub(crate) async fn keep_alive(asking: &Asking, lease: LeaseId) -> Result<(), Fa
     }
 }
 
-pub(crate) async fn leases(asking: &Asking, as_json: bool) -> Result<(), Failure> {
+pub(crate) async fn leases(asking: &Requester, as_json: bool) -> Result<(), Failure> {
     for (lease, seconds) in asking.ask(async |node| node.leases(context()).await).await? {
         if as_json {
-            print_json(&serde_json::json!({"lease": json::lease_id(lease), "seconds": seconds}))?;
+            print_json(&serde_json::json!({"lease": json::format_lease_id(lease), "seconds": seconds}))?;
         } else {
-            print(&format!("{}\t{seconds} s\n", json::lease_id(lease)))?;
+            print(&format!("{}\t{seconds} s\n", json::format_lease_id(lease)))?;
         }
     }
     Ok(())
 }
 
-pub(crate) async fn revoke(asking: &Asking, lease: LeaseId) -> Result<(), Failure> {
+pub(crate) async fn revoke(asking: &Requester, lease: LeaseId) -> Result<(), Failure> {
     asking.execute(&Command::Revoke(lease)).await.map(drop)
 }
 
-pub(crate) async fn remaining(asking: &Asking, lease: LeaseId) -> Result<(), Failure> {
+pub(crate) async fn remaining(asking: &Requester, lease: LeaseId) -> Result<(), Failure> {
     let left = asking.ask(async |node| node.remaining(context(), lease).await).await?;
-    let (left, granted) = left.ok_or(refusal(Refusal::NoLease))?;
+    let (left, granted) = left.ok_or(store_error(Refusal::NoLease))?;
     print(&format!("{left} s remaining of {granted} s\n"))
 }

@@ -15,8 +15,8 @@ pub(crate) struct Terminal {
 }
 
 impl Terminal {
-    /// Saves the state. Returns none if there is no terminal or this process runs in the background.
-    pub(crate) fn note() -> Option<Terminal> {
+    /// Saves the terminal state. Returns `None` if there is no terminal or this process is running in the background.
+    pub(crate) fn save() -> Option<Terminal> {
         let device = File::open("/dev/tty").ok()?;
         let foreground = tcgetpgrp(&device).ok().filter(|group| *group == getpgrp())?;
         let settings = tcgetattr(&device).ok()?;
@@ -29,7 +29,7 @@ impl Terminal {
         if !now.is_ok_and(|now| now == self.foreground || killpg(now, None) == Err(Errno::ESRCH)) {
             return;
         }
-        // Without this, the system stops a background process that changes the terminal.
+        // Without this, the kernel suspends a background process that changes the terminal settings.
         let stops = SigSet::from(Signal::SIGTTOU);
         let Ok(before) = stops.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) else { return };
         // If this fails, the terminal is gone and its settings no longer matter.

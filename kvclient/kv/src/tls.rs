@@ -11,32 +11,33 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The base name of the files with the certificate of `kv`.
-const PROGRAM: &str = "kv";
+/// The base name of the certificate and key files for `kv`.
+const CLIENT_NAME: &str = "kv";
 
-/// Loads the certificate that `kv tls init` has created for `kv` in this directory.
+/// Loads the client certificate that `kv tls init` created in this directory.
 pub(crate) fn open(folder: &Path) -> Result<Tls, Failure> {
     let file = |name: &str| folder.join(name);
-    let (certificate, key) = (file(&format!("{PROGRAM}.pem")), file(&format!("{PROGRAM}-key.pem")));
+    let (certificate, key) = (file(&format!("{CLIENT_NAME}.pem")), file(&format!("{CLIENT_NAME}-key.pem")));
     Tls::open(Files { authority: file("ca.pem"), certificate, key })
         .map_err(|why| Failure::Usage(why.to_string()))
 }
 
-/// Creates a certificate authority, a certificate for `kv` and one for each of these servers, unless they exist.
+/// Creates a certificate authority, a certificate for `kv` and one for each of these servers, skipping any that already
+/// exist.
 pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Result<(), Failure> {
-    let mut holders = servers.iter().map(|text| server(text)).collect::<Result<Vec<_>, _>>()?;
+    let mut holders = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
     let nowhere: Vec<_> =
         holders.iter().filter(|one| one.hosts.is_empty()).map(|one| one.name.clone()).collect();
-    holders.iter_mut().for_each(add_this_machine);
-    if !folder.join(format!("{PROGRAM}.pem")).exists() {
-        holders.insert(0, Holder { name: PROGRAM.to_owned(), server: false, hosts: Vec::new() });
+    holders.iter_mut().for_each(add_loopback_names);
+    if !folder.join(format!("{CLIENT_NAME}.pem")).exists() {
+        holders.insert(0, Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() });
     }
-    let made = make(folder, &holders, this_year()).map_err(usage)?;
+    let made = make(folder, &holders, current_year()).map_err(usage)?;
     for file in &made {
         print(&format!("{}\n", file.display()))?;
     }
     if let Some(owner) = owner {
-        give(&made, owner)?;
+        chown_files(&made, owner)?;
     }
     let folder = folder.display();
     eprintln!(
@@ -56,11 +57,11 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
     Ok(())
 }
 
-/// Renews the certificates of these servers, or all in the directory.
+/// Renews the certificates of these servers, or all certificates in the directory.
 pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     let mut all = holders(folder)
         .map_err(|why| Failure::Usage(format!("{why}. To create certificates, run `kv tls init`")))?;
-    let said = servers.iter().map(|text| server(text)).collect::<Result<Vec<_>, _>>()?;
+    let said = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
     if let Some(new) = said.iter().find(|one| all.iter().all(|old| old.name != one.name)) {
         return Err(Failure::Usage(format!(
             "no certificate for {} in {}. To create it, run `kv tls init`",
@@ -70,10 +71,10 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     }
     all.retain(|old| said.is_empty() || said.iter().any(|one| one.name == old.name));
     for mut new in said.into_iter().filter(|one| !one.hosts.is_empty()) {
-        add_this_machine(&mut new);
+        add_loopback_names(&mut new);
         all.iter_mut().filter(|old| old.name == new.name).for_each(|old| *old = new.clone());
     }
-    for file in certificates::renew(folder, &all, this_year()).map_err(usage)? {
+    for file in certificates::renew(folder, &all, current_year()).map_err(usage)? {
         print(&format!("{}\n", file.display()))?;
     }
     eprintln!(
@@ -88,7 +89,7 @@ fn usage(why: io::Error) -> Failure {
 }
 
 /// Parses a server argument: `s1`, or `s1=10.0.0.1,kv1.example`.
-fn server(text: &str) -> Result<Holder, Failure> {
+fn parse_server(text: &str) -> Result<Holder, Failure> {
     let (name, hosts) = text.split_once('=').unwrap_or((text, ""));
     let server: Server = name.parse().map_err(|_| {
         Failure::Usage(format!(
@@ -109,8 +110,8 @@ fn server(text: &str) -> Result<Holder, Failure> {
     }
 }
 
-/// Adds the loopback names, because servers are also used from their own machine.
-fn add_this_machine(server: &mut Holder) {
+/// Adds the loopback names, so that a server can also be reached from its own machine.
+fn add_loopback_names(server: &mut Holder) {
     for host in ["localhost", "127.0.0.1"] {
         if !server.hosts.iter().any(|known| known == host) {
             server.hosts.push(host.to_owned());
@@ -120,7 +121,7 @@ fn add_this_machine(server: &mut Holder) {
 
 /// Changes the owner of all files except the key of the certificate authority.
 #[cfg(unix)]
-fn give(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
+fn chown_files(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
     for file in files.iter().filter(|file| !file.ends_with("ca-key.pem")) {
         std::os::unix::fs::chown(file, Some(owner), None).map_err(|why| {
             Failure::Usage(format!(
@@ -134,13 +135,13 @@ fn give(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
 }
 
 #[cfg(not(unix))]
-fn give(_: &[PathBuf], _: u32) -> Result<(), Failure> {
+fn chown_files(_: &[PathBuf], _: u32) -> Result<(), Failure> {
     Ok(())
 }
 
-fn this_year() -> i32 {
+fn current_year() -> i32 {
     /// Seconds in an average year.
-    const YEAR: u64 = 31_556_952;
+    const SECONDS_PER_YEAR: u64 = 31_556_952;
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    1970 + i32::try_from(since_1970 / YEAR).unwrap_or_default()
+    1970 + i32::try_from(since_1970 / SECONDS_PER_YEAR).unwrap_or_default()
 }

@@ -1,16 +1,16 @@
 //! `kv export` and `kv import`.
 
 use crate::Failure;
-use crate::ask::Asking;
-use crate::bytes::plain;
-use crate::keys::fits;
+use crate::bytes::as_text_pair;
+use crate::keys::validate_pair;
 use crate::output::{Output, is_stdout};
 use crate::reads::Pages;
+use crate::requester::Requester;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
-use kv_cluster::protocol::{Consistency, ONLY_TEXT, Pairs};
+use kv_cluster::protocol::{Consistency, Pairs, TEXT_ONLY_MESSAGE};
 use kv_store::{Bytes, Pair};
-use kv_transfer::{AnyEntry, Batch, Entry, Export, Format, Others, SkippedKeys};
+use kv_transfer::{AnyEntry, Batch, BinaryBatch, Entry, Export, Format, SkippedKeys};
 use kvclient::{KvClient, KvError};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -19,10 +19,10 @@ use std::path::Path;
 use tokio::sync::mpsc;
 
 /// Number of concurrent clients for an import.
-const CLIENTS: usize = 32;
+const IMPORT_CLIENTS: usize = 32;
 
 pub(crate) async fn export(
-    asking: &Asking,
+    asking: &Requester,
     file: Option<&Path>,
     prefix: &Bytes,
     how: Consistency,
@@ -43,7 +43,7 @@ pub(crate) async fn export(
     let name = out.name.clone();
     out.finish()?;
     if !is_stdout(path) {
-        eprintln!("exported {} to {name}", keys(count));
+        eprintln!("exported {} to {name}", format_key_count(count));
     }
     if lacks {
         let why = "fewer than a majority of the servers responded, so the export may lack committed writes";
@@ -52,8 +52,8 @@ pub(crate) async fn export(
     Ok(())
 }
 
-/// Returns the key and value if both are non-empty text. An export contains all other pairs after these.
-fn text(pair: &Pair) -> Option<(&str, &str)> {
+/// Returns the key and value if both are non-empty text. An export lists these pairs first, followed by all others.
+fn as_text(pair: &Pair) -> Option<(&str, &str)> {
     pair.text().filter(|(_, value)| !value.is_empty())
 }
 
@@ -71,40 +71,41 @@ async fn write(
     let mut next = first;
     while let Some(Pairs { pairs, .. }) = next {
         count += pairs.len() as u64;
-        others |= pairs.iter().any(|pair| text(pair).is_none());
-        pairs.iter().filter_map(text).for_each(|(key, value)| export.add(key, value, &mut json));
-        out.write_all(&json).map_err(|why| out.failed(&why))?;
+        others |= pairs.iter().any(|pair| as_text(pair).is_none());
+        pairs.iter().filter_map(as_text).for_each(|(key, value)| export.add(key, value, &mut json));
+        out.write_all(&json).map_err(|why| out.write_error(&why))?;
         json.clear();
         next = pages.next().await?;
     }
     while others && let Some(Pairs { pairs, .. }) = again.next().await? {
         // A pair that became text after the export started may have been missed in the first pass.
-        for pair in pairs.iter().filter(|pair| text(pair).is_none() || pair.modified > began && began > 0) {
+        for pair in pairs.iter().filter(|pair| as_text(pair).is_none() || pair.modified > began && began > 0)
+        {
             export.add_other(&pair.key, &pair.value, pair.modified, &mut json);
         }
-        out.write_all(&json).map_err(|why| out.failed(&why))?;
+        out.write_all(&json).map_err(|why| out.write_error(&why))?;
         json.clear();
     }
     export.end(&mut json);
-    out.write_all(&json).map_err(|why| out.failed(&why))?;
+    out.write_all(&json).map_err(|why| out.write_error(&why))?;
     Ok(count)
 }
 
-pub(crate) async fn import(asking: &Asking, file: &Path, delimiter: Option<char>) -> Result<(), Failure> {
+pub(crate) async fn import(asking: &Requester, file: &Path, delimiter: Option<char>) -> Result<(), Failure> {
     let delimiter = delimiter.map(|letter| {
         u8::try_from(letter).ok().filter(u8::is_ascii).ok_or_else(|| {
             Failure::Usage("the delimiter must be an ASCII character, for example ; or a tab".to_owned())
         })
     });
     let format = match delimiter.transpose()? {
-        None => format(file),
+        None => format_from_name(file),
         delimiter => Some(Format::Csv { delimiter }),
     };
     let (name, input) = open(file, format)?;
     let (to, mut batches) = mpsc::channel(2);
     tokio::task::spawn_blocking(move || kv_transfer::send_all(input, format, &to));
     let mut import = Import { asking, clients: Vec::new(), left_out: SkippedKeys::default() };
-    for _ in 0..CLIENTS {
+    for _ in 0..IMPORT_CLIENTS {
         import.clients.push(asking.client().await?);
     }
     let mut count = 0;
@@ -112,7 +113,10 @@ pub(crate) async fn import(asking: &Asking, file: &Path, delimiter: Option<char>
         let after = |why: String| match count {
             0 => why,
             count => {
-                format!("{why} ({} imported before the error; it is safe to repeat the import)", keys(count))
+                format!(
+                    "{why} ({} imported before the error; it is safe to repeat the import)",
+                    format_key_count(count)
+                )
             }
         };
         let (texts, others) = batch.map_err(|why| Failure::Usage(after(format!("{name}: {why}"))))?;
@@ -122,42 +126,43 @@ pub(crate) async fn import(asking: &Asking, file: &Path, delimiter: Option<char>
         })?;
     }
     let Import { clients, left_out, .. } = import;
-    join_all(clients.into_iter().map(|client| asking.cluster.give_back(client))).await;
-    eprintln!("imported {} from {name}", keys(count));
+    join_all(clients.into_iter().map(|client| asking.cluster.release_client(client))).await;
+    eprintln!("imported {} from {name}", format_key_count(count));
     if left_out.count > 0 {
         eprintln!("{left_out}");
     }
     Ok(())
 }
 
-/// Returns the format implied by a file name; none for a stream.
-fn format(file: &Path) -> Option<Format> {
+/// Returns the format implied by a file name, or `None` for a stream.
+fn format_from_name(file: &Path) -> Option<Format> {
     let extension = file.extension().map(|extension| extension.to_ascii_lowercase());
     match extension.as_deref().and_then(OsStr::to_str) {
-        // Errors in such a file are JSON errors, whatever its first character is.
+        // Report errors in such a file as JSON errors, regardless of its first character.
         Some("json") => Some(Format::Json),
         Some("csv" | "tsv" | "tab") => Some(Format::Csv { delimiter: None }),
-        _ if file != Path::new("-") && file.is_file() => Some(Format::Titled),
+        _ if file != Path::new("-") && file.is_file() => Some(Format::JsonOrCsvWithHeader),
         _ => None,
     }
 }
 
 /// An import in progress.
 struct Import<'a> {
-    asking: &'a Asking,
-    /// The writes of these clients are applied at most once. A duplicate could undo a later write by another client.
+    asking: &'a Requester,
+    /// These clients apply each write at most once. A duplicate could undo a later write by another client.
     clients: Vec<KvClient>,
     left_out: SkippedKeys,
 }
 
 impl Import<'_> {
     /// Writes a batch, which contains each key only once. Returns the number of keys that were set.
-    async fn write(&mut self, texts: Batch, mut others: Others) -> Result<u64, Failure> {
-        let is_plain = |(key, value): &(String, String)| plain(key.as_bytes(), value.as_bytes()).is_some();
+    async fn write(&mut self, texts: Batch, mut others: BinaryBatch) -> Result<u64, Failure> {
+        let is_plain =
+            |(key, value): &(String, String)| as_text_pair(key.as_bytes(), value.as_bytes()).is_some();
         let (texts, rest): (Vec<_>, Vec<_>) = texts.into_iter().partition(is_plain);
         others.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
         if !others.is_empty() && !self.asking.runs_store().await? {
-            self.leave_out(&mut others)?;
+            self.skip_unsupported(&mut others)?;
         }
         let count = (texts.len() + others.len()) as u64;
         let share = texts.len().div_ceil(self.clients.len()).max(1);
@@ -171,16 +176,16 @@ impl Import<'_> {
         let asking = self.asking;
         let puts =
             others.into_iter().map(async |(key, value)| asking.put_bytes(key.into(), value.into(), 0).await);
-        stream::iter(puts).buffer_unordered(CLIENTS).try_collect::<()>().await?;
+        stream::iter(puts).buffer_unordered(IMPORT_CLIENTS).try_collect::<()>().await?;
         Ok(count)
     }
 
     /// Skips keys with an empty value and rejects all others. Called if the cluster does not run the store.
-    fn leave_out(&mut self, others: &mut Others) -> Result<(), Failure> {
+    fn skip_unsupported(&mut self, others: &mut BinaryBatch) -> Result<(), Failure> {
         let mut empty = Batch::new();
         for (key, value) in std::mem::take(others) {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
-            empty.insert(key.ok_or_else(|| Failure::Usage(ONLY_TEXT.to_owned()))?, String::new());
+            empty.insert(key.ok_or_else(|| Failure::Usage(TEXT_ONLY_MESSAGE.to_owned()))?, String::new());
         }
         self.left_out.take_from(&mut empty);
         Ok(())
@@ -207,12 +212,12 @@ fn open(path: &Path, format: Option<Format>) -> Result<(String, Box<dyn Read + S
 /// Validates a file.
 fn validate(file: &File, format: Option<Format>) -> Result<(), String> {
     let fits = |entry| match entry {
-        AnyEntry::Text(Entry { key, value }) => fits(key.as_bytes(), value.as_bytes()),
-        AnyEntry::Other(key, value) => fits(&key, &value),
+        AnyEntry::Text(Entry { key, value }) => validate_pair(key.as_bytes(), value.as_bytes()),
+        AnyEntry::Other(key, value) => validate_pair(&key, &value),
     };
     kv_transfer::read_all(file, format, fits).map_err(|why| why.to_string())
 }
 
-fn keys(count: u64) -> String {
+fn format_key_count(count: u64) -> String {
     if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
 }

@@ -1,4 +1,5 @@
-//! Runs a command on systems where its child processes cannot be tracked. They keep running when the command ends.
+//! Runs a command on systems that cannot track its child processes, which therefore keep running after the command
+//! exits.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -8,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 /// Grace period before the command is killed.
 const GRACE: Duration = Duration::from_secs(5);
-/// Interval between checks whether the command has exited.
+/// Interval at which to check whether the command has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A running command. Dropping this kills it.

@@ -13,8 +13,8 @@ const BLUE: RGBColor = RGBColor(0x1f, 0x77, 0xb4);
 const ORANGE: RGBColor = RGBColor(0xe6, 0x7e, 0x22);
 const RED: RGBColor = RGBColor(0xc0, 0x39, 0x2b);
 
-/// A line of a chart: its name, its colour, and its value for a slice.
-type Line = (&'static str, RGBColor, fn(&Slice) -> f64);
+/// A data series: its name, its colour, and a function that returns its value for a slice.
+type DataSeries = (&'static str, RGBColor, fn(&Slice) -> f64);
 
 /// Draws the run as SVG, with operations per second above and latency below.
 ///
@@ -27,7 +27,7 @@ pub fn draw(report: &Report) -> Result<String, String> {
         let (above, below) = area.split_vertically(280);
         let title = format!("operations per second, {} clients, {}", report.asked.clients, report.asked.mix);
         chart(&above, &title, &report.slices, &[("done", BLUE, Slice::per_second), ("failed", RED, failed)])?;
-        let times: [Line; 3] = [
+        let times: [DataSeries; 3] = [
             ("99%", RED, |slice| slice.latency.p99_ms),
             ("95%", ORANGE, |slice| slice.latency.p95_ms),
             ("median", BLUE, |slice| slice.latency.p50_ms),
@@ -53,7 +53,7 @@ fn chart(
     area: &DrawingArea<SVGBackend<'_>, Shift>,
     title: &str,
     slices: &[Slice],
-    lines: &[Line],
+    lines: &[DataSeries],
 ) -> Result<(), DrawingAreaErrorKind<io::Error>> {
     let highest = lines.iter().flat_map(|(_, _, height)| slices.iter().map(height)).fold(0.0, f64::max);
     let width = slices.iter().map(|slice| slice.from + slice.seconds).fold(1.0, f64::max);

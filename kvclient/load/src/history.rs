@@ -46,7 +46,7 @@ impl History {
     }
 
     /// Records the outcome of an operation.
-    pub(crate) fn give(&self, client: u32, number: u64, outcome: KvOutcome, at: Duration) {
+    pub(crate) fn complete(&self, client: u32, number: u64, outcome: KvOutcome, at: Duration) {
         let op = Op { client_id: client, op_id: number };
         self.write(Node::Client(client), 2 * number, Event::Return { op, outcome }, at);
     }

@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Maximum size of a response: a value of one megabyte in JSON, with every byte escaped to six.
+/// Maximum size of a response: a one-megabyte value in JSON, with every byte escaped as six characters.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 
 /// Characters that must be escaped in a path.
@@ -26,11 +26,11 @@ const RESERVED: &AsciiSet =
 pub struct Http {
     /// The addresses, as `host:port`.
     pub servers: Vec<String>,
-    /// Timeout for a request, including the connection.
+    /// Timeout for a request, including the time to connect.
     pub timeout: Duration,
 }
 
-/// A client of [`Http`]. After an error, it continues with the next server.
+/// A client of [`Http`]. After an error, it fails over to the next server.
 pub struct HttpClient {
     http: Http,
     /// The index of the current server.
@@ -73,7 +73,7 @@ impl Store for Http {
 
 /// The fields of a response that are used here.
 #[derive(Deserialize)]
-struct Answer {
+struct ResponseBody {
     value: Option<String>,
     error: Option<String>,
 }
@@ -129,7 +129,7 @@ impl HttpClient {
             if stream.read_buf(&mut self.buffer).await? == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            if let Some((status, begin, end)) = head(&self.buffer)? {
+            if let Some((status, begin, end)) = parse_head(&self.buffer)? {
                 while self.buffer.len() < end {
                     if stream.read_buf(&mut self.buffer).await? == 0 {
                         return Err(ErrorKind::UnexpectedEof.into());
@@ -141,8 +141,8 @@ impl HttpClient {
     }
 }
 
-/// Returns the status of the response, and the start and end of its body. None if the header is incomplete.
-fn head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
+/// Returns the response status and the start and end offsets of the body, or `None` if the header is incomplete.
+fn parse_head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
     let invalid = |why: &str| io::Error::new(ErrorKind::InvalidData, why.to_owned());
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
@@ -198,9 +198,9 @@ fn outcome(call: &KvCall, status: u16, body: &[u8]) -> Result<KvOutcome, Operati
         }
         _ => {}
     }
-    match serde_json::from_slice::<Answer>(body) {
-        Ok(Answer { value: Some(value), .. }) if status == 200 => Ok(KvOutcome::Value { value }),
-        Ok(Answer { error: Some(error), .. }) => {
+    match serde_json::from_slice::<ResponseBody>(body) {
+        Ok(ResponseBody { value: Some(value), .. }) if status == 200 => Ok(KvOutcome::Value { value }),
+        Ok(ResponseBody { error: Some(error), .. }) => {
             let kind = format!("HTTP {status}: {error}");
             // With these status codes, the operation was not applied.
             let refused = (400..500).contains(&status) || matches!(status, 503 | 507);

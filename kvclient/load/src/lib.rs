@@ -2,11 +2,11 @@
 //! interruption.
 //!
 //! [`run`] takes a [`Plan`] and a [`Store`]: the native protocol ([`Native`]), the HTTP API ([`Http`]), or any other
-//! with a [`Client`]. It returns a [`Report`], which can be printed as text, JSON or a chart.
+//! store that provides a [`Client`]. It returns a [`Report`], which can be printed as text, JSON or a chart.
 //!
 //! Invariants
-//! - Every operation that started in the measured time is in the report with its outcome, however long it took and even
-//!   if it failed.
+//! - Every operation that started during the measurement period is reported with its outcome, however long it took and
+//!   even if it failed.
 //! - At a fixed rate, latency is measured from the time at which an operation was due, so delays caused by a slow store
 //!   are not hidden (no coordinated omission).
 
@@ -29,4 +29,4 @@ pub use plan::{Length, Plan};
 pub use report::{Latency, Report, Slice};
 pub use run::{LoadError, run};
 pub use store::{Client, OperationError, Store};
-pub use work::{Choice, Kind, Mix, Work};
+pub use work::{KeyDistribution, Kind, Mix, Workload};

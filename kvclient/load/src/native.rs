@@ -38,7 +38,7 @@ pub struct Native {
 type Connections = BTreeMap<Server, Connection<KvRpcRequest, KvRpcResponse>>;
 
 impl Native {
-    /// Connects only to servers of this cluster. The addresses may meanwhile belong to other servers.
+    /// Connects only to servers in this cluster, because the addresses may since have been reused by other servers.
     fn connections(&self, cluster: &str, members: &BTreeMap<Server, String>, from: Node) -> Connections {
         let tls = &self.options.tls;
         let options = tcp::Options { call_timeout: self.timeout, ..tcp::Options::default() };
@@ -52,7 +52,7 @@ impl Native {
 
     async fn clients(&self, numbers: Range<usize>) -> Result<Vec<KvClient>, ClusterError> {
         let cluster = Cluster::new(self.servers.clone(), self.options.clone());
-        let (told, members) = cluster.look().await?;
+        let (told, members) = cluster.discover().await?;
         // Retry sooner than a normal client, to measure precisely when the servers are available again.
         let pause = Duration::from_millis(10);
         let patience = Patience { operation: self.timeout, pause, ..Patience::default() };
@@ -68,7 +68,7 @@ impl Native {
             let end = |(server, connection): (&Server, &Connection<_, _>)| {
                 (*server, End::over_tcp(me, Rc::new(|| None), connection.clone()))
             };
-            // A client tries the first server first.
+            // A client starts with the first server in its list.
             let ends = connections.iter().cycle().skip(number % members.len()).take(members.len()).map(end);
             all.push(KvClient::start_after(host, client_id, last_op, ends, patience));
         }

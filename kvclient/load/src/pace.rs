@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep_until};
 const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
 /// The schedule of a run.
-pub(crate) struct Pace {
+pub(crate) struct Schedule {
     begin: Instant,
-    /// The time from which no operation starts.
+    /// The time after which no more operations start.
     end: Option<Instant>,
     /// Nanoseconds between two operations; 0 if the rate is unlimited.
     every: f64,
@@ -23,19 +23,24 @@ pub(crate) struct Pace {
     most: u64,
 }
 
-impl Pace {
-    pub(crate) fn new(begin: Instant, end: Option<Instant>, rate: Option<f64>, most: Option<u64>) -> Pace {
+impl Schedule {
+    pub(crate) fn new(
+        begin: Instant,
+        end: Option<Instant>,
+        rate: Option<f64>,
+        most: Option<u64>,
+    ) -> Schedule {
         let every = rate.map_or(0.0, |rate| 1e9 / rate);
-        Pace { begin, end, every, begun: AtomicU64::new(0), most: most.unwrap_or(u64::MAX) }
+        Schedule { begin, end, every, begun: AtomicU64::new(0), most: most.unwrap_or(u64::MAX) }
     }
 
-    /// Returns whether the run is over at this time or shortly after it.
+    /// Returns whether the run ends at or shortly after this time.
     pub(crate) fn ends_near(&self, at: Instant) -> bool {
         self.end.is_some_and(|end| end < at + Duration::from_millis(500))
     }
 
-    /// Waits until the next operation is due. Returns its number among all clients, from 0, and the time from which its
-    /// latency is measured; none if the run is over.
+    /// Waits until the next operation is due. Returns its zero-based number across all clients and the time from which
+    /// its latency is measured, or `None` if the run is over.
     pub(crate) async fn next(&self) -> Option<(u64, Instant)> {
         let number = self.begun.fetch_add(1, Ordering::Relaxed);
         if number >= self.most {

@@ -1,13 +1,13 @@
 //! Describes what a run does and for how long.
 
-use crate::work::Work;
+use crate::work::Workload;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The length of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Length {
-    /// Start operations for this time, after a warm-up.
+    /// Keep starting operations for this long, after a warm-up.
     Time(Duration),
     /// Run this number of operations, without a warm-up.
     Operations(u64),
@@ -22,12 +22,12 @@ pub struct Plan {
     pub threads: usize,
     /// Operations per second. None for an unlimited rate: each client starts the next operation as soon as it can.
     pub rate: Option<f64>,
-    /// Duration of the warm-up. Operations that are due in this time are executed but not measured.
+    /// Duration of the warm-up. Operations that are due during the warm-up are executed but not measured.
     pub warm_up: Duration,
     /// The length of the run.
     pub length: Length,
-    /// The operations.
-    pub work: Work,
+    /// The workload.
+    pub work: Workload,
     /// The file for a history that `cargo tracecheck linearizable` can check. The keys must not have been used before.
     pub history: Option<PathBuf>,
 }
@@ -41,7 +41,7 @@ impl Default for Plan {
             rate: None,
             warm_up: Duration::from_secs(1),
             length: Length::Time(Duration::from_secs(10)),
-            work: Work::default(),
+            work: Workload::default(),
             history: None,
         }
     }

@@ -1,8 +1,8 @@
 //! The results of a run, as text and JSON.
 
 use crate::plan::{Length, Plan};
-use crate::tally::{Tally, Times};
-use crate::work::{Choice, Kind};
+use crate::tally::{LatencyHistogram, Tally};
+use crate::work::{KeyDistribution, Kind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -24,7 +24,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    pub(crate) fn of(times: &Times) -> Latency {
+    pub(crate) fn from_histogram(times: &LatencyHistogram) -> Latency {
         let at = |share| times.value_at_quantile(share) as f64 / 1000.0;
         Latency {
             p50_ms: at(0.5),
@@ -46,7 +46,7 @@ impl fmt::Display for Latency {
 /// The results of about one second.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Slice {
-    /// The start, in seconds of the measured time.
+    /// The start time, in seconds since the measurement began.
     pub from: f64,
     /// The duration in seconds.
     pub seconds: f64,
@@ -61,7 +61,7 @@ pub struct Slice {
 impl Slice {
     pub(crate) fn new(from: f64, seconds: f64, tally: &Tally) -> Slice {
         let times = tally.all();
-        let (operations, failed, latency) = (times.len(), tally.failed(), Latency::of(&times));
+        let (operations, failed, latency) = (times.len(), tally.failed(), Latency::from_histogram(&times));
         Slice { from, seconds, operations, failed, latency }
     }
 
@@ -85,14 +85,14 @@ pub struct KindReport {
 pub struct RunConfig {
     /// The number of clients.
     pub clients: usize,
-    /// Operations per second; none if the rate was unlimited.
+    /// Operations per second, or `None` if the rate was unlimited.
     pub rate: Option<f64>,
     /// The kinds of operations, with their weights.
     pub mix: String,
     /// The number of keys.
     pub keys: u64,
     /// The distribution of keys.
-    pub choice: Choice,
+    pub choice: KeyDistribution,
     /// The size of a value in bytes.
     pub value_bytes: usize,
     /// The random seed.
@@ -104,7 +104,7 @@ pub struct RunConfig {
 pub struct Report {
     /// The configuration.
     pub asked: RunConfig,
-    /// The measured time in seconds, until the last operation ended.
+    /// The duration of the measurement in seconds, up to the end of the last operation.
     pub seconds: f64,
     /// The number of successful operations.
     pub operations: u64,
@@ -118,11 +118,11 @@ pub struct Report {
     pub latency: Latency,
     /// The results for each kind of operation.
     pub kinds: BTreeMap<Kind, KindReport>,
-    /// The number of compare-and-swap operations that found another value and changed nothing.
+    /// The number of compare-and-swap operations that found a different value and changed nothing.
     pub not_swapped: u64,
     /// The longest time without a successful operation, in milliseconds.
     pub longest_silence_ms: f64,
-    /// The start of that interval, in seconds of the measured time.
+    /// The start of that interval, in seconds since the measurement began.
     pub silence_from: f64,
     /// The results for each second.
     pub slices: Vec<Slice>,
@@ -137,7 +137,10 @@ impl Report {
         slices: Vec<Slice>,
     ) -> Report {
         let (all, seconds) = (total.all(), elapsed.as_secs_f64());
-        let of_kind = |times: &Times| KindReport { operations: times.len(), latency: Latency::of(times) };
+        let of_kind = |times: &LatencyHistogram| KindReport {
+            operations: times.len(),
+            latency: Latency::from_histogram(times),
+        };
         Report {
             asked: RunConfig {
                 clients: plan.clients,
@@ -152,8 +155,8 @@ impl Report {
             operations: all.len(),
             per_second: all.len() as f64 / seconds.max(1e-9),
             failed: total.failed(),
-            errors: total.troubles.clone(),
-            latency: Latency::of(&all),
+            errors: total.errors.clone(),
+            latency: Latency::from_histogram(&all),
             kinds: total.done.iter().map(|(kind, times)| (*kind, of_kind(times))).collect(),
             not_swapped: total.not_swapped,
             longest_silence_ms: silence.1.as_secs_f64() * 1e3,
@@ -163,8 +166,8 @@ impl Report {
     }
 }
 
-/// Formats a number with a comma after every three digits.
-fn grouped(number: u64) -> String {
+/// Formats a number with thousands separators.
+fn with_separators(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (place, digit) in digits.chars().enumerate() {
@@ -180,10 +183,10 @@ impl fmt::Display for Slice {
     /// Formats one line of progress.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Latency { p50_ms, p99_ms, max_ms, .. } = self.latency;
-        let rate = grouped(self.per_second().round() as u64);
+        let rate = with_separators(self.per_second().round() as u64);
         write!(f, "{:>5.0} s {rate:>10} op/s", self.from + self.seconds)?;
         write!(f, "   p50 {p50_ms:.2} ms   p99 {p99_ms:.2} ms   max {max_ms:.2} ms")?;
-        if self.failed > 0 { write!(f, "   {} failed", grouped(self.failed)) } else { Ok(()) }
+        if self.failed > 0 { write!(f, "   {} failed", with_separators(self.failed)) } else { Ok(()) }
     }
 }
 
@@ -194,9 +197,9 @@ impl fmt::Display for Report {
         writeln!(
             text,
             "{} operations in {:.1} s: {} per second, {} {clients}",
-            grouped(self.operations),
+            with_separators(self.operations),
             self.seconds,
-            grouped(self.per_second.round() as u64),
+            with_separators(self.per_second.round() as u64),
             self.asked.clients
         )?;
         writeln!(
@@ -205,10 +208,10 @@ impl fmt::Display for Report {
             "ms", "count", "50%", "95%", "99%", "99.9%", "max"
         )?;
         for (kind, KindReport { operations, latency }) in &self.kinds {
-            writeln!(text, "{:<8}{:>12}{latency}", kind.name(), grouped(*operations))?;
+            writeln!(text, "{:<8}{:>12}{latency}", kind.name(), with_separators(*operations))?;
         }
         if self.kinds.len() > 1 {
-            writeln!(text, "{:<8}{:>12}{}", "all", grouped(self.operations), self.latency)?;
+            writeln!(text, "{:<8}{:>12}{}", "all", with_separators(self.operations), self.latency)?;
         }
         writeln!(
             text,
@@ -218,14 +221,14 @@ impl fmt::Display for Report {
         if self.not_swapped > 0 {
             writeln!(
                 text,
-                "{} cas operations found another value and changed nothing.",
-                grouped(self.not_swapped)
+                "{} cas operations found a different value and changed nothing.",
+                with_separators(self.not_swapped)
             )?;
         }
         if self.failed > 0 {
-            writeln!(text, "{} operations failed:", grouped(self.failed))?;
+            writeln!(text, "{} operations failed:", with_separators(self.failed))?;
             for (kind, count) in &self.errors {
-                writeln!(text, "{:>12}  {kind}", grouped(*count))?;
+                writeln!(text, "{:>12}  {kind}", with_separators(*count))?;
             }
         }
         f.write_str(text.trim_end())
@@ -234,10 +237,10 @@ impl fmt::Display for Report {
 
 impl Plan {
     /// Describes the plan in one line.
-    pub fn sentence(&self) -> String {
+    pub fn summary(&self) -> String {
         let how_long = match self.length {
             Length::Time(time) => format!("for {time:?}"),
-            Length::Operations(most) => format!("{} operations", grouped(most)),
+            Length::Operations(most) => format!("{} operations", with_separators(most)),
         };
         let pace = match self.rate {
             Some(rate) => format!("{rate} operations per second"),
@@ -249,7 +252,7 @@ impl Plan {
             self.clients,
             if self.clients == 1 { "client" } else { "clients" },
             work.mix,
-            grouped(work.keys),
+            with_separators(work.keys),
             if work.keys == 1 { "key" } else { "keys" },
             work.value_bytes
         )

@@ -1,14 +1,14 @@
 //! Runs a load test: connects the clients, starts them, and collects their results every second.
 //!
-//! A few threads run many clients each, because the servers often share the same processors.
+//! A few threads run many clients each, because the servers often run on the same CPUs.
 
 use crate::history::History;
-use crate::pace::Pace;
+use crate::pace::Schedule;
 use crate::plan::{Length, Plan};
 use crate::report::{Report, Slice};
 use crate::store::{Client, OperationError, Store};
-use crate::tally::{Silence, Tally};
-use crate::work::{Calls, Kind, Work};
+use crate::tally::{OutageTracker, Tally};
+use crate::work::{CallGenerator, Kind, Workload};
 use kv_words::KvOutcome;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// Delay after an error, so that clients do not flood servers that reject their requests.
 const ERROR_DELAY: Duration = Duration::from_millis(5);
 /// Interval at which the threads report their results.
-const SLICE: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why a run could not be started or its history is incomplete.
 #[derive(Debug, thiserror::Error)]
@@ -69,13 +69,13 @@ impl Plan {
 
 /// The state shared by all threads.
 struct Shared {
-    pace: Pace,
+    pace: Schedule,
     begin: Instant,
-    /// The start of the measured time.
+    /// The start of the measurement period.
     measured: Instant,
-    silence: Silence,
+    silence: OutageTracker,
     history: Option<Arc<History>>,
-    work: Work,
+    work: Workload,
 }
 
 /// Runs the load test. `progress` receives the results of each second.
@@ -97,7 +97,7 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
         let (store, ready, give) = (store.clone(), ready.clone(), give.clone());
         let thread = thread::Builder::new().name(format!("clients-{thread}"));
         working.push(thread.spawn(move || {
-            if let Err(why) = labrpc::real::run(work(store, clients, ready.clone(), started, give)) {
+            if let Err(why) = labrpc::real::run(run_thread(store, clients, ready.clone(), started, give)) {
                 // Without its runtime, the run cannot start.
                 let _ = ready.send(Err(why.to_string()));
             }
@@ -116,10 +116,10 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
     };
     let measured = begin + warm_up;
     let shared = Arc::new(Shared {
-        pace: Pace::new(begin, time.map(|time| measured + time), plan.rate, most),
+        pace: Schedule::new(begin, time.map(|time| measured + time), plan.rate, most),
         begin,
         measured,
-        silence: Silence::default(),
+        silence: OutageTracker::default(),
         history: history.clone(),
         work: plan.work.clone(),
     });
@@ -135,7 +135,7 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
             std::panic::resume_unwind(panicked);
         }
     }
-    shared.silence.ends(begin.elapsed());
+    shared.silence.end_gap(begin.elapsed());
     if let Some(history) = history {
         history.finish(begin.elapsed()).map_err(failed)?;
     }
@@ -144,8 +144,8 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
 }
 
 /// The results of one thread for one second.
-struct Part {
-    /// The number of the second, from 0.
+struct ThreadReport {
+    /// The zero-based index of the second.
     number: u32,
     /// Its duration.
     length: Duration,
@@ -154,19 +154,19 @@ struct Part {
 
 /// Combines the results of all threads until they have finished.
 fn gather(
-    parts: &mpsc::Receiver<Part>,
+    parts: &mpsc::Receiver<ThreadReport>,
     threads: usize,
     progress: &mut impl FnMut(&Slice),
 ) -> (Tally, Vec<Slice>) {
     let (mut total, mut slices) = (Tally::default(), Vec::new());
     let mut open: BTreeMap<u32, (usize, Duration, Tally)> = BTreeMap::new();
     let mut close = |number: u32, length: Duration, tally: Tally| {
-        let slice = Slice::new((SLICE * number).as_secs_f64(), length.as_secs_f64(), &tally);
+        let slice = Slice::new((REPORT_INTERVAL * number).as_secs_f64(), length.as_secs_f64(), &tally);
         progress(&slice);
         slices.push(slice);
         total.add(tally);
     };
-    for Part { number, length, tally } in parts {
+    for ThreadReport { number, length, tally } in parts {
         let (count, longest, all) = open.entry(number).or_default();
         *count += 1;
         *longest = length.max(*longest);
@@ -185,12 +185,12 @@ fn gather(
 }
 
 /// Runs the clients of one thread.
-async fn work<S: Store>(
+async fn run_thread<S: Store>(
     store: S,
     numbers: Range<usize>,
     ready: mpsc::Sender<Result<(), String>>,
     started: oneshot::Receiver<Arc<Shared>>,
-    give: mpsc::Sender<Part>,
+    give: mpsc::Sender<ThreadReport>,
 ) {
     let clients = store.connect(numbers.clone()).await;
     let (clients, reached) = match clients {
@@ -210,10 +210,10 @@ async fn work<S: Store>(
         let length = since.elapsed();
         since += length;
         // The receiver exists until all threads have finished.
-        let _ = give.send(Part { number, length, tally: tally.take() });
+        let _ = give.send(ThreadReport { number, length, tally: tally.take() });
     };
     loop {
-        let over = shared.measured + SLICE * (number + 1);
+        let over = shared.measured + REPORT_INTERVAL * (number + 1);
         tokio::select! {
             // Operations that end shortly after the run belong to the last second.
             () = sleep_until(over), if !shared.pace.ends_near(over) => {
@@ -232,7 +232,7 @@ async fn work<S: Store>(
 
 impl Shared {
     /// Records the result of an operation.
-    fn count(
+    fn record_result(
         &self,
         tally: &mut Tally,
         kind: Kind,
@@ -240,37 +240,37 @@ impl Shared {
         result: &Result<KvOutcome, OperationError>,
     ) {
         if result.is_ok() && end >= self.measured {
-            self.silence.ends(end - self.begin);
+            self.silence.end_gap(end - self.begin);
         }
         match result {
             // The operation belongs to the warm-up.
             _ if due < self.measured => {}
-            Ok(KvOutcome::Unknown {}) => tally.trouble("unknown"),
+            Ok(KvOutcome::Unknown {}) => tally.record_error("unknown"),
             Ok(outcome) => {
-                tally.done(kind, end - due);
+                tally.record_success(kind, end - due);
                 tally.not_swapped += u64::from(*outcome == KvOutcome::Swapped { swapped: false });
             }
-            Err(trouble) => tally.trouble(&trouble.kind),
+            Err(trouble) => tally.record_error(&trouble.kind),
         }
     }
 }
 
 /// Runs one client from its first to its last operation.
 async fn run_client(mut client: impl Client, number: usize, shared: Arc<Shared>, tally: Rc<RefCell<Tally>>) {
-    let mut calls = Calls::new(&shared.work, number);
+    let mut calls = CallGenerator::new(&shared.work, number);
     let name = u32::try_from(number + 1).unwrap_or(u32::MAX);
     let mut count = 0;
     while let Some((place, due)) = shared.pace.next().await {
         let call = calls.next(place);
-        let kind = Kind::of(&call);
+        let kind = Kind::from_call(&call);
         count += 1;
         if let Some(history) = &shared.history {
             history.invoke(name, count, &call, shared.begin.elapsed());
         }
-        let kept = calls.learns().then(|| call.clone());
+        let kept = calls.needs_outcomes().then(|| call.clone());
         let result = client.operate(call).await;
         let end = Instant::now();
-        shared.count(&mut tally.borrow_mut(), kind, (due, end), &result);
+        shared.record_result(&mut tally.borrow_mut(), kind, (due, end), &result);
         if let (Some(call), Ok(outcome)) = (&kept, &result) {
             calls.learn(call, outcome);
         }
@@ -279,7 +279,7 @@ async fn run_client(mut client: impl Client, number: usize, shared: Arc<Shared>,
             let outcome = result.unwrap_or_else(|trouble| {
                 if trouble.unknown { KvOutcome::Unknown {} } else { KvOutcome::Failed {} }
             });
-            history.give(name, count, outcome, end - shared.begin);
+            history.complete(name, count, outcome, end - shared.begin);
         }
         if failed {
             sleep(ERROR_DELAY).await;

@@ -8,11 +8,11 @@ pub trait Store: Clone + Send + 'static {
     /// The type of its clients.
     type Client: Client + 'static;
 
-    /// Connects the clients with these numbers. Client 0 starts with the first server, client 1 with the second, and so
-    /// on in turn, so that the load is distributed equally for every store.
+    /// Connects the clients with these numbers. They are assigned to servers round-robin, starting with client 0 on the
+    /// first server, so that every store receives an evenly distributed load.
     ///
     /// # Errors
-    /// Returns a message with the server that cannot be reached and the cause.
+    /// Returns an error message that names the unreachable server and the cause.
     fn connect(&self, clients: Range<usize>) -> impl Future<Output = Result<Vec<Self::Client>, String>>;
 }
 
@@ -30,7 +30,7 @@ pub trait Client {
 pub struct OperationError {
     /// A short description of the kind of error. Errors are grouped by it, so it must not contain a key.
     pub kind: String,
-    /// Whether the operation may have been applied, or may still be.
+    /// Whether the operation may have been applied or may be applied later.
     pub unknown: bool,
 }
 

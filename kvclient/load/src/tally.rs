@@ -8,38 +8,38 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Latencies in microseconds, with a precision of three digits.
-pub(crate) type Times = Histogram<u64>;
+pub(crate) type LatencyHistogram = Histogram<u64>;
 
-pub(crate) fn times() -> Times {
+pub(crate) fn new_histogram() -> LatencyHistogram {
     Histogram::new(3).expect("three digits are a valid precision")
 }
 
-/// The operations that ended in a part of the run.
+/// The operations that completed during one interval of the run.
 #[derive(Default)]
 pub(crate) struct Tally {
     /// The latencies of successful operations.
-    pub(crate) done: BTreeMap<Kind, Times>,
-    /// The number of compare-and-swap operations that found another value. They count as successful.
+    pub(crate) done: BTreeMap<Kind, LatencyHistogram>,
+    /// The number of compare-and-swap operations that found a different value. They count as successful.
     pub(crate) not_swapped: u64,
     /// The number of failed operations for each kind of error.
-    pub(crate) troubles: BTreeMap<String, u64>,
+    pub(crate) errors: BTreeMap<String, u64>,
 }
 
 impl Tally {
-    pub(crate) fn done(&mut self, kind: Kind, took: Duration) {
+    pub(crate) fn record_success(&mut self, kind: Kind, took: Duration) {
         // The fallback is only reached after more than a thousand years.
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX >> 8);
         self.done
             .entry(kind)
-            .or_insert_with(times)
+            .or_insert_with(new_histogram)
             .record(micros.max(1))
             .expect("the histogram resizes automatically");
     }
 
-    pub(crate) fn trouble(&mut self, kind: &str) {
-        match self.troubles.get_mut(kind) {
+    pub(crate) fn record_error(&mut self, kind: &str) {
+        match self.errors.get_mut(kind) {
             Some(count) => *count += 1,
-            None => _ = self.troubles.insert(kind.to_owned(), 1),
+            None => _ = self.errors.insert(kind.to_owned(), 1),
         }
     }
 
@@ -52,14 +52,14 @@ impl Tally {
             }
         }
         self.not_swapped += other.not_swapped;
-        for (kind, count) in other.troubles {
-            *self.troubles.entry(kind).or_default() += count;
+        for (kind, count) in other.errors {
+            *self.errors.entry(kind).or_default() += count;
         }
     }
 
     /// Returns the latencies of all kinds together.
-    pub(crate) fn all(&self) -> Times {
-        let mut all = times();
+    pub(crate) fn all(&self) -> LatencyHistogram {
+        let mut all = new_histogram();
         for times in self.done.values() {
             all.add(times).expect("resizable histograms can be added");
         }
@@ -67,29 +67,29 @@ impl Tally {
     }
 
     pub(crate) fn failed(&self) -> u64 {
-        self.troubles.values().sum()
+        self.errors.values().sum()
     }
 }
 
 /// The longest time in which no client had a successful operation.
 #[derive(Default)]
-pub(crate) struct Silence {
+pub(crate) struct OutageTracker {
     /// The time of the last success, in nanoseconds from the start of the run.
     last: AtomicU64,
-    /// The longest interval so far: a copy, so that most successes need no lock.
+    /// A copy of the longest interval so far, so that most successes do not need the lock.
     most: AtomicU64,
     /// The start and the duration of the longest interval.
     longest: Mutex<(u64, u64)>,
 }
 
-impl Silence {
-    /// Starts the measured time.
+impl OutageTracker {
+    /// Starts the measurement period.
     pub(crate) fn begin(&self, at: Duration) {
         self.last.store(nanos(at), Ordering::Relaxed);
     }
 
     /// Records a success or the end of the run.
-    pub(crate) fn ends(&self, at: Duration) {
+    pub(crate) fn end_gap(&self, at: Duration) {
         let at = nanos(at);
         let last = self.last.fetch_max(at, Ordering::Relaxed);
         let length = at.saturating_sub(last);

@@ -41,7 +41,7 @@ impl Kind {
         }
     }
 
-    pub(crate) fn of(call: &KvCall) -> Kind {
+    pub(crate) fn from_call(call: &KvCall) -> Kind {
         match call {
             KvCall::Get { .. } => Kind::Get,
             KvCall::Put { .. } => Kind::Put,
@@ -75,7 +75,7 @@ impl Mix {
 }
 
 impl Default for Mix {
-    /// As many puts as gets.
+    /// An equal mix of puts and gets.
     fn default() -> Self {
         Mix(BTreeMap::from([(Kind::Get, 1), (Kind::Put, 1)]))
     }
@@ -105,7 +105,9 @@ impl FromStr for Mix {
         }
         shares.retain(|_, share| *share > 0);
         if shares.is_empty() {
-            return Err("the mix contains no operation; expected for example put=1,get=3".to_owned());
+            return Err(
+                "the mix contains no operations; specify at least one, for example put=1,get=3".to_owned()
+            );
         }
         Ok(Mix(shares))
     }
@@ -122,37 +124,37 @@ impl fmt::Display for Mix {
 /// The distribution of operations over the keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Choice {
+pub enum KeyDistribution {
     /// Uniform: every key is equally likely.
     #[default]
     Uniform,
     /// One fifth of the keys receives four fifths of the operations, and the same applies recursively within that
     /// fifth.
     Skewed,
-    /// Each key in turn, so as many operations as there are keys use every key once.
+    /// Each key in turn, so a run with one operation per key uses every key exactly once.
     Each,
 }
 
-impl FromStr for Choice {
+impl FromStr for KeyDistribution {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Choice, String> {
+    fn from_str(text: &str) -> Result<KeyDistribution, String> {
         match text.to_ascii_lowercase().as_str() {
-            "uniform" => Ok(Choice::Uniform),
-            "skewed" => Ok(Choice::Skewed),
-            "each" => Ok(Choice::Each),
+            "uniform" => Ok(KeyDistribution::Uniform),
+            "skewed" => Ok(KeyDistribution::Skewed),
+            "each" => Ok(KeyDistribution::Each),
             _ => Err(format!("unknown key distribution `{text}`; expected uniform, skewed or each")),
         }
     }
 }
 
-impl Choice {
-    /// Returns the key for the `number`-th operation of all clients, from 0.
+impl KeyDistribution {
+    /// Returns the key for the operation with this zero-based number across all clients.
     fn draw(self, number: u64, keys: u64, random: &mut Pcg64Mcg) -> u64 {
         match self {
-            Choice::Each => number % keys,
-            Choice::Uniform => random.random_range(0..keys),
-            Choice::Skewed => {
+            KeyDistribution::Each => number % keys,
+            KeyDistribution::Uniform => random.random_range(0..keys),
+            KeyDistribution::Skewed => {
                 // The first fraction f of the keys receives f^(1 / bend) of the operations: 0.8 for f = 0.2.
                 let bend = 0.2_f64.ln() / 0.8_f64.ln();
                 let place = random.random::<f64>().powf(bend) * keys as f64;
@@ -164,28 +166,29 @@ impl Choice {
 
 /// The operations of all clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Work {
+pub struct Workload {
     /// The kinds of operations.
     pub mix: Mix,
     /// The number of keys.
     pub keys: u64,
     /// The distribution of keys.
-    pub choice: Choice,
+    pub choice: KeyDistribution,
     /// The prefix of the keys.
     pub prefix: String,
-    /// The size of a value in bytes. The actual minimum is about 12 bytes, which make each value unique.
+    /// The size of a value in bytes. Values are never smaller than about 12 bytes, which are needed to make them
+    /// unique.
     pub value_bytes: usize,
     /// The random seed. The same seed generates the same operations for each client.
     pub seed: u64,
 }
 
-impl Default for Work {
+impl Default for Workload {
     /// Puts and gets of 128 bytes on 10,000 keys, uniformly distributed.
     fn default() -> Self {
-        Work {
+        Workload {
             mix: Mix::default(),
             keys: 10_000,
-            choice: Choice::Uniform,
+            choice: KeyDistribution::Uniform,
             prefix: "load/".to_owned(),
             value_bytes: 128,
             seed: 1,
@@ -194,8 +197,8 @@ impl Default for Work {
 }
 
 /// The operations of one client.
-pub(crate) struct Calls {
-    work: Work,
+pub(crate) struct CallGenerator {
+    work: Workload,
     client: usize,
     count: u64,
     random: Pcg64Mcg,
@@ -205,10 +208,10 @@ pub(crate) struct Calls {
     key: u64,
 }
 
-impl Calls {
-    pub(crate) fn new(work: &Work, client: usize) -> Calls {
+impl CallGenerator {
+    pub(crate) fn new(work: &Workload, client: usize) -> CallGenerator {
         let stream = (client as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        Calls {
+        CallGenerator {
             work: work.clone(),
             client,
             count: 0,
@@ -218,7 +221,7 @@ impl Calls {
         }
     }
 
-    /// Returns the next operation, which is the `number`-th of all clients.
+    /// Returns the next operation, which is the `number`-th across all clients.
     pub(crate) fn next(&mut self, number: u64) -> KvCall {
         self.count += 1;
         let kind = self.work.mix.draw(&mut self.random);
@@ -239,7 +242,7 @@ impl Calls {
     }
 
     /// Returns whether the results are needed for [`learn`](Calls::learn).
-    pub(crate) fn learns(&self) -> bool {
+    pub(crate) fn needs_outcomes(&self) -> bool {
         self.known.is_some()
     }
 

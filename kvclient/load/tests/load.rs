@@ -1,6 +1,8 @@
 //! Tests the generator against in-memory stores: its counts, latencies and histories.
 
-use kv_load::{Choice, Client, Kind, Length, LoadError, Mix, OperationError, Plan, Report, Store, Work, run};
+use kv_load::{
+    Client, KeyDistribution, Kind, Length, LoadError, Mix, OperationError, Plan, Report, Store, Workload, run,
+};
 use kv_words::{KvCall, KvOutcome};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,12 +15,12 @@ const MS: Duration = Duration::from_millis(1);
 
 /// An in-memory store that can misbehave.
 #[derive(Clone, Default)]
-struct Memory {
+struct FakeStore {
     keys: Arc<Mutex<BTreeMap<String, String>>>,
     operations: Arc<AtomicU64>,
     /// The duration of an operation.
     takes: Duration,
-    /// Puts with a multiple of this number are confirmed but not stored.
+    /// Puts whose number is a multiple of this are acknowledged but not stored.
     forgets: Option<u64>,
     /// The numbers of the operations that fail.
     refuses: Range<u64>,
@@ -26,15 +28,15 @@ struct Memory {
     hangs: Option<u64>,
 }
 
-impl Store for Memory {
-    type Client = Memory;
+impl Store for FakeStore {
+    type Client = FakeStore;
 
-    async fn connect(&self, clients: Range<usize>) -> Result<Vec<Memory>, String> {
+    async fn connect(&self, clients: Range<usize>) -> Result<Vec<FakeStore>, String> {
         Ok(clients.map(|_| self.clone()).collect())
     }
 }
 
-impl Client for Memory {
+impl Client for FakeStore {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
         let number = self.operations.fetch_add(1, Ordering::Relaxed);
         tokio::time::sleep(if self.hangs == Some(number) { 300 * MS } else { self.takes }).await;
@@ -77,16 +79,19 @@ fn plan(clients: usize, length: Length) -> Plan {
     Plan { clients, warm_up: Duration::ZERO, length, ..Plan::default() }
 }
 
-fn go(store: &Memory, plan: &Plan) -> Report {
+fn run_plan(store: &FakeStore, plan: &Plan) -> Report {
     run(store, plan, |_| {}).expect("the in-memory store is always available")
 }
 
 #[test]
 fn operations_are_counted_once_over_all_threads() {
-    let store = Memory { refuses: 10..15, ..Memory::default() };
+    let store = FakeStore { refuses: 10..15, ..FakeStore::default() };
     let mix = "get=3,put=2,append=1,cas=2,delete=1".parse().expect("a mix");
-    let plan =
-        Plan { threads: 3, work: Work { mix, ..Work::default() }, ..plan(20, Length::Operations(2_000)) };
+    let plan = Plan {
+        threads: 3,
+        work: Workload { mix, ..Workload::default() },
+        ..plan(20, Length::Operations(2_000))
+    };
     let mut seen = 0;
     let report =
         run(&store, &plan, |slice| seen += slice.operations + slice.failed).expect("the run succeeds");
@@ -99,28 +104,28 @@ fn operations_are_counted_once_over_all_threads() {
     assert!(report.not_swapped < cas, "too many cas operations failed: {} of {cas}", report.not_swapped);
 }
 
-/// At a fixed rate, the operations that were due while the store was blocked count as delayed. Without a rate, only a
-/// single operation does.
+/// At a fixed rate, every operation that was due while the store was blocked counts as delayed. At an unlimited rate,
+/// only one does.
 #[test]
 fn latency_includes_waiting_at_a_fixed_rate() {
-    let hanging = || Memory { hangs: Some(100), ..Memory::default() };
+    let hanging = || FakeStore { hangs: Some(100), ..FakeStore::default() };
     let paced = Plan { rate: Some(1_000.0), ..plan(1, Length::Operations(400)) };
-    let report = go(&hanging(), &paced);
+    let report = run_plan(&hanging(), &paced);
     assert!(report.latency.p50_ms > 20.0 && report.latency.max_ms >= 300.0, "{:?}", report.latency);
     assert!(report.longest_silence_ms >= 299.0 && report.longest_silence_ms < 3_000.0, "{report}");
-    let report = go(&hanging(), &plan(1, Length::Operations(400)));
+    let report = run_plan(&hanging(), &plan(1, Length::Operations(400)));
     assert!(report.latency.p50_ms < 20.0 && report.latency.max_ms >= 300.0, "{:?}", report.latency);
 }
 
 #[test]
 fn history_reveals_lost_writes() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let judge = |store: &Memory| {
+    let judge = |store: &FakeStore| {
         let path = folder.path().join("history.jsonl");
         let mix = "get=4,put=1,append=1,cas=1,delete=1".parse().expect("a mix");
-        let work = Work { mix, keys: 3, value_bytes: 0, ..Work::default() };
+        let work = Workload { mix, keys: 3, value_bytes: 0, ..Workload::default() };
         let plan = Plan { history: Some(path.clone()), work, threads: 2, ..plan(4, Length::Operations(600)) };
-        let report = go(store, &plan);
+        let report = run_plan(store, &plan);
         assert_eq!(report.operations + report.failed, 600);
         let file = std::io::BufReader::new(std::fs::File::open(path).expect("the file was written"));
         let loaded = linear::formats::load(file, None).expect("the history is valid");
@@ -128,15 +133,16 @@ fn history_reveals_lost_writes() {
         assert_eq!(loaded.cut, None);
         linear::check(&loaded.history, linear::Budget::default())
     };
-    let good = judge(&Memory { refuses: 100..120, takes: MS, ..Memory::default() });
+    let good = judge(&FakeStore { refuses: 100..120, takes: MS, ..FakeStore::default() });
     assert!(matches!(good, Verdict::Linearizable { operations: 600, keys: 3, .. }), "{good:?}");
-    let bad = judge(&Memory { forgets: Some(5), ..Memory::default() });
+    let bad = judge(&FakeStore { forgets: Some(5), ..FakeStore::default() });
     assert!(matches!(bad, Verdict::Violation(_)), "{bad:?}");
 }
 
 #[test]
 fn chart_and_text_contain_the_results() {
-    let report = go(&Memory { takes: MS, ..Memory::default() }, &plan(8, Length::Time(1_200 * MS)));
+    let report =
+        run_plan(&FakeStore { takes: MS, ..FakeStore::default() }, &plan(8, Length::Time(1_200 * MS)));
     assert!(report.slices.len() == 1 || report.slices.len() == 2, "{:?}", report.slices);
     assert!(report.per_second > 500.0 && report.seconds >= 1.2, "{report}");
     let text = report.to_string();
@@ -152,18 +158,18 @@ fn invalid_plans_are_rejected() {
         Plan { clients: 0, ..Plan::default() },
         Plan { threads: 0, ..Plan::default() },
         Plan { length: Length::Operations(0), ..Plan::default() },
-        Plan { work: Work { keys: 0, ..Work::default() }, ..Plan::default() },
+        Plan { work: Workload { keys: 0, ..Workload::default() }, ..Plan::default() },
     ];
     for rate in [0.0, -1.0, f64::NAN, f64::INFINITY] {
         impossible.push(Plan { rate: Some(rate), ..Plan::default() });
     }
     for plan in impossible {
-        let refused = run(&Memory::default(), &plan, |_| {});
+        let refused = run(&FakeStore::default(), &plan, |_| {});
         assert!(matches!(refused, Err(LoadError::Plan(_))), "{plan:?}: {refused:?}");
     }
     let nowhere = Plan { history: Some("no/such/folder/h.jsonl".into()), ..Plan::default() };
     let why =
-        run(&Memory::default(), &nowhere, |_| {}).expect_err("the directory does not exist").to_string();
+        run(&FakeStore::default(), &nowhere, |_| {}).expect_err("the directory does not exist").to_string();
     assert!(why.starts_with("cannot write the history to no/such/folder/h.jsonl: "), "{why}");
 }
 
@@ -183,5 +189,5 @@ fn operation_mixes_are_parsed() {
         let said = text.parse::<Mix>().expect_err(text);
         assert!(said.starts_with(why), "{said}");
     }
-    assert_eq!("Skewed".parse(), Ok(Choice::Skewed));
+    assert_eq!("Skewed".parse(), Ok(KeyDistribution::Skewed));
 }

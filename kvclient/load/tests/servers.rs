@@ -1,8 +1,8 @@
 //! Tests the generator against a real server, over the native protocol and over HTTP. The server supports every kind of
 //! operation, and the resulting histories are linearizable.
 
-use kv_http::{Ask, HttpServer, Limits};
-use kv_load::{Http, Length, Native, Plan, Store, Work, run};
+use kv_http::{Forwarder, HttpServer, Limits};
+use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
 use kv_node::{Node, Settings};
 use kv_process::free_addresses;
 use raft_words::Server;
@@ -18,11 +18,12 @@ use tracecheck::linear::{self, Budget, Verdict};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs every kind of operation on a few keys and checks the history.
-fn judged(store: &impl Store, folder: &Path, prefix: &str) {
+fn assert_linearizable(store: &impl Store, folder: &Path, prefix: &str) {
     let history = folder.join("history.jsonl");
     let mix = "get=3,put=1,append=1,cas=2,delete=1".parse().expect("a mix");
     // A space in a key must be escaped in the URL.
-    let work = Work { mix, keys: 4, prefix: format!("{prefix} "), value_bytes: 20, ..Work::default() };
+    let work =
+        Workload { mix, keys: 4, prefix: format!("{prefix} "), value_bytes: 20, ..Workload::default() };
     let length = Length::Operations(800);
     let plan = Plan { clients: 8, length, work, history: Some(history.clone()), ..Plan::default() };
     let report = run(store, &plan, |_| {}).expect("the server responds");
@@ -45,17 +46,21 @@ fn native_protocol_and_http_are_supported() {
     let node = Node::start(Settings::new("test", Server(1), members, folder.path().join("s1")));
     let node = node.expect("the server starts");
     let handle = node.handle();
-    let ask = Ask::with(move |context, request| {
+    let ask = Forwarder::with(move |context, request| {
         let handle = handle.clone();
         Box::pin(async move { handle.call(context, request).await })
     });
     let server = HttpServer::open(socket, ask, Limits::default()).expect("HTTP starts");
 
     let native = Native { servers: vec![address], options: Default::default(), share: 3, timeout: TIMEOUT };
-    judged(&native, folder.path(), "own");
+    assert_linearizable(&native, folder.path(), "own");
     // The unavailable server is tried first.
     let http = server.address().to_string();
-    judged(&Http { servers: vec![nobody.clone(), http], timeout: TIMEOUT }, folder.path(), "http");
+    assert_linearizable(
+        &Http { servers: vec![nobody.clone(), http], timeout: TIMEOUT },
+        folder.path(),
+        "http",
+    );
 
     server.stop();
     node.stop().expect("the server stops cleanly");

@@ -5,7 +5,7 @@
 //!   match.
 //! - No certificate is replaced before all new ones are written.
 
-use crate::content::names;
+use crate::x509::subject_alt_names;
 use crate::{ANY_SERVER, server_name};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -18,12 +18,12 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Validity of certificates in years. The certificate authority can be replaced while the cluster runs.
-const YEARS: i32 = 10;
+/// Certificate lifetime in years. The certificate authority can be replaced while the cluster is running.
+const VALIDITY_YEARS: i32 = 10;
 
 /// The common name of the certificate authority. It is fixed, so the authority can be reused without parsing its
 /// certificate.
-const AUTHORITY: &str = "raftlab cluster authority";
+const CA_COMMON_NAME: &str = "raftlab cluster authority";
 
 /// A server or client that receives a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct Holder {
     pub name: String,
     /// Whether it is a server.
     pub server: bool,
-    /// Host names and IP addresses in the certificate, at which the server's HTTP API is reached.
+    /// The host names and IP addresses of the server's HTTP API, to include in the certificate.
     pub hosts: Vec<String>,
 }
 
@@ -66,15 +66,15 @@ fn params(names: Vec<String>, name: &str, year: i32) -> io::Result<CertificatePa
     let mut params = CertificateParams::new(names).map_err(io::Error::other)?;
     params.distinguished_name.push(DnType::CommonName, name);
     params.not_before = rcgen::date_time_ymd(year - 1, 1, 1);
-    params.not_after = rcgen::date_time_ymd(year + YEARS, 1, 1);
+    params.not_after = rcgen::date_time_ymd(year + VALIDITY_YEARS, 1, 1);
     // Serial numbers must be unique per authority, even for certificates with the same key.
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     params.serial_number = Some((since_1970.as_nanos() as u64).into());
     Ok(params)
 }
 
-fn authority(year: i32) -> io::Result<CertificateParams> {
-    let mut root = params(Vec::new(), AUTHORITY, year)?;
+fn ca_params(year: i32) -> io::Result<CertificateParams> {
+    let mut root = params(Vec::new(), CA_COMMON_NAME, year)?;
     root.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     root.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(root)
@@ -94,7 +94,7 @@ fn read_key(path: &Path) -> io::Result<KeyPair> {
 pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<PathBuf>> {
     fs::create_dir_all(folder)?;
     let (ca, ca_key) = (folder.join("ca.pem"), folder.join("ca-key.pem"));
-    let (root, mut made) = (authority(year)?, Vec::new());
+    let (root, mut made) = (ca_params(year)?, Vec::new());
     if !ca.exists() {
         let key = KeyPair::generate().map_err(io::Error::other)?;
         let certificate = root.self_signed(&key).map_err(io::Error::other)?;
@@ -135,7 +135,7 @@ pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
         let unreadable = |why| io::Error::other(format!("cannot read {}: {why}", path.display()));
         let certificate = CertificateDer::from_pem_file(&path).map_err(unreadable)?;
         let (own, hosts): (Vec<_>, _) =
-            names(&certificate).into_iter().partition(|name| name.ends_with(ANY_SERVER));
+            subject_alt_names(&certificate).into_iter().partition(|name| name.ends_with(ANY_SERVER));
         holders.push(Holder { name: name.to_owned(), server: !own.is_empty(), hosts });
     }
     holders.sort_by(|one, other| one.name.cmp(&other.name));
@@ -146,9 +146,9 @@ pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
 /// files.
 ///
 /// # Errors
-/// Returns an error if a key is missing or a file cannot be written. The old certificates then stay in place.
+/// Returns an error if a key is missing or a file cannot be written. In that case, the old certificates stay in place.
 pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<PathBuf>> {
-    let issuer = Issuer::new(authority(year)?, read_key(&folder.join("ca-key.pem"))?);
+    let issuer = Issuer::new(ca_params(year)?, read_key(&folder.join("ca-key.pem"))?);
     let mut signed = Vec::new();
     for holder in holders {
         let path = holder.certificate(folder);

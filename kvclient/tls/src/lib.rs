@@ -5,26 +5,23 @@
 //! certificates in one step.
 //!
 //! Invariants
-//! - Both sides present a certificate, and both certificates must be from the same authority.
-//! - Replaced certificates, keys and authorities apply to new connections without a restart. Files that other servers
-//!   would reject never replace working ones.
+//! - Both sides present a certificate, and both certificates must be issued by the same CA.
+//! - Updated certificates, keys and CAs apply to new connections without a restart. Files that other servers would
+//!   reject never replace working ones.
 //!
 //! Decision: ring provides the cryptography. Rejected: aws-lc, which adds a minute to the build for a post-quantum key
 //! exchange.
 
 pub mod certificates;
-mod content;
-mod objections;
-mod party;
-mod plain;
+mod endpoint;
+mod plaintext;
+mod verify;
+mod x509;
 
-pub use content::Ends;
-pub use objections::explain_tls_error;
-pub use party::{Files, PeerCertificate, Tls, TlsError};
-// The original name, which external programs import.
-#[doc(hidden)]
-pub use party::PeerCertificate as Guest;
-pub use plain::{Socket, warn_limited};
+pub use endpoint::{Files, PeerCertificate, Tls, TlsError};
+pub use plaintext::{Socket, warn_limited};
+pub use verify::explain_tls_error;
+pub use x509::Expiry;
 
 /// Returns the name that a server's certificate must contain.
 pub fn server_name(server: impl std::fmt::Display) -> String {

@@ -1,7 +1,7 @@
-//! TLS between holders of certificates from the same authority, from another one, and without a certificate.
+//! Tests TLS with certificates from the same CA, from a different CA, and with no certificate.
 
 use kv_tls::certificates::{Holder, holders, make, renew};
-use kv_tls::{ANY_SERVER, Ends, Files, Tls, server_name};
+use kv_tls::{ANY_SERVER, Expiry, Files, Tls, server_name};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
@@ -11,15 +11,15 @@ fn holder(name: &str, server: bool) -> Holder {
     Holder { name: name.to_owned(), server, hosts: vec!["localhost".to_owned(), "127.0.0.1".to_owned()] }
 }
 
-fn party(folder: &Path, name: &str) -> Tls {
+fn load_tls(folder: &Path, name: &str) -> Tls {
     let file = |name: String| folder.join(name);
     let (authority, certificate) = (file("ca.pem".to_owned()), file(format!("{name}.pem")));
     Tls::open(Files { authority, certificate, key: file(format!("{name}-key.pem")) })
         .expect("the certificate files match")
 }
 
-/// Returns whether the server recognized the client as server s1, or none if the connection failed.
-async fn meet(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
+/// Returns whether the server recognized the client as server s1, or `None` if the connection failed.
+async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
     let (one, other) = duplex(1 << 16);
     let calling = async {
         let mut stream = caller.connect(one, name).await.ok()?;
@@ -32,7 +32,7 @@ async fn meet(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
         let mut said = [0; 5];
         stream.read_exact(&mut said).await.ok()?;
         stream.write_u8(1).await.ok()?;
-        Some(guest.is(&server_name("s1")))
+        Some(guest.is_valid_for(&server_name("s1")))
     };
     let (called, served) = tokio::join!(calling, serving);
     called.and(served)
@@ -47,19 +47,23 @@ async fn certificates_must_match_authority_and_server() {
     let holders = [holder("s1", true), holder("s2", true), holder("client", false)];
     make(ours.path(), &holders, 2026).expect("the certificates are created");
     make(theirs.path(), &holders, 2026).expect("the certificates are created");
-    let [s1, s2, client] = ["s1", "s2", "client"].map(|name| party(ours.path(), name));
+    let [s1, s2, client] = ["s1", "s2", "client"].map(|name| load_tls(ours.path(), name));
 
-    assert_eq!(meet(&s1, &s2, &server_name("s2")).await, Some(true));
-    assert_eq!(meet(&client, &s2, ANY_SERVER).await, Some(false));
-    assert_eq!(meet(&client, &s2, "localhost").await, Some(false));
-    assert_eq!(meet(&s1, &s2, &server_name("s3")).await, None, "accepted the certificate of another server");
+    assert_eq!(handshake(&s1, &s2, &server_name("s2")).await, Some(true));
+    assert_eq!(handshake(&client, &s2, ANY_SERVER).await, Some(false));
+    assert_eq!(handshake(&client, &s2, "localhost").await, Some(false));
     assert_eq!(
-        meet(&s1, &client, &server_name("s2")).await,
+        handshake(&s1, &s2, &server_name("s3")).await,
+        None,
+        "accepted the certificate of another server"
+    );
+    assert_eq!(
+        handshake(&s1, &client, &server_name("s2")).await,
         None,
         "accepted a client certificate from a server"
     );
     assert_eq!(
-        meet(&party(theirs.path(), "s1"), &s2, &server_name("s2")).await,
+        handshake(&load_tls(theirs.path(), "s1"), &s2, &server_name("s2")).await,
         None,
         "accepted a certificate from another authority"
     );
@@ -75,10 +79,12 @@ fn unusable_certificates_are_rejected_at_startup() {
         make(folder.path(), &[holder("s1", true), holder("kv", false)], 2026)
             .expect("the certificates are created");
     }
-    let said = |server| party(ours.path(), "s1").check_server(server).map_err(|why| why.to_string());
+    let said = |server| load_tls(ours.path(), "s1").check_server(server).map_err(|why| why.to_string());
     assert_eq!(said("s1"), Ok(()));
     assert!(said("s2").is_err_and(|why| why.contains("is not for s2")));
-    party(ours.path(), "kv").check_server("s1").expect_err("a client certificate is not valid for a server");
+    load_tls(ours.path(), "kv")
+        .check_server("s1")
+        .expect_err("a client certificate is not valid for a server");
     std::fs::copy(theirs.path().join("ca.pem"), ours.path().join("ca.pem")).expect("the file is replaced");
     assert!(said("s1").is_err_and(|why| why.contains("was not issued by the certificate authority")));
 }
@@ -86,11 +92,11 @@ fn unusable_certificates_are_rejected_at_startup() {
 #[test]
 fn certificates_without_server_names_are_rejected() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    // A certificate from a company's own authority would look like this.
+    // A certificate from a corporate CA would look like this.
     let hosts = vec!["kv1.company.example".to_owned(), "10.0.0.1".to_owned()];
     make(folder.path(), &[Holder { name: "s1".to_owned(), server: false, hosts }], 2026)
         .expect("the certificates are created");
-    let said = party(folder.path(), "s1")
+    let said = load_tls(folder.path(), "s1")
         .check_server("s1")
         .expect_err("the certificate contains no server name")
         .to_string();
@@ -99,16 +105,16 @@ fn certificates_without_server_names_are_rejected() {
 }
 
 /// Replaces the valid files of a server and waits until it has checked them. Returns whether it uses the new ones.
-async fn replaced(change: impl Fn(&Path)) -> bool {
+async fn reloads_after(change: impl Fn(&Path)) -> bool {
     let folder = tempfile::tempdir().expect("a temporary directory");
     make(folder.path(), &[holder("s1", true), holder("s2", true)], 2026)
         .expect("the certificates are created");
-    let [s1, s2] = ["s1", "s2"].map(|name| party(folder.path(), name));
-    let before = s1.ends();
+    let [s1, s2] = ["s1", "s2"].map(|name| load_tls(folder.path(), name));
+    let before = s1.expiry();
     change(folder.path());
     tokio::time::sleep(Duration::from_millis(1_100)).await;
-    let after = s1.ends();
-    assert_eq!(meet(&s2, &s1, &server_name("s1")).await, Some(false), "the server no longer works");
+    let after = s1.expiry();
+    assert_eq!(handshake(&s2, &s1, &server_name("s1")).await, Some(false), "the server no longer works");
     before != after
 }
 
@@ -120,7 +126,7 @@ async fn invalid_certificates_never_replace_valid_ones() {
         }
     };
     let both = [("s1.pem", "s1.pem"), ("s1-key.pem", "s1-key.pem")];
-    // Issued by the same authority in the given year, valid for ten years.
+    // Issued by the same CA in the given year, valid for ten years.
     let of_year = |year| {
         move |folder: &Path| {
             let newer = tempfile::tempdir().expect("a temporary directory");
@@ -140,13 +146,13 @@ async fn invalid_certificates_never_replace_valid_ones() {
     let cut =
         |folder: &Path| std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced");
     let used = tokio::join!(
-        replaced(of_year(2025)),
-        replaced(of_year(2000)),
-        replaced(of_year(2100)),
-        replaced(of_another),
-        replaced(without_key),
-        replaced(foreign),
-        replaced(cut)
+        reloads_after(of_year(2025)),
+        reloads_after(of_year(2000)),
+        reloads_after(of_year(2100)),
+        reloads_after(of_another),
+        reloads_after(without_key),
+        reloads_after(foreign),
+        reloads_after(cut)
     );
     assert_eq!(used, (true, false, false, false, false, false, false));
 }
@@ -156,16 +162,16 @@ async fn renewal_keeps_key_and_names() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     make(folder.path(), &[holder("s1", true), holder("kv", false)], 2020)
         .expect("the certificates are created");
-    let (s1, key) = (party(folder.path(), "s1"), folder.path().join("s1-key.pem"));
+    let (s1, key) = (load_tls(folder.path(), "s1"), folder.path().join("s1-key.pem"));
     let (old_key, all) =
         (std::fs::read(&key).expect("a key"), holders(folder.path()).expect("the directory is readable"));
     assert_eq!(all, [holder("kv", false), holder("s1", true)]);
     assert_eq!(renew(folder.path(), &all, 2026).expect("the certificates are created").len(), 2);
     assert_eq!(std::fs::read(&key).expect("a key"), old_key);
-    let renewed = party(folder.path(), "s1");
-    assert!(renewed.ends().certificate > s1.ends().certificate);
-    assert_eq!(meet(&s1, &renewed, &server_name("s1")).await, Some(true));
-    assert_eq!(meet(&party(folder.path(), "kv"), &s1, "localhost").await, Some(false));
+    let renewed = load_tls(folder.path(), "s1");
+    assert!(renewed.expiry().certificate > s1.expiry().certificate);
+    assert_eq!(handshake(&s1, &renewed, &server_name("s1")).await, Some(true));
+    assert_eq!(handshake(&load_tls(folder.path(), "kv"), &s1, "localhost").await, Some(false));
     // If a key is missing, nothing is renewed.
     std::fs::remove_file(&key).expect("the key exists");
     let kv = || std::fs::read(folder.path().join("kv.pem")).expect("a certificate");
@@ -180,7 +186,8 @@ async fn plain_http_clients_get_an_explanation() {
     make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
     let (mut caller, socket) = duplex(1 << 16);
     caller.write_all(b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("the connection is open");
-    let refused = party(folder.path(), "s1").accept(socket).await.expect_err("the client does not use TLS");
+    let refused =
+        load_tls(folder.path(), "s1").accept(socket).await.expect_err("the client does not use TLS");
     assert!(refused.to_string().contains("https://"), "{refused}");
     let mut answer = String::new();
     caller.read_to_string(&mut answer).await.expect("the server responds");
@@ -206,7 +213,7 @@ async fn response_arrives_while_the_request_is_still_being_sent() {
     };
     let server = async {
         let (socket, _) = listener.accept().await.expect("a client connects");
-        party(folder.path(), "s1").accept(socket).await.err()
+        load_tls(folder.path(), "s1").accept(socket).await.err()
     };
     let (answer, refused) = tokio::join!(caller, server);
     assert!(refused.is_some_and(|why| why.to_string().contains("https://")));
@@ -219,23 +226,23 @@ fn certificate_expiry_is_reported() {
         tempfile::tempdir().expect("a temporary directory"),
         tempfile::tempdir().expect("a temporary directory"),
     );
-    // Certificates of 2020 are valid until 2030: 60 years after 1970, 15 of them leap years. There are two more until
-    // 2040.
+    // Certificates issued in 2020 are valid until 2030, which is 60 years after 1970, including 15 leap years. Two more
+    // leap years follow before 2040.
     let new_year = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
     let (in_2030, in_2040) = (new_year(60 * 365 + 15), new_year(70 * 365 + 17));
     make(ours.path(), &[holder("s1", true)], 2020).expect("the certificates are created");
     make(ours.path(), &[holder("s2", true)], 2030).expect("the certificates are created");
-    let ends = |certificate, authority| Ends { certificate, authority };
-    assert_eq!(party(ours.path(), "s1").ends(), ends(in_2030, in_2030));
-    assert_eq!(party(ours.path(), "s2").ends(), ends(in_2040, in_2030));
-    // While an authority is being replaced, only the one that issued the certificate counts.
+    let ends = |certificate, authority| Expiry { certificate, authority };
+    assert_eq!(load_tls(ours.path(), "s1").expiry(), ends(in_2030, in_2030));
+    assert_eq!(load_tls(ours.path(), "s2").expiry(), ends(in_2040, in_2030));
+    // During CA rotation, only the CA that issued the certificate counts.
     make(newer.path(), &[holder("s3", true)], 2030).expect("the certificates are created");
     let authority = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
     let both = authority(newer.path()) + &authority(ours.path());
     std::fs::write(ours.path().join("ca.pem"), &both).expect("the file is replaced");
     std::fs::write(newer.path().join("ca.pem"), both).expect("the file is replaced");
-    assert_eq!(party(ours.path(), "s2").ends(), ends(in_2040, in_2030));
-    assert_eq!(party(newer.path(), "s3").ends(), ends(in_2040, in_2040));
+    assert_eq!(load_tls(ours.path(), "s2").expiry(), ends(in_2040, in_2030));
+    assert_eq!(load_tls(newer.path(), "s3").expiry(), ends(in_2040, in_2040));
 }
 
 #[test]
@@ -251,7 +258,7 @@ fn existing_authority_is_reused_and_no_file_overwritten() {
     );
     let again = make(folder.path(), &[holder("s2", true)], 2026).expect_err("the files already exist");
     assert!(again.to_string().contains("s2-key.pem"), "{again}");
-    party(folder.path(), "s1");
+    load_tls(folder.path(), "s1");
     let missing = folder.path().join("nobody.pem");
     let files = Files { authority: missing.clone(), certificate: missing.clone(), key: missing };
     let said = Tls::open(files).expect_err("the file does not exist").to_string();

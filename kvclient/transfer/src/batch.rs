@@ -3,7 +3,7 @@
 //! Invariants
 //! - A batch contains each key only once, and batches are in file order. If they are written one after another, the
 //!   last value of each key wins.
-//! - Entries before an error are sent before the error.
+//! - Entries that precede an error are delivered before that error.
 
 use crate::{AnyEntry, Entry, Format, ReadError, read, read_all};
 use std::collections::BTreeMap;
@@ -12,35 +12,35 @@ use tokio::sync::mpsc::Sender;
 
 /// Keys and their new values. Values may be empty: see [`SkippedKeys`](crate::SkippedKeys).
 pub type Batch = BTreeMap<String, String>;
-/// Keys and values that are binary or empty on purpose: see [`AnyEntry::Other`].
-pub type Others = BTreeMap<Vec<u8>, Vec<u8>>;
+/// Keys and values that are binary or intentionally empty: see [`AnyEntry::Other`].
+pub type BinaryBatch = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Maximum number of keys in a batch, and the size in bytes at which it is complete.
+/// Maximum number of keys in a batch, and the size in bytes at which a batch is full.
 const MAX_BATCH: (usize, usize) = (256, 1 << 20);
 
 /// Reads a file and sends its batches, followed by an error if reading fails. Stops when the receiver is dropped. This
 /// blocks, so call it on a separate thread.
 pub fn send(input: impl Read, format: Option<Format>, to: &Sender<Result<Batch, String>>) {
-    let each = |take: &mut Take<'_>| read(input, format, |entry| take(AnyEntry::Text(entry)));
+    let each = |take: &mut EntrySink<'_>| read(input, format, |entry| take(AnyEntry::Text(entry)));
     send_batches(each, |texts, _| texts, to);
 }
 
 /// Like [`send`], for a store with revisions, which accepts arbitrary bytes.
-pub fn send_all(input: impl Read, format: Option<Format>, to: &Sender<Result<(Batch, Others), String>>) {
+pub fn send_all(input: impl Read, format: Option<Format>, to: &Sender<Result<(Batch, BinaryBatch), String>>) {
     send_batches(|take| read_all(input, format, take), |texts, others| (texts, others), to);
 }
 
 /// The receiver was dropped.
-struct Gone;
+struct ReceiverDropped;
 
-type Take<'a> = dyn FnMut(AnyEntry) -> Result<(), Gone> + 'a;
+type EntrySink<'a> = dyn FnMut(AnyEntry) -> Result<(), ReceiverDropped> + 'a;
 
 fn send_batches<T>(
-    read: impl FnOnce(&mut Take<'_>) -> Result<(), ReadError<Gone>>,
-    batch: impl Fn(Batch, Others) -> T,
+    read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
+    batch: impl Fn(Batch, BinaryBatch) -> T,
     to: &Sender<Result<T, String>>,
 ) {
-    let (mut texts, mut others, mut bytes) = (Batch::new(), Others::new(), 0);
+    let (mut texts, mut others, mut bytes) = (Batch::new(), BinaryBatch::new(), 0);
     let done = read(&mut |entry| {
         let (key, length) = match &entry {
             AnyEntry::Text(Entry { key, value }) => (key.as_bytes(), key.len() + value.len()),
@@ -51,7 +51,7 @@ fn send_batches<T>(
         if texts.len() + others.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || is_there {
             bytes = 0;
             let full = batch(std::mem::take(&mut texts), std::mem::take(&mut others));
-            to.blocking_send(Ok(full)).map_err(|_| Gone)?;
+            to.blocking_send(Ok(full)).map_err(|_| ReceiverDropped)?;
         }
         bytes += length;
         match entry {
@@ -62,8 +62,8 @@ fn send_batches<T>(
     });
     let wrong = match done {
         Ok(()) => None,
-        Err(ReadError::Wrong(why)) => Some(Err(why)),
-        Err(ReadError::Stopped(Gone)) => return,
+        Err(ReadError::Invalid(why)) => Some(Err(why)),
+        Err(ReadError::Stopped(ReceiverDropped)) => return,
     };
     let rest = Some(Ok(batch(texts, others))).filter(|_| bytes > 0);
     for last in rest.into_iter().chain(wrong) {

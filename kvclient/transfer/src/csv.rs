@@ -1,14 +1,14 @@
 //! Reads CSV with a key and its value in each row.
 //!
-//! - A header names the columns `key` and `value`, among any others. Without a header, there must be exactly two
+//! - A header names the `key` and `value` columns, and may name others. Without a header, there must be exactly two
 //!   columns.
-//! - Nothing is dropped except columns with other names: a row with more cells than that is an error.
+//! - Only columns with other names are ignored. A row with more cells than the header is an error.
 //! - The first line determines the delimiter: comma, semicolon or tab. If it is ambiguous, the user must specify it.
 //!   Guessing was rejected, because part of a value could end up in a key.
 //! - A file that is not declared as CSV must look like it: see [`Evidence`]. In many other formats, lines also contain
 //!   one comma each.
 
-use crate::quotes::Quotes;
+use crate::quotes::QuoteChecker;
 use crate::{ETCD, Entry, ReadError};
 use csv::ByteRecord;
 use std::io::{BufRead, Cursor, Read};
@@ -17,7 +17,7 @@ use std::io::{BufRead, Cursor, Read};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
     /// The user has declared the format.
-    Told,
+    Declared,
     /// There is no evidence.
     None,
     /// Every key is a single word, and no unquoted cell starts with a space. Configuration files, source code and prose
@@ -27,20 +27,21 @@ pub(crate) enum Evidence {
 
 impl Evidence {
     /// Returns whether this row is consistent with the evidence.
-    fn covers(self, key: &str) -> bool {
+    fn accepts_key(self, key: &str) -> bool {
         let is_part = |letter: char| letter.is_alphanumeric() || "-_./\"".contains(letter);
         match self {
-            Evidence::Told => true,
+            Evidence::Declared => true,
             Evidence::None => false,
             Evidence::Words => key.chars().all(is_part),
         }
     }
 }
 
-const UNCERTAIN: &str = "the file may not be CSV. Add the header `key,value`, or specify the delimiter, for \
+const MAYBE_NOT_CSV_MESSAGE: &str = "the file may not be CSV. Add the header `key,value`, or specify the delimiter, for \
     example `--delimiter ,`";
 
-const SPACE: &str = "the cell starts with a space. Remove the space, or quote the cell to keep it";
+const LEADING_SPACE_MESSAGE: &str =
+    "the cell starts with a space. Remove the space, or quote the cell to keep it";
 
 pub(crate) fn read<E>(
     mut input: impl BufRead,
@@ -48,41 +49,45 @@ pub(crate) fn read<E>(
     evidence: Evidence,
     mut each: impl FnMut(Entry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    let wrong = |line: u64, why: &str| ReadError::Wrong(format!("line {line}: {why}"));
+    let wrong = |line: u64, why: &str| ReadError::Invalid(format!("line {line}: {why}"));
     let mut first = Vec::new();
-    input.read_until(b'\n', &mut first).map_err(|why| ReadError::Wrong(why.to_string()))?;
-    // Spreadsheets declare the delimiter in a separate line.
+    input.read_until(b'\n', &mut first).map_err(|why| ReadError::Invalid(why.to_string()))?;
+    // Spreadsheets declare the delimiter on a separate line.
     let (said, before) = match first.trim_ascii_end() {
         [b's', b'e', b'p', b'=', delimiter] => (Some(*delimiter), 1),
         _ => (None, 0),
     };
     if said.is_some() {
         first.clear();
-        input.read_until(b'\n', &mut first).map_err(|why| ReadError::Wrong(why.to_string()))?;
+        input.read_until(b'\n', &mut first).map_err(|why| ReadError::Invalid(why.to_string()))?;
     }
     let delimiter = match delimiter.or(said) {
         Some(delimiter) => delimiter,
         None => find_delimiter(&first).map_err(|why| wrong(before + 1, &why))?,
     };
     let names = row(&first, delimiter);
-    let titles = titles(&names);
+    let titles = parse_header(&names);
     let is_certain = titles.is_some() || said.is_some();
     // With `key, value`, the space is part of the delimiter.
     let spaced = titles.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
-    let mut text = Quotes::new(Cursor::new(first).chain(input), delimiter, before + 1);
+    let mut text = QuoteChecker::new(Cursor::new(first).chain(input), delimiter, before + 1);
     if titles.is_none() {
-        text.refuse_spaces(if is_certain || evidence == Evidence::Told { SPACE } else { UNCERTAIN });
+        text.reject_leading_spaces(if is_certain || evidence == Evidence::Declared {
+            LEADING_SPACE_MESSAGE
+        } else {
+            MAYBE_NOT_CSV_MESSAGE
+        });
     }
     let mut rows = builder(delimiter).from_reader(text);
     for row in rows.byte_records().skip(usize::from(titles.is_some())) {
-        let row = row.map_err(|why| ReadError::Wrong(why.to_string()))?;
+        let row = row.map_err(|why| ReadError::Invalid(why.to_string()))?;
         let line = before + row.position().map_or(0, csv::Position::line);
         // Spreadsheets also write empty rows.
-        if filled(&row) == 0 {
+        if used_columns(&row) == 0 {
             continue;
         }
-        let (key, value) =
-            places(&row, titles, filled(&names), delimiter).map_err(|why| wrong(line, &why))?;
+        let (key, value) = key_value_columns(&row, titles, used_columns(&names), delimiter)
+            .map_err(|why| wrong(line, &why))?;
         let text = |column: usize| {
             let cell = &row[column];
             let space = if spaced && column > 0 { &b" "[..] } else { b"" };
@@ -91,8 +96,8 @@ pub(crate) fn read<E>(
         let (Ok(key), Ok(value)) = (text(key), text(value)) else {
             return Err(wrong(line, "not valid UTF-8 or UTF-16. Save the file as UTF-8"));
         };
-        if !is_certain && !evidence.covers(&key) {
-            return Err(wrong(line, UNCERTAIN));
+        if !is_certain && !evidence.accepts_key(&key) {
+            return Err(wrong(line, MAYBE_NOT_CSV_MESSAGE));
         }
         let entry = Entry::read(key, value).map_err(|why| wrong(line, &why.to_string()))?;
         each(entry).map_err(ReadError::Stopped)?;
@@ -100,15 +105,15 @@ pub(crate) fn read<E>(
     Ok(())
 }
 
-/// Returns the indexes of the key and value cells in a row, if nothing else would be lost. `named` is the number of
+/// Returns the indexes of the key and value cells in a row, or an error if data would be lost. `named` is the number of
 /// columns in the header.
-fn places(
+fn key_value_columns(
     row: &ByteRecord,
     titles: Option<(usize, usize)>,
     named: usize,
     delimiter: u8,
 ) -> Result<(usize, usize), String> {
-    let columns = filled(row);
+    let columns = used_columns(row);
     let between = match delimiter {
         b',' => "a comma".to_owned(),
         b';' => "a semicolon".to_owned(),
@@ -121,7 +126,7 @@ fn places(
             Err(format!("expected {named} columns as in the header, but found {columns}; {quotes}"))
         }
         Some((key, value)) if row.len() <= key.max(value) => Err(format!(
-            "expected {named} columns as in the header, but found {}; quote values with several lines",
+            "expected {named} columns as in the header, but found {}; quote values that span several lines",
             row.len()
         )),
         Some(places) => Ok(places),
@@ -148,12 +153,12 @@ fn row(bytes: &[u8], delimiter: u8) -> ByteRecord {
 }
 
 /// Returns the number of columns up to the last cell that is not empty.
-fn filled(row: &ByteRecord) -> usize {
+fn used_columns(row: &ByteRecord) -> usize {
     row.iter().rposition(|cell| !cell.trim_ascii().is_empty()).map_or(0, |last| last + 1)
 }
 
 /// Returns the indexes of the key and value columns if this row is a header.
-fn titles(row: &ByteRecord) -> Option<(usize, usize)> {
+fn parse_header(row: &ByteRecord) -> Option<(usize, usize)> {
     let place = |title: &[u8]| row.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(title));
     Some((place(b"key")?, place(b"value")?))
 }
@@ -161,10 +166,10 @@ fn titles(row: &ByteRecord) -> Option<(usize, usize)> {
 /// Detects the delimiter in this line.
 fn find_delimiter(line: &[u8]) -> Result<u8, String> {
     let delimiters = || b",;\t".iter().copied();
-    if let Some(delimiter) = delimiters().find(|delimiter| titles(&row(line, *delimiter)).is_some()) {
+    if let Some(delimiter) = delimiters().find(|delimiter| parse_header(&row(line, *delimiter)).is_some()) {
         return Ok(delimiter);
     }
-    let columns = |delimiter: &u8| filled(&row(line, *delimiter));
+    let columns = |delimiter: &u8| used_columns(&row(line, *delimiter));
     match delimiters().filter(|delimiter| columns(delimiter) == 2).collect::<Vec<u8>>()[..] {
         [one] => Ok(one),
         // If there are more columns, parsing the row will return a better error.

@@ -10,11 +10,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
-/// Writes an export piece by piece.
+/// Writes an export incrementally.
 #[derive(Debug)]
 pub struct Export {
     any: bool,
-    /// Whether the binary and empty values have started.
+    /// Whether the section for binary and empty values has started.
     others: bool,
 }
 
@@ -29,12 +29,12 @@ impl Export {
     pub fn add(&mut self, key: &str, value: &str, into: &mut Vec<u8>) {
         into.extend_from_slice(if self.any { b",\n" } else { b"\n" });
         self.any = true;
-        text(key, into);
+        write_json_string(key, into);
         into.push(b':');
-        text(value, into);
+        write_json_string(value, into);
     }
 
-    /// Adds a key that is not text, or whose value is binary or empty. No text may be added afterwards.
+    /// Adds a pair whose key is not text, or whose value is binary or empty. No text pairs may be added afterwards.
     pub fn add_other(&mut self, key: &[u8], value: &[u8], revision: i64, into: &mut Vec<u8>) {
         into.extend_from_slice(if self.others { b",\n" } else { b"\n},\"kvs\":[\n" });
         self.others = true;
@@ -49,7 +49,7 @@ impl Export {
     }
 }
 
-fn text(text: &str, into: &mut Vec<u8>) {
+fn write_json_string(text: &str, into: &mut Vec<u8>) {
     text.serialize(&mut serde_json::Serializer::new(into))
         .expect("strings are always serializable, and writing to memory cannot fail");
 }

@@ -7,10 +7,10 @@
 //! An object with keys and values is called [`Flat`]. It must be the only object in the file, because several objects
 //! are probably records of another format.
 //!
-//! Invariant: memory holds only the current entry, and entries whose interpretation is not certain yet.
+//! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept in memory.
 
-use crate::keys_only::KeysOnly;
-use crate::{AnyEntry, Entry, Impossible, ReadError};
+use crate::keys_only::KeysOnlyGuard;
+use crate::{AnyEntry, Entry, EntryError, ReadError};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Unexpected, Visitor};
@@ -20,13 +20,13 @@ use std::io::Read;
 
 const SHAPES: &str = r#"an object with keys and values ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
 
-/// Maximum size of a flat object that is held back until it is certain that no other object follows. Records are
-/// smaller.
-const MAX_HELD_BYTES: usize = 1 << 20;
+/// Maximum number of bytes of a flat object to buffer until it is certain that no other object follows. Records in
+/// other formats are smaller than this.
+const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
 /// The program that wrote an entry.
 #[derive(Clone, Copy, Default)]
-enum From {
+enum Producer {
     #[default]
     Anybody,
     /// The value is base64, or null if it is empty.
@@ -40,24 +40,24 @@ pub(crate) fn read<E>(
     any: bool,
     mut each: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    let (mut stopped, mut keys) = (None, KeysOnly::new(any));
-    // If the callback fails, parsing stops with any serde error, and the actual one is returned separately.
+    let (mut stopped, mut keys) = (None, KeysOnlyGuard::new(any));
+    // If the callback fails, a placeholder serde error stops the parser, and the real error is returned separately.
     let mut take = |entry: AnyEntry, has_value: bool| {
         let entry = if any { entry } else { AnyEntry::Text(entry.into_text()?) };
-        keys.pass(entry, has_value, &mut each).map_err(|why| {
+        keys.forward(entry, has_value, &mut each).map_err(|why| {
             stopped = Some(why);
             "stopped".to_owned()
         })
     };
-    let read = read_all(input, &mut Entries { take: &mut take, flat: Flat::Possible });
+    let read = read_all(input, &mut EntryReceiver { take: &mut take, flat: Flat::Possible });
     match (stopped, read) {
         (Some(why), _) => Err(ReadError::Stopped(why)),
-        (None, Err(why)) => Err(ReadError::Wrong(why.to_string())),
-        (None, Ok(())) => keys.end().map_err(ReadError::Wrong),
+        (None, Err(why)) => Err(ReadError::Invalid(why.to_string())),
+        (None, Ok(())) => keys.end().map_err(ReadError::Invalid),
     }
 }
 
-fn read_all(input: impl Read, entries: &mut Entries<'_>) -> serde_json::Result<()> {
+fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Result<()> {
     let mut json = serde_json::Deserializer::from_reader(input);
     // More data follows.
     while json.end().is_err() {
@@ -65,16 +65,16 @@ fn read_all(input: impl Read, entries: &mut Entries<'_>) -> serde_json::Result<(
             let records = "the file contains several objects, which may be records of another format";
             return Err(de::Error::custom(format!("{records}; expected {SHAPES}")));
         }
-        One(entries, true).deserialize(&mut json)?;
+        ItemSeed(entries, true).deserialize(&mut json)?;
         if let Flat::Possible = entries.flat {
             entries.flat = Flat::Impossible;
         }
     }
-    entries.release().map_err(de::Error::custom)
+    entries.flush().map_err(de::Error::custom)
 }
 
 /// The receiver of the entries.
-struct Entries<'a> {
+struct EntryReceiver<'a> {
     /// Receives an entry, and whether its value was present.
     take: &'a mut dyn FnMut(AnyEntry, bool) -> Result<(), String>,
     flat: Flat,
@@ -85,18 +85,18 @@ enum Flat {
     /// Nothing has been read yet.
     Possible,
     Impossible,
-    /// It is a flat object so far. The first `MAX_HELD_BYTES` are held back, because a second object would change the
-    /// interpretation.
+    /// It is a flat object so far. The first `MAX_BUFFERED_BYTES` are buffered, because a second object would change
+    /// the interpretation.
     Is {
         held: Vec<AnyEntry>,
         bytes: usize,
     },
 }
 
-impl Entries<'_> {
+impl EntryReceiver<'_> {
     fn add(&mut self, entry: AnyEntry, has_value: bool) -> Result<(), String> {
         if entry.has_no_key() {
-            return Err(Impossible::NoKey.to_string());
+            return Err(EntryError::NoKey.to_string());
         }
         (self.take)(entry, has_value)
     }
@@ -104,7 +104,7 @@ impl Entries<'_> {
     /// Adds a key of a flat object.
     fn add_flat(&mut self, key: String, value: String) -> Result<(), String> {
         if key.is_empty() {
-            return Err(Impossible::NoKey.to_string());
+            return Err(EntryError::NoKey.to_string());
         }
         let length = key.len() + value.len();
         let entry = AnyEntry::Text(Entry { key, value });
@@ -114,20 +114,20 @@ impl Entries<'_> {
         };
         held.push(entry);
         *bytes += length;
-        if *bytes > MAX_HELD_BYTES { self.release() } else { Ok(()) }
+        if *bytes > MAX_BUFFERED_BYTES { self.flush() } else { Ok(()) }
     }
 
-    /// Passes on the entries that were held back.
-    fn release(&mut self) -> Result<(), String> {
+    /// Flushes the buffered entries.
+    fn flush(&mut self) -> Result<(), String> {
         let Flat::Is { held, .. } = &mut self.flat else { return Ok(()) };
         std::mem::take(held).into_iter().try_for_each(|entry| self.add(entry, true))
     }
 }
 
 /// An export, an entry, or an array of entries, and whether it is at the top level rather than in an array.
-struct One<'a, 'b>(&'a mut Entries<'b>, bool);
+struct ItemSeed<'a, 'b>(&'a mut EntryReceiver<'b>, bool);
 
-impl<'de> DeserializeSeed<'de> for One<'_, '_> {
+impl<'de> DeserializeSeed<'de> for ItemSeed<'_, '_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
@@ -142,16 +142,16 @@ struct Fields {
     value: Option<Option<String>>,
     /// Whether the object is an export with `keys`.
     exported: bool,
-    from: From,
+    from: Producer,
     /// Whether key and value are base64, as `kv list --json` and the HTTP API encode binary data.
     is_encoded: (bool, bool),
     /// A field that only Consul or etcd write.
     foreign: Option<String>,
-    /// All fields with their values, which may be the user's keys. None once a value is not text.
+    /// All fields and their values, which may turn out to be user keys. `None` once a non-text value is seen.
     texts: Option<Vec<(String, String)>>,
 }
 
-impl<'de> Visitor<'de> for One<'_, '_> {
+impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -159,7 +159,7 @@ impl<'de> Visitor<'de> for One<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        while entries.next_element_seed(One(&mut *self.0, false))?.is_some() {}
+        while entries.next_element_seed(ItemSeed(&mut *self.0, false))?.is_some() {}
         Ok(())
     }
 
@@ -169,24 +169,24 @@ impl<'de> Visitor<'de> for One<'_, '_> {
         while let Some(name) = map.next_key::<String>()? {
             let text = match name.as_str() {
                 "keys" => {
-                    let text = map.next_value_seed(Keys(&mut *self.0))?;
+                    let text = map.next_value_seed(KeysSeed(&mut *self.0))?;
                     fields.exported |= text.is_none();
                     text
                 }
                 "kvs" => {
-                    map.next_value_seed(One(&mut *self.0, false))?;
-                    (fields.exported, fields.from) = (true, From::Etcd);
+                    map.next_value_seed(ItemSeed(&mut *self.0, false))?;
+                    (fields.exported, fields.from) = (true, Producer::Etcd);
                     None
                 }
                 "key" | "keyBase64" => {
                     fields.is_encoded.0 = name == "keyBase64";
-                    fields.key = map.next_value_seed(Text("the key", false))?;
+                    fields.key = map.next_value_seed(StringSeed("the key", false))?;
                     fields.key.clone()
                 }
                 "value" | "valueBase64" => {
                     fields.is_encoded.1 = name == "valueBase64";
                     // Consul writes null for an empty value.
-                    fields.value = Some(map.next_value_seed(Text("the value", true))?);
+                    fields.value = Some(map.next_value_seed(StringSeed("the value", true))?);
                     fields.value.clone().flatten()
                 }
                 "Key" => {
@@ -199,11 +199,11 @@ impl<'de> Visitor<'de> for One<'_, '_> {
                 }
                 "index" => text(map.next_value()?),
                 "flags" | "CreateIndex" | "ModifyIndex" => {
-                    fields.from = From::Consul;
+                    fields.from = Producer::Consul;
                     text(map.next_value()?)
                 }
                 "create_revision" | "mod_revision" => {
-                    fields.from = From::Etcd;
+                    fields.from = Producer::Etcd;
                     text(map.next_value()?)
                 }
                 "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace" | "partition"
@@ -212,11 +212,11 @@ impl<'de> Visitor<'de> for One<'_, '_> {
                     text(map.next_value()?)
                 }
                 _ => match fields.texts {
-                    // Next to `key` or `value`, an unknown field is more likely a typo than a key of the user.
+                    // Alongside `key` or `value`, an unknown field is more likely a typo than a user key.
                     Some(before) if fields.key.is_none() && fields.value.is_none() => {
                         return self.0.read_flat(before, name, map);
                     }
-                    _ => return Err(out_of_place(&name)),
+                    _ => return Err(unexpected_field(&name)),
                 },
             };
             fields.texts = fields.texts.take().zip(text).map(|(mut texts, text)| {
@@ -236,39 +236,45 @@ impl<'de> Visitor<'de> for One<'_, '_> {
 }
 
 impl Fields {
-    /// Passes on the entry if the object is one.
-    fn finish(self, entries: &mut Entries<'_>) -> Result<(), String> {
+    /// Emits the object if it is an entry.
+    fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), String> {
         let Fields { key, value, exported, from, foreign, is_encoded, .. } = self;
         match (key, value, exported, from) {
-            (_, _, _, From::Anybody) if foreign.is_some() => {
+            (_, _, _, Producer::Anybody) if foreign.is_some() => {
                 Err(format!("unexpected field {:?}; expected {SHAPES}", foreign.unwrap_or_default()))
             }
             (None, None, true, _) => Ok(()),
-            (Some(key), Some(Some(value)), false, From::Anybody) if is_encoded == (false, false) => {
+            (Some(key), Some(Some(value)), false, Producer::Anybody) if is_encoded == (false, false) => {
                 entries.add(AnyEntry::Text(Entry { key, value }), true)
             }
-            (Some(key), Some(Some(value)), false, From::Anybody) => {
+            (Some(key), Some(Some(value)), false, Producer::Anybody) => {
                 let bytes = |text: String, is_encoded| {
-                    if is_encoded { decoded(&text, || format!("{text:?}")) } else { Ok(text.into_bytes()) }
+                    if is_encoded {
+                        decode_base64(&text, || format!("{text:?}"))
+                    } else {
+                        Ok(text.into_bytes())
+                    }
                 };
-                entries.add(AnyEntry::exported(bytes(key, is_encoded.0)?, bytes(value, is_encoded.1)?), true)
+                entries
+                    .add(AnyEntry::from_export(bytes(key, is_encoded.0)?, bytes(value, is_encoded.1)?), true)
             }
-            (Some(key), Some(value), false, From::Consul) => {
-                let value = decoded(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
-                entries.add(AnyEntry::exported(key.into_bytes(), value), true)
+            (Some(key), Some(value), false, Producer::Consul) => {
+                let value = decode_base64(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
+                entries.add(AnyEntry::from_export(key.into_bytes(), value), true)
             }
-            (Some(key), value, false, From::Etcd) => {
-                let (bytes, has_value) = (decoded(&key, || format!("the key {key:?}"))?, value.is_some());
+            (Some(key), value, false, Producer::Etcd) => {
+                let (bytes, has_value) =
+                    (decode_base64(&key, || format!("the key {key:?}"))?, value.is_some());
                 let value =
-                    decoded(&value.flatten().unwrap_or_default(), || format!("the value of {key:?}"))?;
-                entries.add(AnyEntry::exported(bytes, value), has_value)
+                    decode_base64(&value.flatten().unwrap_or_default(), || format!("the value of {key:?}"))?;
+                entries.add(AnyEntry::from_export(bytes, value), has_value)
             }
             _ => Err(format!("expected {SHAPES}")),
         }
     }
 }
 
-impl Entries<'_> {
+impl EntryReceiver<'_> {
     /// Reads the rest of a flat object. `before` was read before `name`, which cannot be a field of any other format.
     fn read_flat<'de, A: MapAccess<'de>>(
         &mut self,
@@ -281,7 +287,7 @@ impl Entries<'_> {
         }
         let mut next = Some(name);
         while let Some(key) = next {
-            let value = map.next_value_seed(Text("a value", false))?.unwrap_or_default();
+            let value = map.next_value_seed(StringSeed("a value", false))?.unwrap_or_default();
             self.add_flat(key, value).map_err(de::Error::custom)?;
             next = map.next_key()?;
         }
@@ -294,21 +300,21 @@ fn text(value: Value) -> Option<String> {
     if let Value::String(text) = value { Some(text) } else { None }
 }
 
-fn out_of_place<E: de::Error>(name: &str) -> E {
+fn unexpected_field<E: de::Error>(name: &str) -> E {
     E::custom(format!("unexpected field {name:?}; expected {SHAPES}"))
 }
 
-/// Decodes base64 from an export of Consul or etcd.
-fn decoded(base64: &str, what: impl Fn() -> String) -> Result<Vec<u8>, String> {
+/// Decodes base64 from a Consul or etcd export.
+fn decode_base64(base64: &str, what: impl Fn() -> String) -> Result<Vec<u8>, String> {
     STANDARD
         .decode(base64)
         .map_err(|_| format!("{} is not valid base64, as expected in an export from Consul or etcd", what()))
 }
 
 /// The keys of an export, or a string if the user has a key named `keys`.
-struct Keys<'a, 'b>(&'a mut Entries<'b>);
+struct KeysSeed<'a, 'b>(&'a mut EntryReceiver<'b>);
 
-impl<'de> DeserializeSeed<'de> for Keys<'_, '_> {
+impl<'de> DeserializeSeed<'de> for KeysSeed<'_, '_> {
     type Value = Option<String>;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<String>, D::Error> {
@@ -316,7 +322,7 @@ impl<'de> DeserializeSeed<'de> for Keys<'_, '_> {
     }
 }
 
-impl<'de> Visitor<'de> for Keys<'_, '_> {
+impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -329,7 +335,7 @@ impl<'de> Visitor<'de> for Keys<'_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut keys: A) -> Result<Option<String>, A::Error> {
         while let Some(key) = keys.next_key::<String>()? {
-            let value = keys.next_value_seed(Text("a value", false))?.unwrap_or_default();
+            let value = keys.next_value_seed(StringSeed("a value", false))?.unwrap_or_default();
             self.0.add(AnyEntry::Text(Entry { key, value }), true).map_err(de::Error::custom)?;
         }
         Ok(None)
@@ -337,9 +343,9 @@ impl<'de> Visitor<'de> for Keys<'_, '_> {
 }
 
 /// A string, and whether null is also allowed. The error for any other type explains what to do.
-struct Text(&'static str, bool);
+struct StringSeed(&'static str, bool);
 
-impl<'de> DeserializeSeed<'de> for Text {
+impl<'de> DeserializeSeed<'de> for StringSeed {
     type Value = Option<String>;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<String>, D::Error> {
@@ -347,7 +353,7 @@ impl<'de> DeserializeSeed<'de> for Text {
     }
 }
 
-impl Visitor<'_> for Text {
+impl Visitor<'_> for StringSeed {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,21 +3,21 @@
 
 use crate::AnyEntry;
 
-/// Holds back entries without a value until any entry has a value.
-pub(crate) struct KeysOnly {
+/// Buffers entries without a value until one with a value is seen.
+pub(crate) struct KeysOnlyGuard {
     held: Vec<AnyEntry>,
-    /// Whether any entry has had a value, or empty values have no effect.
+    /// Whether an entry with a value has been seen, or empty values have no effect anyway.
     has_values: bool,
 }
 
-impl KeysOnly {
-    /// `sets_empty` is whether an entry without a value would clear its key.
-    pub(crate) fn new(sets_empty: bool) -> KeysOnly {
-        KeysOnly { held: Vec::new(), has_values: !sets_empty }
+impl KeysOnlyGuard {
+    /// `sets_empty` indicates whether an entry without a value would clear its key.
+    pub(crate) fn new(sets_empty: bool) -> KeysOnlyGuard {
+        KeysOnlyGuard { held: Vec::new(), has_values: !sets_empty }
     }
 
-    /// Passes on an entry after those that were held back.
-    pub(crate) fn pass<E>(
+    /// Emits an entry, preceded by any buffered ones.
+    pub(crate) fn forward<E>(
         &mut self,
         entry: AnyEntry,
         has_value: bool,

@@ -1,12 +1,12 @@
-//! Imports and exports of a store. An export is JSON. An import also accepts JSON lines, CSV, and exports from Consul
-//! and etcd.
+//! Import and export formats for a store. Exports are JSON. Imports also accept JSON lines, CSV, and exports from
+//! Consul and etcd.
 //!
 //! Invariants
-//! - Entries are read and written one by one, so a file may be larger than memory.
+//! - Entries are streamed, so a file can be larger than memory.
 //! - [`read`] restores exactly the entries that [`Export`] has written.
 //! - Data that a store cannot hold causes an error with the line number. Nothing is silently dropped.
-//! - A file is read only if its format is certain. Lines of other formats may look like CSV, and records may look like
-//!   keys and values.
+//! - A file is read only if its format is unambiguous. Lines in other formats can look like CSV, and records can look
+//!   like keys and values.
 //! - An empty value is valid, unless no entry has a value: the file then lists only keys, and importing it would clear
 //!   them.
 //!
@@ -20,12 +20,12 @@ mod keys_only;
 mod quotes;
 mod skipped_keys;
 
-pub use batch::{Batch, Others, send, send_all};
+pub use batch::{Batch, BinaryBatch, send, send_all};
 pub use export::Export;
 pub use skipped_keys::SkippedKeys;
 
 use crate::csv::Evidence;
-use crate::keys_only::KeysOnly;
+use crate::keys_only::KeysOnlyGuard;
 use std::io::{BufRead, Read};
 use tracecheck_schema::text::Text;
 
@@ -46,17 +46,17 @@ impl Entry {
     ///
     /// # Errors
     /// Returns an error if the key or the value is empty.
-    pub fn new(key: String, value: String) -> Result<Entry, Impossible> {
+    pub fn new(key: String, value: String) -> Result<Entry, EntryError> {
         match (key.is_empty(), value.is_empty()) {
-            (true, _) => Err(Impossible::NoKey),
-            (_, true) => Err(Impossible::NoValue { key }),
+            (true, _) => Err(EntryError::NoKey),
+            (_, true) => Err(EntryError::NoValue { key }),
             _ => Ok(Entry { key, value }),
         }
     }
 
     /// Creates an entry from a file, where the value may be empty.
-    fn read(key: String, value: String) -> Result<Entry, Impossible> {
-        if key.is_empty() { Err(Impossible::NoKey) } else { Ok(Entry { key, value }) }
+    fn read(key: String, value: String) -> Result<Entry, EntryError> {
+        if key.is_empty() { Err(EntryError::NoKey) } else { Ok(Entry { key, value }) }
     }
 }
 
@@ -72,7 +72,7 @@ pub enum AnyEntry {
 
 impl AnyEntry {
     /// Creates an entry from an export by Consul or etcd.
-    fn exported(key: Vec<u8>, value: Vec<u8>) -> AnyEntry {
+    fn from_export(key: Vec<u8>, value: Vec<u8>) -> AnyEntry {
         match (String::from_utf8(key), String::from_utf8(value)) {
             (Ok(key), Ok(value)) if !value.is_empty() => AnyEntry::Text(Entry { key, value }),
             (key, value) => AnyEntry::Other(bytes(key), bytes(value)),
@@ -86,7 +86,7 @@ impl AnyEntry {
         }
     }
 
-    /// Converts the entry to text. Returns a message if that is impossible.
+    /// Converts the entry to text. Returns an error message if it is not valid UTF-8.
     fn into_text(self) -> Result<Entry, String> {
         let (key, value) = match self {
             AnyEntry::Text(entry) => return Ok(entry),
@@ -108,9 +108,9 @@ fn bytes(text: Result<String, std::string::FromUtf8Error>) -> Vec<u8> {
     text.map_or_else(std::string::FromUtf8Error::into_bytes, String::into_bytes)
 }
 
-/// An entry that no store can hold.
+/// Why an entry cannot be stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Impossible {
+pub enum EntryError {
     /// The key is empty.
     #[error("the key must not be empty")]
     NoKey,
@@ -130,11 +130,11 @@ pub enum Format {
     Json,
     /// Two columns, with or without a header.
     Csv {
-        /// The delimiter; detected if none.
+        /// The delimiter, or `None` to detect it.
         delimiter: Option<u8>,
     },
     /// JSON, or two columns with a header.
-    Titled,
+    JsonOrCsvWithHeader,
 }
 
 /// Why reading a file failed.
@@ -142,7 +142,7 @@ pub enum Format {
 pub enum ReadError<E> {
     /// The file is invalid. The message contains the line number.
     #[error("{0}")]
-    Wrong(String),
+    Invalid(String),
     /// The callback returned an error.
     #[error("{0}")]
     Stopped(E),
@@ -153,7 +153,7 @@ pub enum ReadError<E> {
 /// single word.
 ///
 /// # Errors
-/// Returns an error if the file is invalid or `each` fails. Entries already passed on remain valid.
+/// Returns an error if the file is invalid or `each` fails. Entries already passed to `each` remain valid.
 pub fn read<E>(
     input: impl Read,
     format: Option<Format>,
@@ -167,7 +167,7 @@ pub fn read<E>(
 /// Like [`read`], for a store with revisions, which accepts arbitrary bytes and empty values.
 ///
 /// # Errors
-/// Returns an error as [`read`] does, or if no entry has a value, so that the file lists only keys.
+/// Fails in the same cases as [`read`], and also if no entry has a value, which means that the file lists only keys.
 pub fn read_all<E>(
     input: impl Read,
     format: Option<Format>,
@@ -176,36 +176,36 @@ pub fn read_all<E>(
     read_entries(input, format, true, each)
 }
 
-/// Reads a file. Unless `any` entries are allowed, one that is not text is an error.
+/// Reads a file. Unless `any` is set, a non-text entry is an error.
 fn read_entries<E>(
     input: impl Read,
     format: Option<Format>,
     any: bool,
     mut each: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    let wrong = |why: std::io::Error| ReadError::Wrong(why.to_string());
+    let wrong = |why: std::io::Error| ReadError::Invalid(why.to_string());
     let mut text = Text::new(std::io::BufReader::new(input));
     // A failed export may leave an empty file, which must not be imported.
     if text.fill_buf().map_err(wrong)?.is_empty() {
-        return Err(ReadError::Wrong("the file is empty".to_owned()));
+        return Err(ReadError::Invalid("the file is empty".to_owned()));
     }
     let (delimiter, evidence) = match format {
         Some(Format::Json) => return json::read(text, any, each),
-        Some(Format::Csv { delimiter }) => (delimiter, Evidence::Told),
-        _ if begins_json(&mut text).map_err(wrong)? => return json::read(text, any, each),
-        Some(Format::Titled) => (None, Evidence::None),
+        Some(Format::Csv { delimiter }) => (delimiter, Evidence::Declared),
+        _ if starts_with_json(&mut text).map_err(wrong)? => return json::read(text, any, each),
+        Some(Format::JsonOrCsvWithHeader) => (None, Evidence::None),
         None => (None, Evidence::Words),
     };
-    let mut keys = KeysOnly::new(any);
+    let mut keys = KeysOnlyGuard::new(any);
     csv::read(text, delimiter, evidence, |entry| {
         let has_value = !entry.value.is_empty();
-        keys.pass(AnyEntry::Text(entry), has_value, &mut each)
+        keys.forward(AnyEntry::Text(entry), has_value, &mut each)
     })?;
-    keys.end().map_err(ReadError::Wrong)
+    keys.end().map_err(ReadError::Invalid)
 }
 
 /// Returns whether the first character starts an object or an array.
-fn begins_json(text: &mut impl BufRead) -> std::io::Result<bool> {
+fn starts_with_json(text: &mut impl BufRead) -> std::io::Result<bool> {
     let first = text.fill_buf()?.iter().find(|byte| !byte.is_ascii_whitespace());
     Ok(matches!(first, Some(b'{' | b'[')))
 }

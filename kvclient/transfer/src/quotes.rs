@@ -4,12 +4,13 @@
 
 use std::io::{self, BufRead, Read};
 
-/// Maximum length of a quoted cell. A longer one is missing its closing quote, because no store accepts such a value.
+/// Maximum length of a quoted cell. No store accepts a longer value, so a longer cell must be missing its closing
+/// quote.
 const MAX_QUOTED_BYTES: usize = 64 << 20;
 
-/// The position of the next character.
+/// The parser state before the next character.
 #[derive(Clone, Copy)]
-enum At {
+enum QuoteState {
     /// At the start of a cell.
     Start,
     /// After spaces at the start of a cell.
@@ -23,12 +24,12 @@ enum At {
 }
 
 /// Passes text through up to the first invalid quote, where it returns an error with the line number.
-pub(crate) struct Quotes<R> {
+pub(crate) struct QuoteChecker<R> {
     input: R,
     delimiter: u8,
-    at: At,
+    at: QuoteState,
     line: u64,
-    /// The line in which the last quoted cell started.
+    /// The line on which the last quoted cell started.
     opened: u64,
     /// The length of that cell so far.
     length: usize,
@@ -37,18 +38,27 @@ pub(crate) struct Quotes<R> {
     spaces: Option<&'static str>,
 }
 
-impl<R: BufRead> Quotes<R> {
+impl<R: BufRead> QuoteChecker<R> {
     /// `line` is the number of the first line.
-    pub(crate) fn new(input: R, delimiter: u8, line: u64) -> Quotes<R> {
-        Quotes { input, delimiter, at: At::Start, line, opened: line, length: 0, wrong: None, spaces: None }
+    pub(crate) fn new(input: R, delimiter: u8, line: u64) -> QuoteChecker<R> {
+        QuoteChecker {
+            input,
+            delimiter,
+            at: QuoteState::Start,
+            line,
+            opened: line,
+            length: 0,
+            wrong: None,
+            spaces: None,
+        }
     }
 
     /// From now on, rejects unquoted cells that start with a space.
-    pub(crate) fn refuse_spaces(&mut self, why: &'static str) {
+    pub(crate) fn reject_leading_spaces(&mut self, why: &'static str) {
         self.spaces = Some(why);
     }
 
-    fn endless(&self) -> String {
+    fn unterminated_message(&self) -> String {
         format!("line {}: the closing quote is missing", self.opened)
     }
 
@@ -56,19 +66,21 @@ impl<R: BufRead> Quotes<R> {
     fn step(&mut self, letter: u8) -> Result<(), String> {
         let ends = letter == self.delimiter || matches!(letter, b'\n' | b'\r');
         self.at = match (self.at, letter) {
-            (At::Quoted, b'"') => At::End,
-            (At::Quoted, _) if self.length > MAX_QUOTED_BYTES => return Err(self.endless()),
-            (At::Quoted, _) => {
-                self.length += 1;
-                At::Quoted
+            (QuoteState::Quoted, b'"') => QuoteState::End,
+            (QuoteState::Quoted, _) if self.length > MAX_QUOTED_BYTES => {
+                return Err(self.unterminated_message());
             }
-            (At::End, b'"') => At::Quoted,
-            (_, _) if ends => At::Start,
-            (At::End, _) => {
+            (QuoteState::Quoted, _) => {
+                self.length += 1;
+                QuoteState::Quoted
+            }
+            (QuoteState::End, b'"') => QuoteState::Quoted,
+            (_, _) if ends => QuoteState::Start,
+            (QuoteState::End, _) => {
                 let begun = if self.opened == self.line {
                     String::new()
                 } else {
-                    format!(" of the cell that starts in line {}", self.opened)
+                    format!(" of the cell that starts on line {}", self.opened)
                 };
                 return Err(format!(
                     "line {}: unexpected text after the closing quote{begun}. Quote the whole cell, and \
@@ -76,37 +88,37 @@ impl<R: BufRead> Quotes<R> {
                     self.line
                 ));
             }
-            (At::Space, b'"') => {
+            (QuoteState::Space, b'"') => {
                 return Err(format!("line {}: unexpected space before a quote. Remove it", self.line));
             }
-            (At::Start, b'"') => {
+            (QuoteState::Start, b'"') => {
                 (self.opened, self.length) = (self.line, 0);
-                At::Quoted
+                QuoteState::Quoted
             }
-            (At::Start | At::Space, b' ') => At::Space,
-            (At::Space, _) => match self.spaces {
+            (QuoteState::Start | QuoteState::Space, b' ') => QuoteState::Space,
+            (QuoteState::Space, _) => match self.spaces {
                 Some(why) => return Err(format!("line {}: {why}", self.line)),
-                None => At::Plain,
+                None => QuoteState::Plain,
             },
-            _ => At::Plain,
+            _ => QuoteState::Plain,
         };
         self.line += u64::from(letter == b'\n');
         Ok(())
     }
 }
 
-impl<R: BufRead> Read for Quotes<R> {
+impl<R: BufRead> Read for QuoteChecker<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if let Some(why) = self.wrong.take() {
             return Err(io::Error::other(why));
         }
         let count = self.input.read(into)?;
-        if count == 0 && !into.is_empty() && matches!(self.at, At::Quoted) {
-            return Err(io::Error::other(self.endless()));
+        if count == 0 && !into.is_empty() && matches!(self.at, QuoteState::Quoted) {
+            return Err(io::Error::other(self.unterminated_message()));
         }
         for (right, letter) in into[..count].iter().enumerate() {
             if let Err(why) = self.step(*letter) {
-                // Pass on the text before it first.
+                // Return the valid text first, and the error on the next read.
                 self.wrong = Some(why);
                 return if right == 0 { self.read(into) } else { Ok(right) };
             }

@@ -6,13 +6,13 @@ use std::fmt;
 /// Maximum number of keys to list by name.
 const MAX_NAMES: usize = 20;
 
-/// Keys with an empty value in the file. The service of earlier versions does not support empty values, so an import
-/// neither sets nor deletes these keys: their intended meaning is unknown.
+/// Keys with an empty value in the file. The legacy service does not support empty values, and the intent is unclear,
+/// so an import neither sets nor deletes these keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SkippedKeys {
     /// The number of skipped keys.
     pub count: u64,
-    /// The first skipped keys.
+    /// The first few skipped keys.
     pub keys: Vec<String>,
 }
 

@@ -3,10 +3,13 @@
 use kv_transfer::{AnyEntry, Entry, Export, Format, read, read_all};
 
 fn entries(file: impl AsRef<[u8]>) -> Result<Vec<(String, String)>, String> {
-    formatted(file, None)
+    entries_in_format(file, None)
 }
 
-fn formatted(file: impl AsRef<[u8]>, format: Option<Format>) -> Result<Vec<(String, String)>, String> {
+fn entries_in_format(
+    file: impl AsRef<[u8]>,
+    format: Option<Format>,
+) -> Result<Vec<(String, String)>, String> {
     let mut entries = Vec::new();
     let take = |Entry { key, value }: Entry| {
         entries.push((key, value));
@@ -16,17 +19,17 @@ fn formatted(file: impl AsRef<[u8]>, format: Option<Format>) -> Result<Vec<(Stri
     Ok(entries)
 }
 
-fn two() -> Vec<(String, String)> {
+fn two_pairs() -> Vec<(String, String)> {
     vec![("a".to_owned(), "1".to_owned()), ("b".to_owned(), "zwei; \"2\"\n".to_owned())]
 }
 
 #[test]
-fn an_export_is_read_back() {
+fn an_export_round_trips() {
     let mut file = Vec::new();
     let mut export = Export::begin(42, &mut file);
-    two().iter().for_each(|(key, value)| export.add(key, value, &mut file));
+    two_pairs().iter().for_each(|(key, value)| export.add(key, value, &mut file));
     export.end(&mut file);
-    assert_eq!(entries(&file), Ok(two()));
+    assert_eq!(entries(&file), Ok(two_pairs()));
     let mut empty = Vec::new();
     Export::begin(0, &mut empty).end(&mut empty);
     assert_eq!(entries(&empty), Ok(Vec::new()));
@@ -73,9 +76,9 @@ fn equivalent_formats_result_in_the_same_entries() {
         "key, value\na, 1\nb,\"zwei; \"\"2\"\"\n\"\n".to_owned(),
     ];
     for shape in shapes {
-        assert_eq!(entries(&shape), Ok(two()), "{shape}");
+        assert_eq!(entries(&shape), Ok(two_pairs()), "{shape}");
     }
-    assert_eq!(entries(utf16), Ok(two()));
+    assert_eq!(entries(utf16), Ok(two_pairs()));
 }
 
 #[test]
@@ -107,7 +110,7 @@ fn invalid_files_are_rejected_with_the_line() {
         ("a,1\nb,\"red\" wine\n", "line 2: unexpected text after the closing quote. Quote the whole cell"),
         (
             "sep=,\na,\"1\n2\n3\" 4\n",
-            "line 4: unexpected text after the closing quote of the cell that starts in line 2",
+            "line 4: unexpected text after the closing quote of the cell that starts on line 2",
         ),
         ("a,1\nb,\"2\nc,3\n", "line 2: the closing quote is missing"),
         (r#"[{"Key":"a","Value":"1"}]"#, "unexpected field \"Value\"; expected an object"),
@@ -121,7 +124,7 @@ fn invalid_files_are_rejected_with_the_line() {
         assert!(said.starts_with(error), "{said}");
     }
     let semicolons = Some(Format::Csv { delimiter: Some(b';') });
-    assert_eq!(formatted("a;1,2\n", semicolons), Ok(vec![("a".to_owned(), "1,2".to_owned())]));
+    assert_eq!(entries_in_format("a;1,2\n", semicolons), Ok(vec![("a".to_owned(), "1,2".to_owned())]));
 }
 
 #[test]
@@ -152,7 +155,7 @@ fn flat_objects_contain_keys_and_values() {
     );
     assert_eq!(entries(r#"{"count":"1"}"#), pairs(&[("count", "1")]));
     assert_eq!(entries(r#"{"keys":"2","lease":"x"}"#), pairs(&[("keys", "2"), ("lease", "x")]));
-    // More than the maximum that is held back.
+    // Larger than the buffering limit.
     let many: String = (0..200_000).map(|n| format!(",\"k{n}\":\"v{n}\"")).collect();
     assert_eq!(entries(format!("{{{}}}", &many[1..])).map(|all| all.len()), Ok(200_000));
     for records in [
@@ -185,18 +188,18 @@ fn lines_of_other_formats_are_not_csv() {
         ("let pair = (a\t1)\n", None),
         ("- a;b\n", None),
         // Only the file name shows that these lines are from a crontab.
-        ("0,30 * * * * backup\n", Some(Format::Titled)),
+        ("0,30 * * * * backup\n", Some(Format::JsonOrCsvWithHeader)),
     ] {
-        let why = formatted(file, format).expect_err(file);
+        let why = entries_in_format(file, format).expect_err(file);
         assert!(why.contains("the file may not be CSV. Add the header"), "{why}");
     }
     let expected = Ok(vec![("user: 1".to_owned(), "x".to_owned())]);
     for (file, format) in [
-        ("key,value\nuser: 1,x\n", Some(Format::Titled)),
+        ("key,value\nuser: 1,x\n", Some(Format::JsonOrCsvWithHeader)),
         ("sep=,\nuser: 1,x\n", None),
         ("user: 1,x\n", Some(Format::Csv { delimiter: None })),
     ] {
-        assert_eq!(formatted(file, format), expected, "{file}");
+        assert_eq!(entries_in_format(file, format), expected, "{file}");
     }
 }
 
@@ -213,7 +216,7 @@ fn keys_without_values_are_not_imported() {
             "{why}"
         );
     }
-    // A single value shows that the others are really empty.
+    // A single non-empty value shows that the others really are empty.
     let full = dump(r#",{"key":"Zg==","mod_revision":4,"value":"MQ=="}"#);
     let all = [("d", ""), ("e", ""), ("f", "1")].map(|(key, value)| (key.to_owned(), value.to_owned()));
     assert_eq!(entries(full), Ok(all.to_vec()));

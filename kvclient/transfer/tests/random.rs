@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde_json::{Value, json};
 
-const FILES: u64 = 500;
+const FILE_COUNT: u64 = 500;
 
 fn entries(file: &[u8]) -> Result<Vec<(String, String)>, String> {
     let mut entries = Vec::new();
@@ -19,7 +19,7 @@ fn entries(file: &[u8]) -> Result<Vec<(String, String)>, String> {
     Ok(entries)
 }
 
-/// Returns a random text of at most `most` of these characters.
+/// Returns a random string of at most `most` characters from `letters`.
 fn text(random: &mut Pcg64Mcg, letters: &[char], most: usize) -> String {
     (0..random.random_range(0..=most)).map(|_| letters[random.random_range(0..letters.len())]).collect()
 }
@@ -32,7 +32,7 @@ fn pairs(random: &mut Pcg64Mcg) -> Vec<(String, String)> {
 
 #[test]
 fn csv_from_other_programs_is_read_correctly() {
-    for seed in 0..FILES {
+    for seed in 0..FILE_COUNT {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let pairs = pairs(&mut random);
         let mut csv = csv::WriterBuilder::new()
@@ -50,7 +50,7 @@ fn csv_from_other_programs_is_read_correctly() {
 #[test]
 fn csv_data_is_never_silently_dropped() {
     let mut taken = 0;
-    for seed in 0..40 * FILES {
+    for seed in 0..40 * FILE_COUNT {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let file =
             format!("key,value\n{}", text(&mut random, &['a', 'b', 'a', '"', ',', ' ', '\n', '\r'], 12));
@@ -65,7 +65,7 @@ fn csv_data_is_never_silently_dropped() {
 
 #[test]
 fn consul_and_etcd_exports_are_decoded() {
-    for seed in 0..FILES {
+    for seed in 0..FILE_COUNT {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let pairs = pairs(&mut random);
         let encoded_or_null =

@@ -26,8 +26,8 @@ impl fmt::Display for Op {
     }
 }
 
-/// Returns the client IDs that a server of a real cluster may assign: first those for clients, then its own. It uses
-/// its own IDs for operations of programs without a session.
+/// Returns the two ranges of client IDs that a production server may assign: one for clients and one for itself. It
+/// uses its own IDs for operations from programs without a session.
 pub fn client_ids(server: u8) -> [RangeInclusive<u32>; 2] {
     const HALF: u32 = 1 << 23;
     let first = u32::from(server) * 2 * HALF;

@@ -95,8 +95,8 @@ fn repair_huffman(value: &mut [u8]) {
     }
 }
 
-/// Decodes an HPACK integer with a prefix of this many bits. Also returns the remaining bytes.
-fn number(bytes: &mut [u8], prefix: u32) -> Option<(usize, &mut [u8])> {
+/// Decodes an HPACK integer with a `prefix`-bit prefix. Also returns the remaining bytes.
+fn decode_integer(bytes: &mut [u8], prefix: u32) -> Option<(usize, &mut [u8])> {
     let (first, mut rest) = bytes.split_first_mut()?;
     let most = (1 << prefix) - 1;
     let mut number = usize::from(*first) & most;
@@ -115,9 +115,9 @@ fn number(bytes: &mut [u8], prefix: u32) -> Option<(usize, &mut [u8])> {
 }
 
 /// Splits off a string literal. Returns it, whether it is Huffman-encoded, and the remaining bytes.
-fn text(bytes: &mut [u8]) -> Option<(&mut [u8], bool, &mut [u8])> {
+fn split_literal(bytes: &mut [u8]) -> Option<(&mut [u8], bool, &mut [u8])> {
     let is_huffman = bytes.first()? & 0x80 != 0;
-    let (length, rest) = number(bytes, 7)?;
+    let (length, rest) = decode_integer(bytes, 7)?;
     let (text, rest) = rest.split_at_mut_checked(length)?;
     Some((text, is_huffman, rest))
 }
@@ -131,14 +131,15 @@ fn repair_headers(mut headers: &mut [u8]) -> Option<()> {
             0x20.. => 5,
             _ => 4,
         };
-        let (name, rest) = number(headers, prefix)?;
+        let (name, rest) = decode_integer(headers, prefix)?;
         headers = rest;
-        // The other representations have no value here: it is in the table, or this is an update of the table's size.
+        // The other representations carry no literal value: either the value is in the table, or this is a table size
+        // update.
         if prefix == 6 || prefix == 4 {
             if name == 0 {
-                headers = text(headers)?.2;
+                headers = split_literal(headers)?.2;
             }
-            let (value, is_huffman, rest) = text(headers)?;
+            let (value, is_huffman, rest) = split_literal(headers)?;
             match name {
                 AUTHORITY if is_huffman => repair_huffman(value),
                 AUTHORITY => repair_plain(value),
@@ -157,11 +158,11 @@ pub(crate) struct AuthorityRepair<S> {
     /// The number of bytes already returned to the reader.
     returned: usize,
     /// The end of the checked bytes.
-    seen: usize,
+    checked: usize,
     /// The end of the bytes read.
     read: usize,
-    /// The number of following bytes that need no check: the rest of a frame, or of the preface.
-    pass: usize,
+    /// The number of upcoming bytes to pass through unchecked: the rest of a frame or of the preface.
+    passthrough: usize,
 }
 
 impl<S> AuthorityRepair<S> {
@@ -170,18 +171,18 @@ impl<S> AuthorityRepair<S> {
         let read = buffer.len();
         buffer.resize(FRAME_HEADER_BYTES + MAX_FRAME_BYTES + PREFACE.len(), 0);
         let mut repairing =
-            AuthorityRepair { stream, buffer, returned: 0, seen: 0, read, pass: PREFACE.len() };
+            AuthorityRepair { stream, buffer, returned: 0, checked: 0, read, passthrough: PREFACE.len() };
         repairing.check_frames();
         repairing
     }
 
     /// Checks the bytes read so far, up to the last complete frame.
     fn check_frames(&mut self) {
-        while self.seen < self.read {
-            let rest = &mut self.buffer[self.seen..self.read];
-            if self.pass > 0 {
-                let passed = self.pass.min(rest.len());
-                (self.pass, self.seen) = (self.pass - passed, self.seen + passed);
+        while self.checked < self.read {
+            let rest = &mut self.buffer[self.checked..self.read];
+            if self.passthrough > 0 {
+                let passed = self.passthrough.min(rest.len());
+                (self.passthrough, self.checked) = (self.passthrough - passed, self.checked + passed);
                 continue;
             }
             let Some((head, rest)) = rest.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else { return };
@@ -196,9 +197,9 @@ impl<S> AuthorityRepair<S> {
                 if let Some(headers) = headers.get_mut(before..length.saturating_sub(padding)) {
                     repair_headers(headers);
                 }
-                self.seen += FRAME_HEADER_BYTES + length;
+                self.checked += FRAME_HEADER_BYTES + length;
             } else {
-                (self.seen, self.pass) = (self.seen + FRAME_HEADER_BYTES, length);
+                (self.checked, self.passthrough) = (self.checked + FRAME_HEADER_BYTES, length);
             }
         }
     }
@@ -211,22 +212,22 @@ impl<S: AsyncRead + Unpin> AsyncRead for AuthorityRepair<S> {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        while this.returned == this.seen {
+        while this.returned == this.checked {
             // The remaining bytes are an incomplete frame; move them to the front so that the rest fits.
-            this.buffer.copy_within(this.seen..this.read, 0);
-            (this.returned, this.seen, this.read) = (0, 0, this.read - this.seen);
+            this.buffer.copy_within(this.checked..this.read, 0);
+            (this.returned, this.checked, this.read) = (0, 0, this.read - this.checked);
             let mut more = ReadBuf::new(&mut this.buffer[this.read..]);
             ready!(Pin::new(&mut this.stream).poll_read(context, &mut more))?;
             let count = more.filled().len();
             this.read += count;
             if count == 0 {
                 // The stream has ended, so the rest is passed on unchecked.
-                this.seen = this.read;
+                this.checked = this.read;
                 break;
             }
             this.check_frames();
         }
-        let length = into.remaining().min(this.seen - this.returned);
+        let length = into.remaining().min(this.checked - this.returned);
         into.put_slice(&this.buffer[this.returned..this.returned + length]);
         this.returned += length;
         Poll::Ready(Ok(()))
@@ -269,7 +270,7 @@ mod tests {
     use tokio::io::AsyncWriteExt;
 
     /// Encodes a string literal, with or without Huffman coding.
-    fn written(text: &str, compress: bool) -> Vec<u8> {
+    fn encode_literal(text: &str, compress: bool) -> Vec<u8> {
         if !compress {
             return [&[text.len() as u8], text.as_bytes()].concat();
         }
@@ -291,7 +292,7 @@ mod tests {
     async fn authorities(authority: &str, compress: bool, at_once: usize) -> Vec<String> {
         let (mut client, server) = tokio::io::duplex(1 << 16);
         let post_to_x = [0x83, 0x86, 0x44, 2, b'/', b'x', 0x41];
-        let first = [&post_to_x[..], &written(authority, compress)].concat();
+        let first = [&post_to_x[..], &encode_literal(authority, compress)].concat();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
         let sent = [PREFACE, &settings, &request(1, &first), &request(3, &[0x83, 0x86, 0xbf, 0xbe])].concat();
         let calling = async {

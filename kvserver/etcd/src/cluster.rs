@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::Xxh3;
 pub(crate) const VERSION: &str = "3.4.34";
 /// The alarm for a full disk.
 const NO_SPACE: i32 = 1;
-/// The number of pairs hashed before other tasks get their turn.
+/// The number of pairs to hash before yielding to other tasks.
 const HASH_BATCH: usize = 1_000;
 
 fn member_id(id: u64) -> Result<Server, Status> {
@@ -28,12 +28,12 @@ fn member_id(id: u64) -> Result<Server, Status> {
 }
 
 impl<N: Node> ServerContext<N> {
-    async fn known(&self) -> NodeStatus {
+    async fn node_status(&self) -> NodeStatus {
         self.node.clone().status(context()).await
     }
 
     pub(crate) async fn members(&self) -> Result<MembersResponse, Status> {
-        let (known, clients) = (self.known().await, self.node.addresses().await);
+        let (known, clients) = (self.node_status().await, self.node.addresses().await);
         let members = known.members.into_iter().map(|member| Member {
             ID: member.server.0.into(),
             name: member.server.to_string(),
@@ -41,24 +41,24 @@ impl<N: Node> ServerContext<N> {
             clientURLs: clients.get(&member.server).cloned().into_iter().collect(),
             isLearner: !member.votes,
         });
-        Ok(MembersResponse { header: self.header_now(), members: members.collect() })
+        Ok(MembersResponse { header: self.current_header(), members: members.collect() })
     }
 
-    async fn has(&self, server: Server) -> Result<kv_cluster::protocol::Member, Status> {
-        let mut members = self.known().await.members.into_iter();
+    async fn find_member(&self, server: Server) -> Result<kv_cluster::protocol::Member, Status> {
+        let mut members = self.node_status().await.members.into_iter();
         let found = members.find(|member| member.server == server);
         found.ok_or_else(|| Status::new(Code::NotFound, "etcdserver: member not found"))
     }
 
     pub(crate) async fn remove(&self, member: &MemberIdRequest) -> Result<MembersResponse, Status> {
-        let server = self.has(member_id(member.ID)?).await?.server;
+        let server = self.find_member(member_id(member.ID)?).await?.server;
         self.node.clone().leave(context(), server).await?;
         self.members().await
     }
 
     /// Learners are promoted automatically as soon as they have caught up, so this call always fails.
     pub(crate) async fn promote(&self, member: &MemberIdRequest) -> Result<MembersResponse, Status> {
-        let text = if self.has(member_id(member.ID)?).await?.votes {
+        let text = if self.find_member(member_id(member.ID)?).await?.votes {
             "etcdserver: can only promote a learner member"
         } else {
             "etcdserver: can only promote a learner member which is in sync with leader"
@@ -67,14 +67,14 @@ impl<N: Node> ServerContext<N> {
     }
 
     pub(crate) async fn status(&self) -> Result<StatusResponse, Status> {
-        let known = self.known().await;
+        let known = self.node_status().await;
         let learns = known.members.iter().any(|member| member.server == self.me && !member.votes);
         let no_leader = known.leader.is_none().then(|| "etcdserver: no leader".to_owned());
         let full = self.node.full_disks().await.into_iter();
         let alarms = full.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
         let bytes = self.with_store(Store::bytes)? as i64;
         Ok(StatusResponse {
-            header: self.header_now(),
+            header: self.current_header(),
             version: VERSION.to_owned(),
             dbSize: bytes,
             leader: known.leader.map_or(0, |leader| leader.0.into()),
@@ -87,7 +87,7 @@ impl<N: Node> ServerContext<N> {
         })
     }
 
-    /// A full disk is the only alarm. It ends automatically when space is available again.
+    /// A full disk is the only alarm. It clears automatically when space is available again.
     pub(crate) async fn alarm(&self, request: &AlarmRequest) -> Result<AlarmResponse, Status> {
         if request.action == 1 {
             return Err(Status::unsupported(
@@ -98,7 +98,7 @@ impl<N: Node> ServerContext<N> {
         let asks_for_it = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
         let full = if asks_for_it { self.node.full_disks().await } else { Vec::new() };
         let alarm = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
-        Ok(AlarmResponse { header: self.header_now(), alarms: full.into_iter().map(alarm).collect() })
+        Ok(AlarmResponse { header: self.current_header(), alarms: full.into_iter().map(alarm).collect() })
     }
 
     /// Truncates the log. There is no database file that needs defragmentation.
@@ -142,11 +142,11 @@ impl<N: Node> ServerContext<N> {
     pub(crate) async fn move_leader(&self, to: &MoveLeaderRequest) -> Result<MoveLeaderResponse, Status> {
         let bad = || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
         let server = member_id(to.targetID).map_err(|_| bad())?;
-        if !self.has(server).await.map_err(|_| bad())?.votes {
+        if !self.find_member(server).await.map_err(|_| bad())?.votes {
             return Err(bad());
         }
         // Any server forwards the request to the leader. etcd's tools send it to the leader anyway.
         self.node.clone().transfer(context(), Some(server)).await?;
-        Ok(MoveLeaderResponse { header: self.header_now() })
+        Ok(MoveLeaderResponse { header: self.current_header() })
     }
 }

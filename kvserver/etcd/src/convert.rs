@@ -1,6 +1,6 @@
-//! Converts requests of etcd to operations of the store, and its responses to etcd's messages.
+//! Converts etcd requests to store operations, and store responses to etcd messages.
 //!
-//! Requests that etcd refuses before it accesses its store are refused here, in the same order.
+//! Requests that etcd rejects before accessing its store are rejected here, with the checks in the same order.
 
 use crate::messages::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, PutRequest, PutResponse, RangeRequest,
@@ -9,11 +9,11 @@ use crate::messages::{
 use crate::status::Status;
 use bytes::Bytes;
 use kv_store::{
-    Answer, Delete, Done, Field, Keys, MOST_OPERATIONS, Operand, Operation, Pair, Put, Read, Refusal,
+    Answer, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read, Refusal,
     Relation, Revision, Txn,
 };
 
-/// Returns the keys of a range. Without an end, this is a single key; the end `\0` stands for all keys from `key` on.
+/// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from `key` onwards.
 pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
     match end {
         [] => Keys::One(key.into()),
@@ -22,11 +22,11 @@ pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
     }
 }
 
-fn existing_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
+fn required_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
     if key.is_empty() { Err(Refusal::NoKey.into()) } else { Ok(keys(key, end)) }
 }
 
-/// Converts each kind of request to an operation of the store.
+/// Converts a request to a store operation.
 pub(crate) trait ToOperation {
     fn operation(&self) -> Result<Operation, Status>;
 }
@@ -37,7 +37,7 @@ impl ToOperation for RangeRequest {
     }
 }
 
-/// Converts a range request to a read of the store.
+/// Converts a range request to a store read.
 pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
     let given = |revision: Revision| (revision != 0).then_some(revision);
     let field = match range.sort_target {
@@ -49,7 +49,7 @@ pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
     };
     let falls = range.sort_order == 2;
     Ok(Read {
-        keys: existing_keys(&range.key, &range.range_end)?,
+        keys: required_keys(&range.key, &range.range_end)?,
         revision: Some(range.revision).filter(|revision| *revision > 0),
         limit: u64::try_from(range.limit).ok().filter(|limit| *limit > 0),
         // The store returns pairs in key order anyway.
@@ -83,14 +83,14 @@ impl ToOperation for PutRequest {
 
 impl ToOperation for DeleteRangeRequest {
     fn operation(&self) -> Result<Operation, Status> {
-        let keys = existing_keys(&self.key, &self.range_end)?;
+        let keys = required_keys(&self.key, &self.range_end)?;
         Ok(Operation::Delete(Delete { keys, previous: self.prev_kv }))
     }
 }
 
 impl ToOperation for TxnRequest {
     fn operation(&self) -> Result<Operation, Status> {
-        transaction(self, MOST_OPERATIONS).map(Operation::Txn)
+        transaction(self, MAX_OPERATIONS).map(Operation::Txn)
     }
 }
 
@@ -114,7 +114,7 @@ fn operation(one: &RequestOp, left: usize) -> Result<Operation, Status> {
 
 fn condition(one: &Compare) -> Result<kv_store::Compare, Status> {
     Ok(kv_store::Compare {
-        keys: existing_keys(&one.key, &one.range_end)?,
+        keys: required_keys(&one.key, &one.range_end)?,
         is: match one.result {
             1 => Relation::Greater,
             2 => Relation::Less,
@@ -131,7 +131,7 @@ fn condition(one: &Compare) -> Result<kv_store::Compare, Status> {
     })
 }
 
-/// Converts a pair to etcd's message.
+/// Converts a pair to an etcd message.
 pub(crate) fn pair(pair: Pair) -> KeyValue {
     KeyValue {
         key: Bytes::from_owner(pair.key),
@@ -143,7 +143,7 @@ pub(crate) fn pair(pair: Pair) -> KeyValue {
     }
 }
 
-/// Converts an event to etcd's message, with the previous pair if requested.
+/// Converts an event to an etcd message, including the previous pair if requested.
 pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
     let previous = |old: Option<Pair>| old.filter(|_| with_previous).map(pair);
     match event {
@@ -174,7 +174,7 @@ pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
             ResponseOp { response_delete_range: Some(delete), ..ResponseOp::default() }
         }
         Done::Txn(succeeded, responses) => {
-            let responses = responses.into_iter().map(inner).collect();
+            let responses = responses.into_iter().map(nested_response).collect();
             let txn = TxnResponse { header, succeeded, responses };
             ResponseOp { response_txn: Some(txn), ..ResponseOp::default() }
         }
@@ -184,7 +184,7 @@ pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
 
 /// For operations in a transaction, etcd returns only the revision in the header; for nested transactions, not even
 /// that.
-fn inner(answer: Answer) -> ResponseOp {
+fn nested_response(answer: Answer) -> ResponseOp {
     let revision = if matches!(answer.done, Done::Txn(..)) { 0 } else { answer.revision };
     response(answer.done, ResponseHeader { revision, ..ResponseHeader::default() })
 }

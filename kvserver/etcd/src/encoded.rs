@@ -32,7 +32,7 @@ impl EncodedEvent {
     }
 }
 
-/// Identifies an encoded event: a revision changes a key at most once, and the last field states whether the previous
+/// Identifies an encoded event. A revision changes a key at most once; the last field indicates whether the previous
 /// pair is included.
 type EventKey = (Revision, kv_store::Bytes, bool);
 

@@ -1,4 +1,4 @@
-//! A call as its method sees it, independent of the transport: a stream of requests and a stream of responses.
+//! A transport-independent view of a call: a stream of requests and a stream of responses.
 
 use crate::status::Status;
 use prost::Message;
@@ -8,7 +8,7 @@ use std::future::Future;
 
 /// The messages from the caller.
 pub(crate) trait RequestStream {
-    /// Returns the next message, or `None` after the last one. Cancelling this future loses no message.
+    /// Returns the next message, or `None` after the last one. This method is cancel-safe.
     fn next<M>(&mut self) -> impl Future<Output = Result<Option<M>, Status>>
     where
         M: Message + Default + DeserializeOwned;
@@ -43,7 +43,7 @@ where
     responses.send(answer(request).await?).await
 }
 
-/// The same for methods that may take long: they are cancelled when the caller disconnects.
+/// Like [`unary`], for long-running methods, which are cancelled when the caller disconnects.
 pub(crate) async fn cancellable<Req, Answer>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,

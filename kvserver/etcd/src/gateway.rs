@@ -1,5 +1,5 @@
-//! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Methods with several
-//! responses return one per line.
+//! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming methods return one
+//! response per line.
 
 use crate::cluster::VERSION;
 use crate::exchange::{RequestStream, ResponseStream};
@@ -41,7 +41,7 @@ pub(crate) async fn serve<N: Node>(
 ) -> io::Result<()> {
     let service = hyper::service::service_fn(move |request| {
         let ctx = ctx.clone();
-        async move { Ok::<_, Infallible>(answer(ctx, request).await) }
+        async move { Ok::<_, Infallible>(handle(ctx, request).await) }
     });
     http1::Builder::new()
         .timer(TokioTimer::new())
@@ -58,9 +58,9 @@ fn response(status: StatusCode, value: &Value) -> Response<Body> {
     response
 }
 
-fn refusal(why: &Status) -> Response<Body> {
+fn error_response(why: &Status) -> Response<Body> {
     let Status { code, text } = why;
-    response(code.status(), &json!({"error": text, "message": text, "code": *code as u16}))
+    response(code.http_status(), &json!({"error": text, "message": text, "code": *code as u16}))
 }
 
 /// Reports whether the cluster accepts requests, for load balancers and monitoring. With `serializable=true`, reports
@@ -73,7 +73,7 @@ async fn health<N: Node>(ctx: &ServerContext<N>, query: &str) -> Response<Body> 
     } else if asks("serializable=true") {
         knows_leader.err().map(|why| why.text)
     } else if knows_leader == Ok(false) {
-        // Health checks must not wait until it is certain that there is no leader.
+        // A health check must respond promptly instead of waiting to confirm that there is no leader.
         Some("RAFT NO LEADER".into())
     } else {
         ctx.catch_up().await.err().map(|why| why.text)
@@ -84,7 +84,7 @@ async fn health<N: Node>(ctx: &ServerContext<N>, query: &str) -> Response<Body> 
     }
 }
 
-pub(crate) async fn answer<N: Node, B>(ctx: ServerContext<N>, request: Request<B>) -> Response<Body>
+pub(crate) async fn handle<N: Node, B>(ctx: ServerContext<N>, request: Request<B>) -> Response<Body>
 where
     B: hyper::body::Body,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
@@ -94,41 +94,42 @@ where
         return match path {
             "/version" => response(StatusCode::OK, &json!({"etcdserver": VERSION, "etcdcluster": "3.4.0"})),
             "/health" => health(&ctx, request.uri().query().unwrap_or_default()).await,
-            _ => refusal(&Status::new(Code::NotFound, "Not Found")),
+            _ => error_response(&Status::new(Code::NotFound, "Not Found")),
         };
     }
     let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
-        return refusal(&Status::new(Code::NotFound, "Not Found"));
+        return error_response(&Status::new(Code::NotFound, "Not Found"));
     };
     // Otherwise any web page could send requests to a server on its visitor's machine.
     if request.headers().contains_key("origin") {
         let why = "requests from web pages are not accepted here; use the server's own HTTP interface";
-        return refusal(&Status::new(Code::PermissionDenied, why));
+        return error_response(&Status::new(Code::PermissionDenied, why));
     }
     let needs_leader = request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
     let body = match Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await {
         Ok(body) => body.to_bytes(),
-        Err(why) => return refusal(&Status::invalid(format!("cannot read the body: {why}"))),
+        Err(why) => return error_response(&Status::invalid(format!("cannot read the body: {why}"))),
     };
     let call = Call { method: method.to_owned(), needs_leader };
-    if methods::streams(method) {
+    if methods::is_streaming(method) {
         return stream(ctx, call, body).await;
     }
-    let mut responses = Answer(Value::Null);
-    match methods::answer(&ctx, &call, Messages(body), &mut responses).await {
+    let mut responses = UnaryResponse(Value::Null);
+    match methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
         Ok(()) => response(StatusCode::OK, &responses.0),
-        Err(why) => refusal(&why),
+        Err(why) => error_response(&why),
     }
 }
 
-/// Returns the responses line by line. The first one determines the HTTP status, so the headers wait for it.
+/// Streams the responses, one per line. The first response determines the HTTP status, so the headers are delayed until
+/// it arrives.
 async fn stream<N: Node>(ctx: ServerContext<N>, call: Call, body: Bytes) -> Response<Body> {
     // etcd reports an undecodable request before the method starts to stream.
     let unreadable = if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
     let (lines, mut sent) = mpsc::channel(1);
     tokio::task::spawn_local(async move {
-        let mut responses = Lines(lines);
-        if let Err(why) = methods::answer(&ctx, &call, Messages(body), &mut responses).await {
+        let mut responses = LineStream(lines);
+        if let Err(why) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
             // Sending fails if the caller has disconnected.
             let _ = responses.0.send(Err(why)).await;
         }
@@ -136,14 +137,14 @@ async fn stream<N: Node>(ctx: ServerContext<N>, call: Call, body: Bytes) -> Resp
     let first = sent.next().await;
     let status = match &first {
         Some(Err(why)) if why.code == Code::InvalidArgument => {
-            return refusal(&Status::new(unreadable, why.text.clone()));
+            return error_response(&Status::new(unreadable, why.text.clone()));
         }
-        Some(Err(why)) => why.code.status(),
+        Some(Err(why)) => why.code.http_status(),
         _ => StatusCode::OK,
     };
     let frames = futures::stream::iter(first).chain(sent).map(|line| {
         let line = line.unwrap_or_else(|why| {
-            let (status, code) = (why.code.status(), why.code as u16);
+            let (status, code) = (why.code.http_status(), why.code as u16);
             let error = json!({
                 "grpc_code": code,
                 "http_code": status.as_u16(),
@@ -181,9 +182,9 @@ fn value(answer: &impl Serialize) -> Result<Value, Status> {
 }
 
 /// The single response of a call.
-struct Answer(Value);
+struct UnaryResponse(Value);
 
-impl ResponseStream for Answer {
+impl ResponseStream for UnaryResponse {
     async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
         self.0 = value(&answer)?;
         Ok(())
@@ -196,9 +197,9 @@ impl ResponseStream for Answer {
 }
 
 /// Responses as separate lines.
-struct Lines(mpsc::Sender<Result<Bytes, Status>>);
+struct LineStream(mpsc::Sender<Result<Bytes, Status>>);
 
-impl ResponseStream for Lines {
+impl ResponseStream for LineStream {
     async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
         let line = json!({"result": value(&answer)?});
         let sent = self.0.send(Ok(format!("{line}\n").into())).await;

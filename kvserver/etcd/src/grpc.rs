@@ -1,7 +1,7 @@
 //! gRPC over HTTP/2. A call is a POST request whose body contains messages, each with a 5-byte prefix; the trailers
 //! contain the status. All other HTTP/2 requests go to the [gateway](gateway).
 //!
-//! The connection and its calls run on the server's own thread, so that a request need not wake another one.
+//! The connection and its calls run on the server's own thread, so that a request does not have to wake another thread.
 
 use crate::exchange::{RequestStream, ResponseStream};
 use crate::gateway;
@@ -31,8 +31,8 @@ const MAX_MESSAGE_BYTES: usize = 2 << 20;
 const WINDOW_BYTES: u32 = 1 << 20;
 /// The maximum number of streams. Each watch stream and each lease keep-alive uses one.
 const MAX_STREAMS: u32 = 100_000;
-/// The maximum number of calls that may be cancelled before this server has read them. Programs may cancel many at
-/// once, for example when a request of their own ends. More than this at the same time is an attack.
+/// The maximum number of calls that can be cancelled before this server has read them. Clients legitimately cancel many
+/// at once, for example when a request that they are serving ends. Exceeding this limit is treated as an attack.
 const MAX_CANCELLED_STREAMS: usize = 10_000;
 
 /// The size above which responses are encoded on another thread, because this one must send heartbeats.
@@ -55,19 +55,19 @@ pub(crate) async fn serve<N: Node>(
         .map_err(io::Error::other)?;
     while let Some(accepted) = connection.accept().await {
         let (request, respond) = accepted.map_err(io::Error::other)?;
-        tokio::task::spawn_local(answer(ctx.clone(), request, respond));
+        tokio::task::spawn_local(handle(ctx.clone(), request, respond));
     }
     Ok(())
 }
 
-async fn answer<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
+async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
     let (head, body) = request.into_parts();
     let mut responses = Reply { respond, stream: None };
     let is_grpc = |kind: &HeaderValue| kind.as_bytes().starts_with(b"application/grpc");
     if !head.headers.get("content-type").is_some_and(is_grpc) {
-        let request = Request::from_parts(head, StreamBody::new(pieces(body)));
+        let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
         // Sending fails if the caller has disconnected.
-        let _ = respond_with(responses.respond, gateway::answer(ctx, request).await).await;
+        let _ = respond_with(responses.respond, gateway::handle(ctx, request).await).await;
         return;
     }
     let call = Call {
@@ -75,13 +75,13 @@ async fn answer<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
         needs_leader: head.headers.get("hasleader").is_some_and(|value| value == "true"),
     };
     let requests = Body { body, buffer: BytesMut::new() };
-    let ended = methods::answer(&ctx, &call, requests, &mut responses).await;
+    let ended = methods::handle_call(&ctx, &call, requests, &mut responses).await;
     // Sending fails if the caller has disconnected.
     let _ = responses.end(ended);
 }
 
-/// Returns the body of a request that is not gRPC.
-fn pieces(body: RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::Error>> {
+/// Returns the body of a non-gRPC request.
+fn body_frames(body: RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::Error>> {
     futures::stream::unfold(body, async |mut body| {
         let piece = body.data().await?;
         let taken = piece.and_then(|piece| {
@@ -92,7 +92,7 @@ fn pieces(body: RecvStream) -> impl Stream<Item = Result<Frame<Bytes>, h2::Error
     })
 }
 
-/// Sends the response to such a request.
+/// Sends the response to a non-gRPC request.
 async fn respond_with(
     mut respond: SendResponse<Bytes>,
     response: Response<gateway::Body>,
@@ -198,7 +198,7 @@ impl Reply {
             Ok(()) => drop(trailers.insert("grpc-status", HeaderValue::from_static("0"))),
             Err(Status { code, text }) => {
                 trailers.insert("grpc-status", HeaderValue::from(code as u16));
-                trailers.insert("grpc-message", message(&text));
+                trailers.insert("grpc-message", encode_header_value(&text));
             }
         }
         if let Some(stream) = &mut self.stream {
@@ -211,8 +211,8 @@ impl Reply {
     }
 }
 
-/// Encodes a text for a gRPC header.
-fn message(text: &str) -> HeaderValue {
+/// Percent-encodes text for a gRPC header.
+fn encode_header_value(text: &str) -> HeaderValue {
     const ESCAPED: AsciiSet = CONTROLS.add(b'%');
     let escaped = utf8_percent_encode(text, &ESCAPED).to_string();
     HeaderValue::from_str(&escaped).unwrap_or(HeaderValue::from_static(""))
@@ -237,7 +237,7 @@ impl ResponseStream for Reply {
             framing.await.map_err(|why| Status::new(Code::Unknown, why.to_string()))?
         };
         if let Some(stream) = &mut self.stream {
-            // The first message is queued immediately. Any further one waits until the caller has received the previous
+            // The first message is queued immediately. Later messages wait until the caller has received the previous
             // ones.
             return send(stream, bytes).await;
         }

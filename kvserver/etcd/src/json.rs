@@ -64,7 +64,7 @@ pub(crate) mod base64 {
     }
 }
 
-/// Lists of bytes as base64.
+/// Lists of byte strings as base64.
 pub(crate) mod base64_list {
     use super::*;
     use bytes::Bytes;
@@ -84,16 +84,16 @@ pub(crate) trait ValueNames {
     const NAMES: &'static [&'static str];
 }
 
-/// An enumeration, written by name. Names and numbers are accepted.
+/// An enumeration that is serialized by name. Both names and numbers are accepted as input.
 pub(crate) struct Named<W>(PhantomData<W>);
 
 impl<W: ValueNames> Named<W> {
-    fn word(value: i32) -> Value {
+    fn to_name(value: i32) -> Value {
         let word = usize::try_from(value).ok().and_then(|value| W::NAMES.get(value));
         word.map_or_else(|| value.into(), |word| (*word).into())
     }
 
-    fn number<E: Error>(value: &Value) -> Result<i32, E> {
+    fn to_number<E: Error>(value: &Value) -> Result<i32, E> {
         let known = |word: &str| W::NAMES.iter().position(|one| *one == word).map(|place| place as i32);
         let number = match value {
             Value::String(word) => known(word),
@@ -105,11 +105,11 @@ impl<W: ValueNames> Named<W> {
     }
 
     pub(crate) fn serialize<S: Serializer>(value: &i32, to: S) -> Result<S::Ok, S::Error> {
-        Self::word(*value).serialize(to)
+        Self::to_name(*value).serialize(to)
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<i32, D::Error> {
-        Self::number(&Value::deserialize(from)?)
+        Self::to_number(&Value::deserialize(from)?)
     }
 }
 
@@ -118,35 +118,35 @@ pub(crate) struct NamedList<W>(PhantomData<W>);
 
 impl<W: ValueNames> NamedList<W> {
     pub(crate) fn serialize<S: Serializer>(all: &[i32], to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(all.iter().map(|value| Named::<W>::word(*value)))
+        to.collect_seq(all.iter().map(|value| Named::<W>::to_name(*value)))
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<i32>, D::Error> {
-        Vec::<Value>::deserialize(from)?.iter().map(Named::<W>::number).collect()
+        Vec::<Value>::deserialize(from)?.iter().map(Named::<W>::to_number).collect()
     }
 }
 
 /// Fields whose protobuf names contain capital letters.
-const WITH_CAPITALS: [&str; 5] = ["peerURLs", "isLearner", "memberID", "targetID", "grantedTTL"];
+const MIXED_CASE_FIELDS: [&str; 5] = ["peerURLs", "isLearner", "memberID", "targetID", "grantedTTL"];
 
 /// Decodes a message. Field names may be `range_end` or `rangeEnd`, and null is treated like a missing field.
 pub(crate) fn read<T: DeserializeOwned>(value: Value) -> Result<T, serde_json::Error> {
-    serde_json::from_value(plain(value))
+    serde_json::from_value(normalize(value))
 }
 
-fn plain(value: Value) -> Value {
+fn normalize(value: Value) -> Value {
     match value {
-        Value::Array(all) => all.into_iter().map(plain).collect(),
+        Value::Array(all) => all.into_iter().map(normalize).collect(),
         Value::Object(fields) => {
             let present = fields.into_iter().filter(|(_, value)| !value.is_null());
-            present.map(|(name, value)| (plain_name(name), plain(value))).collect()
+            present.map(|(name, value)| (normalize_field_name(name), normalize(value))).collect()
         }
         value => value,
     }
 }
 
-fn plain_name(name: String) -> String {
-    if WITH_CAPITALS.contains(&&*name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
+fn normalize_field_name(name: String) -> String {
+    if MIXED_CASE_FIELDS.contains(&&*name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
         return name;
     }
     let mut plain = String::with_capacity(name.len() + 2);

@@ -23,7 +23,7 @@ fn is_serializable(txn: &TxnRequest) -> bool {
 }
 
 impl<N: Node> ServerContext<N> {
-    /// Converts a response of the store, with a header for its revision.
+    /// Converts a store response and adds a header with its revision.
     fn response(&self, Answer { revision, done }: Answer) -> ResponseOp {
         response(done, self.header(revision).unwrap_or_default())
     }
@@ -63,7 +63,7 @@ impl<N: Node> ServerContext<N> {
             Err(why)
                 if why == Refusal::NothingToKeep.into()
                     && put.lease != 0
-                    && self.with_store(|store| store.lasts(put.lease))?.is_none() =>
+                    && self.with_store(|store| store.lease_ttl(put.lease))?.is_none() =>
             {
                 return Err(Refusal::NoLease.into());
             }
@@ -88,7 +88,7 @@ impl<N: Node> ServerContext<N> {
         Ok(self.response(answer).response_txn.unwrap_or_default())
     }
 
-    /// Compacts old revisions. `physical` requests to wait for completion, which is always the case here.
+    /// Compacts old revisions. `physical` asks the server to wait for completion, which it always does here.
     pub(crate) async fn compact(&self, compaction: &CompactionRequest) -> Result<CompactionResponse, Status> {
         if compaction.revision <= 0 {
             // The response does not contain the revision, so any value will do.

@@ -1,6 +1,6 @@
 //! Leases.
 
-#![allow(non_snake_case, reason = "fields have the names of the protocol")]
+#![allow(non_snake_case, reason = "field names follow the protocol")]
 
 use crate::exchange::{RequestStream, ResponseStream};
 use crate::messages::{
@@ -12,21 +12,21 @@ use crate::node::{Node, ServerContext};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use futures::FutureExt;
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kv_store::{Command, LeaseId, Refusal};
 use labrpc::context;
 
 /// The minimum time to live, as with etcd's default settings.
-const MIN_SECONDS: i64 = 2;
+const MIN_TTL_SECONDS: i64 = 2;
 /// The maximum time to live.
-const MAX_SECONDS: i64 = 9_000_000_000;
+const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 /// The maximum number of pending renewals that are confirmed together.
 const MAX_RENEWAL_BATCH: usize = 1_000;
 
 impl<N: Node> ServerContext<N> {
-    /// Grants a lease, and chooses an ID if there is none. Returns the ID and the time to live in seconds.
-    pub(crate) async fn make_lease(&self, lease: LeaseId, seconds: i64) -> Result<(LeaseId, i64), Status> {
-        let seconds = seconds.max(MIN_SECONDS);
+    /// Grants a lease, choosing an ID if none is given. Returns the ID and the time to live in seconds.
+    pub(crate) async fn create_lease(&self, lease: LeaseId, seconds: i64) -> Result<(LeaseId, i64), Status> {
+        let seconds = seconds.max(MIN_TTL_SECONDS);
         loop {
             let name = if lease == 0 { fastrand::i64(1..) } else { lease };
             let granted = self.node.clone().execute(context(), Command::grant(name, seconds)).await?;
@@ -38,11 +38,11 @@ impl<N: Node> ServerContext<N> {
     }
 
     pub(crate) async fn grant(&self, grant: &LeaseGrantRequest) -> Result<LeaseGrantResponse, Status> {
-        if grant.TTL > MAX_SECONDS {
+        if grant.TTL > MAX_TTL_SECONDS {
             return Err(Status::new(Code::OutOfRange, "etcdserver: too large lease TTL"));
         }
-        let (ID, TTL) = self.make_lease(grant.ID, grant.TTL).await?;
-        Ok(LeaseGrantResponse { header: self.header_now(), ID, TTL, error: String::new() })
+        let (ID, TTL) = self.create_lease(grant.ID, grant.TTL).await?;
+        Ok(LeaseGrantResponse { header: self.current_header(), ID, TTL, error: String::new() })
     }
 
     pub(crate) async fn revoke(&self, revoke: &LeaseRevokeRequest) -> Result<LeaseRevokeResponse, Status> {
@@ -67,13 +67,13 @@ impl<N: Node> ServerContext<N> {
         } else {
             Vec::new()
         };
-        Ok(LeaseTimeToLiveResponse { header: self.header_now(), ID: ctx.ID, TTL, grantedTTL, keys })
+        Ok(LeaseTimeToLiveResponse { header: self.current_header(), ID: ctx.ID, TTL, grantedTTL, keys })
     }
 
     pub(crate) async fn leases(&self, _: &LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Status> {
         self.catch_up().await?;
         let leases = self.with_store(|store| store.leases().map(|(ID, _)| LeaseStatus { ID }).collect())?;
-        Ok(LeaseLeasesResponse { header: self.header_now(), leases })
+        Ok(LeaseLeasesResponse { header: self.current_header(), leases })
     }
 }
 
@@ -92,10 +92,10 @@ pub(crate) async fn keep_alive<N: Node>(
         }
         // Read the header before the renewal: the lease still exists at this revision, so it can only expire at a later
         // one.
-        let header = ctx.header_now();
+        let header = ctx.current_header();
         let seconds = ctx.node.clone().renew(context(), leases.clone()).await;
         let seconds = seconds.map_err(|why| match why {
-            Refused::NoLeader => Status::no_leader(),
+            NodeError::NoLeader => Status::no_leader(),
             why => why.into(),
         })?;
         for (ID, TTL) in leases.into_iter().zip(seconds) {

@@ -1,5 +1,5 @@
-//! etcd's v3 protocol on top of the versioned store, so that clients of etcd work unchanged: `etcdctl`, Kubernetes,
-//! Patroni.
+//! The etcd v3 protocol on top of the versioned store, so that etcd clients such as `etcdctl`, Kubernetes and Patroni
+//! work unchanged.
 //!
 //! ```text
 //! gRPC ──▶ authority ─▶ grpc ─┐
@@ -9,8 +9,8 @@
 //!
 //! Invariants:
 //! - Any server accepts any request.
-//! - Responses, errors and events match those of etcd 3.4, character for character where clients compare texts.
-//!   Features that this server does not have are refused with an alternative, and never emulated with made-up data.
+//! - Responses, errors and events match those of etcd 3.4, character for character where clients compare strings.
+//!   Unsupported features return an error that suggests an alternative, and are never emulated with made-up data.
 //!
 //! Decision: `h2` with a small gRPC layer, on the server's own thread. Rejected: `tonic`, whose services must be
 //! `Send`, so that each request would wake two threads.
@@ -68,18 +68,18 @@ impl<N: Node> EtcdServer<N> {
         if begins == PREFACE {
             grpc::serve(AuthorityRepair::new(stream, begins), self.0).await
         } else {
-            gateway::serve(Begun { begins, stream }, self.0).await
+            gateway::serve(PrefixedStream { begins, stream }, self.0).await
         }
     }
 }
 
 /// A stream whose first bytes have already been read.
-struct Begun<S> {
+struct PrefixedStream<S> {
     begins: Vec<u8>,
     stream: S,
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Begun<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -95,7 +95,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Begun<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Begun<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for PrefixedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -25,8 +25,9 @@ const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
 /// How long a stream that requires a leader continues without one.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Handles a call. If it requires a leader, it is refused without one, and a stream ends soon after the leader is lost.
-pub(crate) async fn answer<N: Node>(
+/// Handles a call. A call that requires a leader is rejected if there is none, and its stream ends soon after the
+/// leader is lost.
+pub(crate) async fn handle_call<N: Node>(
     ctx: &ServerContext<N>,
     call: &Call,
     requests: impl RequestStream,
@@ -41,7 +42,7 @@ pub(crate) async fn answer<N: Node>(
     }
     tokio::select! {
         ended = dispatch(ctx, &call.method, requests, responses) => ended,
-        () = leader_lost(&replica), if streams(&call.method) => Err(Status::no_leader()),
+        () = leader_lost(&replica), if is_streaming(&call.method) => Err(Status::no_leader()),
     }
 }
 
@@ -149,15 +150,15 @@ async fn dispatch<N: Node>(
             unary(requests, responses, async |to| ctx.move_leader(&to).await).await
         }
         ("etcdserverpb.Maintenance", "Snapshot") => Err(Status::unsupported(
-            "there is no bbolt database that `etcdctl snapshot restore` could read; create a backup with \
-             `kv backup`, and a new cluster from it with `kvserver restore`",
+            "there is no bbolt database that `etcdctl snapshot restore` could read; create a backup with `kv \
+             backup`, and restore it with `kvserver restore`",
         )),
         ("etcdserverpb.Auth", "Authenticate") => {
             Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"))
         }
         // These calls succeed without a result, because there are no users or roles.
         ("etcdserverpb.Auth", "AuthDisable" | "UserList" | "RoleList") => {
-            let header = ctx.header_now();
+            let header = ctx.current_header();
             unary(requests, responses, async |_: AuthRequest| Ok(AuthResponse { header })).await
         }
         ("etcdserverpb.Auth", "UserGet") => {
@@ -170,11 +171,11 @@ async fn dispatch<N: Node>(
             "users and roles are not supported; use certificates to restrict access (`kv tls init`)",
         )),
         ("grpc.health.v1.Health", "Check") => {
-            unary(requests, responses, async |health| serves(&health)).await
+            unary(requests, responses, async |health| check_health(&health)).await
         }
         ("grpc.health.v1.Health", "Watch") => {
             let health: HealthCheckRequest = requests.next().await?.unwrap_or_default();
-            responses.send(serves(&health)?).await?;
+            responses.send(check_health(&health)?).await?;
             responses.disconnected().await;
             Ok(())
         }
@@ -182,7 +183,7 @@ async fn dispatch<N: Node>(
     }
 }
 
-fn serves(health: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+fn check_health(health: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
     if health.service.is_empty() { Ok(SERVING) } else { Err(Status::new(Code::NotFound, "unknown service")) }
 }
 
@@ -231,6 +232,6 @@ pub(crate) fn method_for_path(path: &str) -> Option<&'static str> {
 }
 
 /// Whether a method returns a stream of responses.
-pub(crate) fn streams(method: &str) -> bool {
+pub(crate) fn is_streaming(method: &str) -> bool {
     ["Watch/Watch", "LeaseKeepAlive", "Observe"].iter().any(|end| method.ends_with(end))
 }

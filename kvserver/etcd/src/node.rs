@@ -3,7 +3,7 @@
 use crate::encoded::EventCache;
 use crate::messages::ResponseHeader;
 use crate::status::Status;
-use kv_cluster::protocol::{Consistency, NodeRpc, Refused};
+use kv_cluster::protocol::{Consistency, NodeError, NodeRpc};
 use kv_service::{Machine, Replica, StoreMachine};
 use kv_store::{Answer, Command, Keys, Operation, Read, Revision, Store};
 use labrpc::context;
@@ -13,14 +13,14 @@ use std::future::Future;
 
 /// A server of the cluster, on its own thread.
 pub trait Node: NodeRpc + Clone + 'static {
-    /// The state machine that its Raft replicates.
+    /// The state machine that Raft replicates on this server.
     type Machine: Machine + AsMut<StoreMachine>;
 
     /// Returns the server's replica of the store.
     ///
     /// # Errors
     /// Returns an error if the cluster runs a different service, or the server has been removed from it.
-    fn replica(&self) -> Result<&Replica<Self::Machine>, Refused>;
+    fn replica(&self) -> Result<&Replica<Self::Machine>, NodeError>;
 
     /// Returns the known addresses of all servers for etcd clients.
     fn addresses(&self) -> impl Future<Output = BTreeMap<Server, String>>;
@@ -29,7 +29,7 @@ pub trait Node: NodeRpc + Clone + 'static {
     fn full_disks(&self) -> impl Future<Output = Vec<Server>>;
 }
 
-/// A server, with the IDs for the headers of its responses.
+/// A server, together with the IDs that go in its response headers.
 #[derive(Clone)]
 pub(crate) struct ServerContext<N> {
     pub(crate) node: N,
@@ -53,12 +53,12 @@ impl<N: Node> ServerContext<N> {
         Some(ResponseHeader { cluster_id: self.cluster, member_id: self.me.0.into(), revision, raft_term })
     }
 
-    /// Returns the header for a response without its own revision.
-    pub(crate) fn header_now(&self) -> Option<ResponseHeader> {
+    /// Returns the header for a response that has no revision of its own.
+    pub(crate) fn current_header(&self) -> Option<ResponseHeader> {
         self.header(self.with_store(Store::revision).unwrap_or_default())
     }
 
-    /// Waits until this server has executed everything that was confirmed before this call.
+    /// Waits until this server has applied everything that was committed before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), Status> {
         let nothing = Read { only_count: true, ..Read::of(Keys::One([0].as_ref().into())) };
         self.find(nothing, false).await.map(drop)

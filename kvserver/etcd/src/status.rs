@@ -1,7 +1,7 @@
-//! The status of a call, with etcd's own messages: its clients identify errors by the complete text.
+//! The status of a call. It uses etcd's exact messages, because etcd clients identify errors by their full text.
 
 use http::StatusCode;
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kv_store::Refusal;
 use std::borrow::Cow;
 
@@ -21,7 +21,7 @@ pub(crate) enum Code {
 
 impl Code {
     /// Returns the corresponding HTTP status.
-    pub(crate) fn status(self) -> StatusCode {
+    pub(crate) fn http_status(self) -> StatusCode {
         match self {
             Code::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
             Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,
@@ -86,18 +86,18 @@ impl From<Refusal> for Status {
     }
 }
 
-impl From<Refused> for Status {
-    fn from(why: Refused) -> Status {
+impl From<NodeError> for Status {
+    fn from(why: NodeError) -> Status {
         let (code, text) = match why {
-            Refused::NoLeader => (Code::Unavailable, "etcdserver: request timed out"),
-            Refused::Unknown => {
+            NodeError::NoLeader => (Code::Unavailable, "etcdserver: request timed out"),
+            NodeError::Unknown => {
                 (Code::Unavailable, "etcdserver: request timed out, possibly due to previous leader failure")
             }
-            Refused::TooLarge(_) => (Code::InvalidArgument, "etcdserver: request is too large"),
-            Refused::NoSpace => (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
-            Refused::Busy => (Code::ResourceExhausted, "etcdserver: too many requests"),
-            Refused::Removed | Refused::Stopping => (Code::Unavailable, "etcdserver: server stopped"),
-            why @ (Refused::Invalid(_) | Refused::UnderWay) => {
+            NodeError::TooLarge(_) => (Code::InvalidArgument, "etcdserver: request is too large"),
+            NodeError::NoSpace => (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
+            NodeError::Busy => (Code::ResourceExhausted, "etcdserver: too many requests"),
+            NodeError::Removed | NodeError::Stopping => (Code::Unavailable, "etcdserver: server stopped"),
+            why @ (NodeError::Invalid(_) | NodeError::UnderWay) => {
                 return Status::new(Code::FailedPrecondition, why.to_string());
             }
         };

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Invariants:
-//! - A watch reads the store's history only when its response can be queued. So a slow caller costs only a few
-//!   responses, and blocks nothing.
+//! - A watch reads the store's history only when its response can be queued, so a slow caller holds only a few
+//!   responses in memory and blocks nothing.
 //! - All events of a revision are in one response, unless the caller accepts fragments.
 //! - A progress notification for a revision is sent only after all events up to it.
 
@@ -29,9 +29,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-/// The maximum number of responses waiting for the caller. Large enough that the responses to all watches of a key are
-/// sent together, and not in many small packets.
-const MAX_WAITING: usize = 64;
+/// The maximum number of responses queued for the caller. Large enough that the responses to all watches on a key are
+/// sent together rather than in many small packets.
+const MAX_QUEUED_RESPONSES: usize = 64;
 /// The approximate maximum size of a response. A single revision may exceed it.
 const MAX_RESPONSE_BYTES: usize = 1 << 16;
 /// The maximum size of a fragment.
@@ -65,12 +65,12 @@ pub(crate) async fn watch<N: Node>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let (to_caller, mut answered) = mpsc::channel(MAX_WAITING);
+    let (to_caller, mut answered) = mpsc::channel(MAX_QUEUED_RESPONSES);
     let reading = async {
         let (watches, tasks) = (BTreeMap::new(), JoinSet::new());
         let mut stream = Stream { ctx, watches, tasks, next_id: 0, responses: to_caller };
         while let Some(request) = requests.next().await? {
-            stream.take(request).await?;
+            stream.handle_request(request).await?;
         }
         // A caller that has sent all its requests still receives events.
         std::future::pending::<Result<(), Status>>().await
@@ -99,7 +99,7 @@ impl<N: Node> Stream<'_, N> {
         let _ = self.responses.send((EncodedResponse { head: answer, events: Vec::new() }, false)).await;
     }
 
-    async fn take(&mut self, request: WatchRequest) -> Result<(), Status> {
+    async fn handle_request(&mut self, request: WatchRequest) -> Result<(), Status> {
         if let Some(create) = request.create_request {
             self.create(create).await?;
         }
@@ -107,7 +107,7 @@ impl<N: Node> Stream<'_, N> {
             && let Some(watch) = self.watches.remove(&cancel.watch_id)
         {
             watch.task.abort();
-            let (header, watch_id) = (self.ctx.header_now(), cancel.watch_id);
+            let (header, watch_id) = (self.ctx.current_header(), cancel.watch_id);
             self.send(WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() }).await;
         }
         if request.progress_request.is_some() {
@@ -132,10 +132,10 @@ impl<N: Node> Stream<'_, N> {
 
     async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
         if create.start_revision <= 0 {
-            // Starts after the last write in the cluster, not only after those that this server knows.
+            // Start after the latest write in the cluster, not just the latest one that this server has seen.
             self.ctx.catch_up().await?;
         }
-        let header = self.ctx.header_now();
+        let header = self.ctx.current_header();
         let last = header.as_ref().map_or(0, |header| header.revision);
         let (first, end) =
             (if create.key.is_empty() { &[0][..] } else { &create.key }, &create.range_end[..]);
@@ -215,7 +215,7 @@ impl<N: Node> RunningWatch<N> {
                 () = sleep_until(idle_until), if self.create.progress_notify => {
                     let last = self.ctx.with_store(Store::revision).unwrap_or_default();
                     let header = self.ctx.header(last.min(watcher.next_revision(&replica) - 1));
-                    self.answer(WatchResponse { header, ..WatchResponse::default() }, Vec::new()).await;
+                    self.queue_response(WatchResponse { header, ..WatchResponse::default() }, Vec::new()).await;
                     idle_until = Instant::now() + PROGRESS_INTERVAL;
                 }
             }
@@ -223,7 +223,7 @@ impl<N: Node> RunningWatch<N> {
     }
 
     /// Queues a response. Returns false if the caller has disconnected.
-    async fn answer(&self, head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> bool {
+    async fn queue_response(&self, head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> bool {
         let head = WatchResponse { watch_id: self.id, ..head };
         self.responses.send((EncodedResponse { head, events }, self.create.fragment)).await.is_ok()
     }
@@ -249,17 +249,17 @@ impl<N: Node> RunningWatch<N> {
     }
 
     async fn send_part(&self, events: Vec<Arc<EncodedEvent>>) -> bool {
-        let head = WatchResponse { header: self.ctx.header_now(), ..WatchResponse::default() };
-        self.answer(head, events).await
+        let head = WatchResponse { header: self.ctx.current_header(), ..WatchResponse::default() };
+        self.queue_response(head, events).await
     }
 
     async fn end(&self, why: &Refusal) {
         let compact_revision = if let Refusal::Compacted(oldest) = why { *oldest } else { 0 };
         let cancel_reason = Status::from(why.clone()).text.into_owned();
-        let (header, canceled) = (self.ctx.header_now(), true);
+        let (header, canceled) = (self.ctx.current_header(), true);
         let head =
             WatchResponse { header, canceled, compact_revision, cancel_reason, ..WatchResponse::default() };
-        self.answer(head, Vec::new()).await;
+        self.queue_response(head, Vec::new()).await;
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests of etcd's protocol from the perspective of its clients.
+//! Tests the etcd protocol from a client's perspective.
 
 #[path = "main/calls.rs"]
 mod calls;

@@ -1,22 +1,22 @@
 //! Reads request bodies within the limits.
 
 use crate::App;
-use crate::answer::Problem;
+use crate::answer::ApiError;
 use axum::body::{Body, Bytes};
 use axum::http::header::CONTENT_LENGTH;
 use axum::http::{HeaderMap, StatusCode};
 use kv_cluster::protocol::MAX_REQUEST_BYTES;
 
-/// Maximum size of a body. JSON may escape each byte of a value to six.
+/// Maximum size of a body. JSON can escape each byte of a value as six characters.
 const MAX_BODY_BYTES: usize = 6 * MAX_REQUEST_BYTES + 1024;
 
-pub(crate) fn too_large() -> Problem {
+pub(crate) fn too_large() -> ApiError {
     let sentence = format!("a key and its value must not exceed {MAX_REQUEST_BYTES} bytes. Split the value");
-    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, sentence)
+    ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, sentence)
 }
 
 /// Reads a complete body within the limits.
-pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, ApiError> {
     let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     if announced.is_some_and(|length: u64| length > MAX_BODY_BYTES as u64) {
         return Err(too_large());
@@ -29,10 +29,10 @@ pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Resul
             Err(if too_long {
                 too_large()
             } else {
-                Problem::wrong("the request body is incomplete. Send the request again")
+                ApiError::bad_request("the request body is incomplete. Send the request again")
             })
         }
-        Err(_) => Err(Problem::new(
+        Err(_) => Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
             "timed out while reading the request body. Send the request again",
         )),

@@ -1,36 +1,36 @@
 //! `/cluster`: the state of the cluster and its membership.
 
 use crate::App;
-use crate::answer::{Problem, json, mark_index};
-use crate::conditions::nothing_in;
+use crate::answer::{ApiError, add_index_header, json};
+use crate::conditions::require_empty_body;
 use crate::query::Query;
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
-use kv_cluster::protocol::{Member, NodeStatus, Refused};
+use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use labrpc::context;
 use raft_words::{Index, Role, Server, Term};
 use serde::{Deserialize, Serialize};
 
 /// Returns the server's complete status.
-pub(crate) async fn status(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn status(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Status<'a> {
         index: Index,
         #[serde(flatten)]
         status: &'a NodeStatus,
     }
-    Query::of(&uri, &[])?;
+    Query::parse(&uri, &[])?;
     let status = app.status().await?;
-    Ok(at(
+    Ok(with_index(
         status.applied_index,
         json(StatusCode::OK, &Status { index: status.applied_index, status: &status }),
     ))
 }
 
 /// Returns the leader and its address.
-pub(crate) async fn leader(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn leader(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Leader {
         leader: Server,
@@ -39,17 +39,17 @@ pub(crate) async fn leader(State(app): State<App>, uri: Uri) -> Result<Response,
         http: Option<String>,
         index: Index,
     }
-    Query::of(&uri, &[])?;
+    Query::parse(&uri, &[])?;
     let status = app.status().await?;
-    let Some(leader) = status.leader else { return Err(Refused::NoLeader.into()) };
+    let Some(leader) = status.leader else { return Err(NodeError::NoLeader.into()) };
     let member = status.members.into_iter().find(|member| member.server == leader);
     let (address, http) = member.map_or((None, None), |member| (Some(member.address), member.http));
     let index = status.applied_index;
-    Ok(at(index, json(StatusCode::OK, &Leader { leader, term: status.term, address, http, index })))
+    Ok(with_index(index, json(StatusCode::OK, &Leader { leader, term: status.term, address, http, index })))
 }
 
 /// Returns the members of the cluster with their roles and lag.
-pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Peers {
         peers: Vec<Peer>,
@@ -61,10 +61,10 @@ pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, 
         member: Member,
         /// The role, as far as this server knows.
         role: Role,
-        /// The number of missing log entries. Only the leader knows it.
+        /// The number of log entries by which the member lags. Only the leader knows this.
         lag: Option<u64>,
     }
-    Query::of(&uri, &[])?;
+    Query::parse(&uri, &[])?;
     let status = app.status().await?;
     let (leader, last, index) = (status.leader, status.last_index, status.applied_index);
     let peer = |member: Member| Peer {
@@ -77,11 +77,11 @@ pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, 
         member,
     };
     let peers = status.members.into_iter().map(peer).collect();
-    Ok(at(index, json(StatusCode::OK, &Peers { peers, index })))
+    Ok(with_index(index, json(StatusCode::OK, &Peers { peers, index })))
 }
 
 /// Adds a server.
-pub(crate) async fn join(State(app): State<App>, uri: Uri, body: Bytes) -> Result<Response, Problem> {
+pub(crate) async fn join(State(app): State<App>, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct JoinRequest {
@@ -90,23 +90,23 @@ pub(crate) async fn join(State(app): State<App>, uri: Uri, body: Bytes) -> Resul
         address: Option<String>,
         instead_of: Option<String>,
     }
-    Query::of(&uri, &[])?;
+    Query::parse(&uri, &[])?;
     let JoinRequest { node_id, address, instead_of } = serde_json::from_slice(&body).map_err(|why| {
-        Problem::wrong(format!(
+        ApiError::bad_request(format!(
             r#"expected {{"node_id":"s4","address":"10.0.0.4:7001"}}, with "instead_of":"s3" to replace a server: {why}"#
         ))
     })?;
-    let newcomer = server(&app, &node_id).await?;
+    let newcomer = resolve_server(&app, &node_id).await?;
     let gone = match &instead_of {
-        Some(gone) => Some(server(&app, gone).await?),
+        Some(gone) => Some(resolve_server(&app, gone).await?),
         None => None,
     };
     let asked = app.backend.node.join(context(), newcomer, address, gone);
-    changed(&app, app.answer(asked).await?).await
+    change_response(&app, app.await_response(asked).await?).await
 }
 
 /// Transfers leadership.
-pub(crate) async fn transfer(State(app): State<App>, uri: Uri, body: Bytes) -> Result<Response, Problem> {
+pub(crate) async fn transfer(State(app): State<App>, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
     #[derive(Default, Deserialize)]
     #[serde(deny_unknown_fields)]
     struct TransferRequest {
@@ -118,18 +118,18 @@ pub(crate) async fn transfer(State(app): State<App>, uri: Uri, body: Bytes) -> R
         leader: Server,
         index: Index,
     }
-    Query::of(&uri, &[])?;
+    Query::parse(&uri, &[])?;
     let successor =
         if body.is_empty() { Ok(TransferRequest::default()) } else { serde_json::from_slice(&body) };
     let TransferRequest { to } = successor
-        .map_err(|why| Problem::wrong(format!(r#"expected {{"to":"s2"}} or an empty body: {why}"#)))?;
+        .map_err(|why| ApiError::bad_request(format!(r#"expected {{"to":"s2"}} or an empty body: {why}"#)))?;
     let to = match &to {
-        Some(to) => Some(server(&app, to).await?),
+        Some(to) => Some(resolve_server(&app, to).await?),
         None => None,
     };
-    let leader = app.answer(app.backend.node.transfer(context(), to)).await??;
+    let leader = app.await_response(app.backend.node.transfer(context(), to)).await??;
     let index = app.status().await?.applied_index;
-    Ok(at(index, json(StatusCode::OK, &TransferResponse { success: true, leader, index })))
+    Ok(with_index(index, json(StatusCode::OK, &TransferResponse { success: true, leader, index })))
 }
 
 /// Removes a server.
@@ -138,61 +138,61 @@ pub(crate) async fn leave(
     uri: Uri,
     Path(name): Path<String>,
     body: Body,
-) -> Result<Response, Problem> {
-    Query::of(&uri, &[])?;
-    nothing_in(&app, body).await?;
-    let asked = app.backend.node.leave(context(), server(&app, &name).await?);
-    changed(&app, app.answer(asked).await?).await
+) -> Result<Response, ApiError> {
+    Query::parse(&uri, &[])?;
+    require_empty_body(&app, body).await?;
+    let asked = app.backend.node.leave(context(), resolve_server(&app, &name).await?);
+    change_response(&app, app.await_response(asked).await?).await
 }
 
 /// Resolves a server name.
-async fn server(app: &App, name: &str) -> Result<Server, Problem> {
-    kv_cluster::named(name, &app.status().await?.members).ok_or_else(|| {
-        Problem::wrong(format!(
+async fn resolve_server(app: &App, name: &str) -> Result<Server, ApiError> {
+    kv_cluster::resolve_server_name(name, &app.status().await?.members).ok_or_else(|| {
+        ApiError::bad_request(format!(
             "unknown server {name:?}; expected a name from GET /cluster/peers, for example s4"
         ))
     })
 }
 
 /// Reports that a membership change is complete, or that it is still in progress and the request should be repeated.
-async fn changed(app: &App, outcome: Result<(), Refused>) -> Result<Response, Problem> {
+async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Response, ApiError> {
     #[derive(Serialize)]
-    struct Changed {
+    struct ChangeResponse {
         success: bool,
         done: bool,
         index: Index,
     }
     let done = match outcome {
-        Err(Refused::UnderWay) => false,
+        Err(NodeError::UnderWay) => false,
         outcome => outcome.map(|()| true)?,
     };
     let index = app.status().await?.applied_index;
     let status = if done { StatusCode::OK } else { StatusCode::ACCEPTED };
-    Ok(at(index, json(status, &Changed { success: true, done, index })))
+    Ok(with_index(index, json(status, &ChangeResponse { success: true, done, index })))
 }
 
 /// Takes a snapshot now.
-pub(crate) async fn snapshot(State(app): State<App>, uri: Uri, body: Body) -> Result<Response, Problem> {
+pub(crate) async fn snapshot(State(app): State<App>, uri: Uri, body: Body) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct SnapshotResponse {
         success: bool,
         index: Index,
     }
-    Query::of(&uri, &[])?;
-    nothing_in(&app, body).await?;
-    let index = app.answer(app.backend.node.snapshot(context())).await??;
-    Ok(at(index, json(StatusCode::OK, &SnapshotResponse { success: true, index })))
+    Query::parse(&uri, &[])?;
+    require_empty_body(&app, body).await?;
+    let index = app.await_response(app.backend.node.snapshot(context())).await??;
+    Ok(with_index(index, json(StatusCode::OK, &SnapshotResponse { success: true, index })))
 }
 
-fn at(index: Index, mut response: Response) -> Response {
-    mark_index(&mut response, index);
+fn with_index(index: Index, mut response: Response) -> Response {
+    add_index_header(&mut response, index);
     response
 }
 
 impl App {
     /// Returns the server's status. Servers do not exchange their HTTP addresses, but the settings may contain them.
-    pub(crate) async fn status(&self) -> Result<NodeStatus, Problem> {
-        let mut status = self.answer(self.backend.node.status(context())).await?;
+    pub(crate) async fn status(&self) -> Result<NodeStatus, ApiError> {
+        let mut status = self.await_response(self.backend.node.status(context())).await?;
         for member in status.members.iter_mut().filter(|member| member.http.is_none()) {
             member.http = self.backend.places.get(&member.server).cloned();
         }

@@ -1,10 +1,10 @@
 //! Rejects conditional headers that are not supported, and unexpected bodies.
 //!
-//! Invariant: a condition is either checked or the request is rejected. Ignoring one could delete a key that should
-//! have been kept.
+//! Invariant: every condition is either checked or causes the request to be rejected. Ignoring one could delete a key
+//! that should have been kept.
 
 use crate::App;
-use crate::answer::Problem;
+use crate::answer::ApiError;
 use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
@@ -14,14 +14,18 @@ use axum::response::Response;
 
 const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
 
-/// Passes on requests without unsupported conditions.
-pub(crate) async fn check(State(app): State<App>, request: Request, next: Next) -> Result<Response, Problem> {
+/// Rejects requests with unsupported conditions, and passes on the rest.
+pub(crate) async fn check(
+    State(app): State<App>,
+    request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
     let (method, headers) = (request.method(), request.headers());
     let writes =
         (method == Method::PUT || method == Method::POST) && request.uri().path().starts_with("/kv/");
     let is_met = |name: &HeaderName| name == IF_NONE_MATCH && writes && only_if_absent(headers);
     if let Some(name) = CONDITIONS.iter().find(|name| headers.contains_key(*name) && !is_met(name)) {
-        return Err(Problem::wrong(format!(
+        return Err(ApiError::bad_request(format!(
             "`{name}` is not supported, because keys have no ETags or dates. To write or delete a key only \
              if its value is `old`, use {{\"if\":\"old\"}} in the body; to create it only if it does not \
              exist, use {{\"if\":null}}"
@@ -32,19 +36,21 @@ pub(crate) async fn check(State(app): State<App>, request: Request, next: Next) 
         return Ok(next.run(request).await);
     }
     let (parts, body) = request.into_parts();
-    nothing_in(&app, body).await?;
+    require_empty_body(&app, body).await?;
     Ok(next.run(Request::from_parts(parts, Body::empty())).await)
 }
 
-/// Returns whether a write requires that the key does not exist.
+/// Returns whether a write requires the key to be absent.
 pub(crate) fn only_if_absent(headers: &HeaderMap) -> bool {
     headers.get(IF_NONE_MATCH).is_some_and(|what| what.as_bytes() == b"*")
 }
 
 /// Rejects a body that would be ignored. Some clients announce a body but send an empty one.
-pub(crate) async fn nothing_in(app: &App, body: Body) -> Result<(), Problem> {
+pub(crate) async fn require_empty_body(app: &App, body: Body) -> Result<(), ApiError> {
     match tokio::time::timeout(app.limits.body, axum::body::to_bytes(body, 0)).await {
         Ok(Ok(_)) => Ok(()),
-        _ => Err(Problem::wrong("this request does not accept a body. GET / lists the supported requests")),
+        _ => Err(ApiError::bad_request(
+            "this request does not accept a body. GET / lists the supported requests",
+        )),
     }
 }

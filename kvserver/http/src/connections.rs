@@ -5,7 +5,7 @@
 //! - A connection with a request in progress is never closed.
 //! - A request beyond the limit waits, and is rejected only if its slot is needed.
 
-use crate::answer::Problem;
+use crate::answer::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::StatusCode;
 use hyper::body::{Frame, SizeHint};
@@ -23,37 +23,37 @@ use tokio::time::Instant;
 const RESERVED_CONNECTIONS: usize = 64;
 /// How long a new connection may stay silent before it can be closed.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A connection without traffic for this long is considered dead. A response takes less than half of this time.
+/// A connection without traffic for this long is considered dead. Any response takes less than half this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The activity of a connection, from the first to close to the last.
+/// What a connection is doing, in eviction order: earlier variants are closed first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Activity {
-    Nothing,
-    /// New, without any data so far.
-    Comes,
-    /// Sending a request.
-    Begins,
+    Idle,
+    /// Newly accepted; no data received yet.
+    Accepted,
+    /// Receiving a request.
+    Receiving,
     /// Waiting for a request slot.
-    Waits,
+    Queued,
     /// Processing a request.
-    Works,
+    Processing,
     /// Sending the end of a response.
-    Ends,
+    Flushing,
 }
 
 /// A connection.
 pub(crate) struct Connection {
     state: Mutex<State>,
     /// Signals that the connection must close.
-    go: Notify,
+    close: Notify,
     /// Signals that the request is rejected because no slot is free.
     refused: Notify,
 }
 
 struct State {
     activity: Activity,
-    /// The start of the activity, or the last time that data was transferred.
+    /// When the activity started or data was last transferred.
     since: Instant,
     /// The slot for the request, held until the client has received the response.
     permit: Option<OwnedSemaphorePermit>,
@@ -64,65 +64,65 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Connection {
-    fn begins(&self, activity: Activity) {
+    fn set_activity(&self, activity: Activity) {
         let mut state = lock(&self.state);
         (state.activity, state.since) = (activity, Instant::now());
     }
 
-    fn does(&self) -> (Activity, Instant) {
+    fn activity(&self) -> (Activity, Instant) {
         let state = lock(&self.state);
         (state.activity, state.since)
     }
 
-    /// Called when data was received.
-    fn has_sent(&self) {
+    /// Called when data has been received.
+    fn on_read(&self) {
         let mut state = lock(&self.state);
-        (state.activity, state.since) = (state.activity.max(Activity::Begins), Instant::now());
+        (state.activity, state.since) = (state.activity.max(Activity::Receiving), Instant::now());
     }
 
-    /// Called when some data was sent.
-    fn has_got_some(&self) {
+    /// Called when part of the pending data has been written.
+    fn on_write(&self) {
         lock(&self.state).since = Instant::now();
     }
 
-    /// Called when all pending data was sent.
-    fn has_got_all(&self) {
+    /// Called when all pending data has been flushed.
+    fn on_flush(&self) {
         let mut state = lock(&self.state);
-        if state.activity == Activity::Ends {
-            *state = State { activity: Activity::Nothing, since: Instant::now(), permit: None };
+        if state.activity == Activity::Flushing {
+            *state = State { activity: Activity::Idle, since: Instant::now(), permit: None };
         }
     }
 }
 
-/// All connections of a socket.
+/// All connections accepted on one socket.
 pub(crate) struct Connections {
-    most: usize,
+    limit: usize,
     /// One permit per concurrent request.
     permits: Arc<Semaphore>,
-    all: Mutex<All>,
-    /// Notifies that a connection was closed.
-    gone: Notify,
+    all: Mutex<ConnectionTable>,
+    /// Notified when a connection closes.
+    closed: Notify,
 }
 
 #[derive(Default)]
-struct All {
-    here: BTreeMap<u64, Arc<Connection>>,
+struct ConnectionTable {
+    open: BTreeMap<u64, Arc<Connection>>,
     next: u64,
-    /// Whether the limit has been reported in the log.
-    told: bool,
+    /// Whether a warning about the limit has been logged.
+    warned: bool,
 }
 
 impl Connections {
     pub(crate) fn new(most: usize) -> Arc<Connections> {
         let permits = Arc::new(Semaphore::new(most));
-        Arc::new(Connections { most, permits, all: Mutex::default(), gone: Notify::new() })
+        Arc::new(Connections { limit: most, permits, all: Mutex::default(), closed: Notify::new() })
     }
 
     /// Returns a slot for a new connection, closing another one if necessary.
     pub(crate) async fn admit(self: &Arc<Self>) -> Slot {
         loop {
-            // Register first, so that no closed connection is missed below.
-            let gone = self.gone.notified();
+            // Register for notifications first, so that a connection that closes in the meantime is not missed.
+            let gone = self.closed.notified();
             if let Some(slot) = self.try_admit() {
                 return slot;
             }
@@ -132,61 +132,60 @@ impl Connections {
 
     fn try_admit(self: &Arc<Self>) -> Option<Slot> {
         let mut all = lock(&self.all);
-        let count = all.here.len();
-        if count >= self.most {
-            if !std::mem::replace(&mut all.told, true) {
+        let count = all.open.len();
+        if count >= self.limit {
+            if !std::mem::replace(&mut all.warned, true) {
                 tracing::warn!(
                     "reached the limit of {count} HTTP connections (api.max-connections); each new one \
                      replaces an idle one"
                 );
             }
             let idle = |(activity, since): (Activity, Instant)| match activity {
-                Activity::Nothing => true,
-                Activity::Comes => since.elapsed() > FIRST_BYTE_TIMEOUT,
+                Activity::Idle => true,
+                Activity::Accepted => since.elapsed() > FIRST_BYTE_TIMEOUT,
                 _ => since.elapsed() > STALL_TIMEOUT,
             };
             let room = all.close_idle(idle)
-                || count < self.most + RESERVED_CONNECTIONS
-                || all.close_idle(|(activity, _)| activity <= Activity::Waits);
+                || count < self.limit + RESERVED_CONNECTIONS
+                || all.close_idle(|(activity, _)| activity <= Activity::Queued);
             if !room {
                 return None;
             }
-        } else if count < self.most / 2 {
-            all.told = false;
+        } else if count < self.limit / 2 {
+            all.warned = false;
         }
-        let state = Mutex::new(State { activity: Activity::Comes, since: Instant::now(), permit: None });
-        let connection = Connection { state, go: Notify::new(), refused: Notify::new() };
+        let state = Mutex::new(State { activity: Activity::Accepted, since: Instant::now(), permit: None });
+        let connection = Connection { state, close: Notify::new(), refused: Notify::new() };
         let (id, connection) = (all.next, Arc::new(connection));
         all.next += 1;
-        all.here.insert(id, connection.clone());
+        all.open.insert(id, connection.clone());
         Some(Slot { id, connection, connections: self.clone() })
     }
 
-    /// Closes an idle connection, because the limit for open files is reached.
-    pub(crate) fn make_room(&self, why: &io::Error) {
+    /// Closes an idle connection because the open file limit has been reached.
+    pub(crate) fn evict_one(&self, why: &io::Error) {
         let mut all = lock(&self.all);
-        if !std::mem::replace(&mut all.told, true) {
-            let count = all.here.len();
+        if !std::mem::replace(&mut all.warned, true) {
+            let count = all.open.len();
             tracing::warn!(
-                "cannot accept another HTTP connection in addition to {count} open ones, so idle ones are \
-                 closed: {why}"
+                "cannot accept more than {count} HTTP connections, so idle ones are being closed: {why}"
             );
         }
-        all.close_idle(|(activity, _)| activity <= Activity::Begins);
+        all.close_idle(|(activity, _)| activity <= Activity::Receiving);
     }
 }
 
-impl All {
-    /// Closes the connection with the lowest and oldest activity among those that `may` be closed.
+impl ConnectionTable {
+    /// Closes the least active connection for which `may` returns true, preferring the oldest.
     fn close_idle(&mut self, may: impl Fn((Activity, Instant)) -> bool) -> bool {
-        let all = self.here.iter().map(|(id, connection)| (connection.does(), *id));
+        let all = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
         let Some(((activity, _), id)) = all.filter(|(does, _)| may(*does)).min() else { return false };
-        // It no longer counts, although closing takes a moment.
-        if let Some(connection) = self.here.remove(&id) {
-            if activity == Activity::Waits {
+        // Stop counting the connection now, even though closing it takes a moment.
+        if let Some(connection) = self.open.remove(&id) {
+            if activity == Activity::Queued {
                 connection.refused.notify_one()
             } else {
-                connection.go.notify_one()
+                connection.close.notify_one()
             }
         }
         true
@@ -201,23 +200,23 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    /// Returns when the connection has to close.
-    pub(crate) async fn is_needed(&self) {
-        self.connection.go.notified().await;
+    /// Waits until the connection is told to close.
+    pub(crate) async fn evicted(&self) {
+        self.connection.close.notified().await;
     }
 
     /// Starts a request, either immediately or when a slot is free.
-    pub(crate) async fn begin(&self, at_once: bool) -> Result<Request, Problem> {
+    pub(crate) async fn begin(&self, at_once: bool) -> Result<Request, ApiError> {
         let connection = self.connection.clone();
         let permit = if at_once {
             None
         } else {
-            connection.begins(Activity::Waits);
+            connection.set_activity(Activity::Queued);
             let permits = self.connections.permits.clone();
             tokio::select! {
                 biased;
                 permit = permits.acquire_owned() => permit.ok(),
-                () = connection.refused.notified() => return Err(Problem::new(
+                () = connection.refused.notified() => return Err(ApiError::new(
                     StatusCode::SERVICE_UNAVAILABLE,
                     "too many requests in flight (api.max-connections). Nothing was changed; retry in a \
                      moment",
@@ -225,7 +224,7 @@ impl Slot {
             }
         };
         lock(&connection.state).permit = permit;
-        connection.begins(Activity::Works);
+        connection.set_activity(Activity::Processing);
         Ok(Request(connection))
     }
 
@@ -237,8 +236,8 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        lock(&self.connections.all).here.remove(&self.id);
-        self.connections.gone.notify_waiters();
+        lock(&self.connections.all).open.remove(&self.id);
+        self.connections.closed.notify_waiters();
     }
 }
 
@@ -247,23 +246,23 @@ pub(crate) struct Request(Arc<Connection>);
 
 impl Drop for Request {
     fn drop(&mut self) {
-        self.0.begins(Activity::Ends);
+        self.0.set_activity(Activity::Flushing);
     }
 }
 
 impl Request {
     /// Wraps the body of the response. The request ends when the body has been sent or dropped.
-    pub(crate) fn answered_with(self, body: Body) -> Body {
-        Body::new(Answer { body, _request: self })
+    pub(crate) fn wrap_body(self, body: Body) -> Body {
+        Body::new(TrackedBody { body, _request: self })
     }
 }
 
-struct Answer {
+struct TrackedBody {
     body: Body,
     _request: Request,
 }
 
-impl HttpBody for Answer {
+impl HttpBody for TrackedBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -290,9 +289,9 @@ pub(crate) struct WatchedStream<S> {
 }
 
 impl<S> WatchedStream<S> {
-    fn note(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+    fn record_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if written.is_ready() {
-            self.connection.has_got_some();
+            self.connection.on_write();
         }
         written
     }
@@ -307,7 +306,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
         let before = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if into.filled().len() > before {
-            self.connection.has_sent();
+            self.connection.on_read();
         }
         read
     }
@@ -320,7 +319,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
         from: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, from);
-        self.note(written)
+        self.record_write(written)
     }
 
     fn poll_write_vectored(
@@ -329,7 +328,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
         from: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, from);
-        self.note(written)
+        self.record_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -339,7 +338,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WatchedStream<S> {
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if flushed.is_ready() {
-            self.connection.has_got_all();
+            self.connection.on_flush();
         }
         flushed
     }

@@ -3,10 +3,10 @@
 //! - *Alive* means that the server responds. Use it to decide whether to restart a server: a missing leader is no
 //!   reason for a restart.
 //! - *Ready* means that the server belongs to its cluster, knows the leader, has caught up and has free disk space. Use
-//!   it to decide whether to send requests. The server itself performs these checks.
+//!   it to decide whether to route requests to the server. The server itself performs these checks.
 
 use crate::App;
-use crate::answer::{Problem, json, plain};
+use crate::answer::{ApiError, json, set_content_headers};
 use crate::query::Query;
 use axum::Router;
 use axum::body::Body;
@@ -46,27 +46,27 @@ pub(crate) async fn welcome() -> Response {
 }
 
 /// Returns the OpenAPI description.
-pub(crate) async fn description() -> Response {
+pub(crate) async fn openapi() -> Response {
     let mut response = Response::new(Body::from(include_str!("openapi.json")));
-    plain(&mut response, "application/json");
+    set_content_headers(&mut response, "application/json");
     response
 }
 
 /// Returns whether a path belongs to a health check.
-pub(crate) fn is_about(path: &str) -> bool {
+pub(crate) fn is_health_path(path: &str) -> bool {
     matches!(path, "/livez" | "/readyz" | "/health" | "/metrics")
 }
 
-/// Handles requests before the server has started, while it waits for an address or reads its disk.
-pub(crate) fn before_the_start() -> Router {
-    const WAITS: &str = "the server has not started yet; its log contains the reason";
+/// Handles requests during startup, while the server is waiting for an address or reading its disk.
+pub(crate) fn startup_router() -> Router {
+    const NOT_STARTED_MESSAGE: &str = "the server has not started yet; check its log for the reason";
     Router::new()
         .route("/livez", any(async || text(StatusCode::OK, "ok\n".to_owned())))
-        .fallback(async || Problem::new(StatusCode::SERVICE_UNAVAILABLE, WAITS))
+        .fallback(async || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, NOT_STARTED_MESSAGE))
 }
 
 /// Returns whether the server is ready. The status is always 200, because the server is alive.
-pub(crate) async fn health(State(app): State<App>) -> Result<Response, Problem> {
+pub(crate) async fn health(State(app): State<App>) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Health {
         alive: bool,
@@ -76,26 +76,26 @@ pub(crate) async fn health(State(app): State<App>) -> Result<Response, Problem> 
         index: u64,
     }
     let (status, checks) = (app.status().await?, app.checks().await?);
-    let ready = checks.iter().all(is_met);
+    let ready = checks.iter().all(passes);
     let problems = checks.into_iter().filter_map(|check| check.problem).collect();
     Ok(json(StatusCode::OK, &Health { alive: true, ready, problems, index: status.applied_index }))
 }
 
 /// Succeeds if the server responds.
-pub(crate) async fn alive(State(app): State<App>) -> Result<Response, Problem> {
+pub(crate) async fn alive(State(app): State<App>) -> Result<Response, ApiError> {
     app.status().await?;
     Ok(text(StatusCode::OK, "ok\n".to_owned()))
 }
 
 /// Returns whether the server is ready for requests.
-pub(crate) async fn ready(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
-    let verbose = Query::of(&uri, &["verbose"])?.verbose;
+pub(crate) async fn ready(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+    let verbose = Query::parse(&uri, &["verbose"])?.verbose;
     let checks = app.checks().await?;
-    let ready = checks.iter().all(is_met);
+    let ready = checks.iter().all(passes);
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let mut said = String::new();
-    for check in checks.iter().filter(|check| verbose || !is_met(check)) {
-        let (sign, what) = (if is_met(check) { '+' } else { '-' }, check.problem.as_deref().unwrap_or("ok"));
+    for check in checks.iter().filter(|check| verbose || !passes(check)) {
+        let (sign, what) = (if passes(check) { '+' } else { '-' }, check.problem.as_deref().unwrap_or("ok"));
         writeln!(said, "[{sign}] {}: {what}", check.name).expect("writing to a string cannot fail");
     }
     said.push_str(if ready { "ok\n" } else { "not ready\n" });
@@ -103,45 +103,45 @@ pub(crate) async fn ready(State(app): State<App>, uri: Uri) -> Result<Response, 
 }
 
 /// Returns the metrics for Prometheus.
-pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
+pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, ApiError> {
     let (status, metrics) = (app.status().await?, &app.backend.metrics);
     if let Some(tls) = &app.backend.tls {
-        metrics.certificates_end(&tls.ends());
+        metrics.set_certificate_expiry(&tls.expiry());
     }
     let accept: Vec<_> = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok()).collect();
-    let format = Format::accepted(&accept.join(","));
+    let format = Format::from_accept_header(&accept.join(","));
     let mut response = Response::new(Body::from(metrics.render_as(format, &status)));
-    plain(&mut response, format.content_type());
+    set_content_headers(&mut response, format.content_type());
     Ok(response)
 }
 
-/// Returns whether this check allows requests.
-fn is_met(check: &Check) -> bool {
+/// Returns whether this check permits serving requests.
+fn passes(check: &Check) -> bool {
     check.problem.is_none() || check.harmless
 }
 
 impl App {
     /// Returns the results of the server's health checks.
-    async fn checks(&self) -> Result<Vec<Check>, Problem> {
-        self.answer(self.backend.node.checks(context())).await
+    async fn checks(&self) -> Result<Vec<Check>, ApiError> {
+        self.await_response(self.backend.node.checks(context())).await
     }
 }
 
-pub(crate) async fn nothing_here(uri: Uri) -> Problem {
+pub(crate) async fn not_found(uri: Uri) -> ApiError {
     let path = uri.path().escape_debug().to_string();
-    Problem::new(StatusCode::NOT_FOUND, format!("{path} does not exist. GET / lists all paths"))
+    ApiError::new(StatusCode::NOT_FOUND, format!("{path} does not exist. GET / lists all paths"))
 }
 
 /// Explains that this socket serves only health checks.
-pub(crate) async fn only_health_here() -> Problem {
+pub(crate) async fn health_only_fallback() -> ApiError {
     let sentence = "this port serves only GET /livez, /readyz, /health and /metrics. Keys are available at the address \
          in `api.listen`";
-    Problem::new(StatusCode::NOT_FOUND, sentence)
+    ApiError::new(StatusCode::NOT_FOUND, sentence)
 }
 
-pub(crate) async fn other_method(method: Method, uri: Uri) -> Problem {
+pub(crate) async fn method_not_allowed(method: Method, uri: Uri) -> ApiError {
     let path = uri.path().escape_debug().to_string();
-    Problem::new(
+    ApiError::new(
         StatusCode::METHOD_NOT_ALLOWED,
         format!("{path} does not support {method}. GET / lists the supported methods"),
     )
@@ -150,6 +150,6 @@ pub(crate) async fn other_method(method: Method, uri: Uri) -> Problem {
 fn text(status: StatusCode, text: String) -> Response {
     let mut response = Response::new(Body::from(text));
     *response.status_mut() = status;
-    plain(&mut response, "text/plain; charset=utf-8");
+    set_content_headers(&mut response, "text/plain; charset=utf-8");
     response
 }

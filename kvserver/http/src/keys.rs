@@ -1,7 +1,9 @@
 //! `/kv`: reads and writes keys.
 
 use crate::App;
-use crate::answer::{How, Problem, json, mark, mark_index, plain, word};
+use crate::answer::{
+    ApiError, ReadFields, add_index_header, add_read_headers, consistency_name, json, set_content_headers,
+};
 use crate::body::collect;
 use crate::conditions::only_if_absent;
 use crate::query::{Query, decode};
@@ -12,7 +14,7 @@ use axum::extract::{Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
-use kv_cluster::json::{KeyValue, ShownPair, key_value, pair};
+use kv_cluster::json::{JsonPair, KeyValue, key_value, pair};
 use kv_cluster::protocol::Pairs;
 use kv_store::Pair;
 use labrpc::context;
@@ -20,68 +22,68 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-pub(crate) async fn read(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn read(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
-    struct Found {
+    struct ValueResponse {
         #[serde(flatten)]
         value: KeyValue,
         #[serde(flatten)]
-        how: How,
+        how: ReadFields,
     }
     #[derive(Serialize)]
-    struct Missing {
+    struct NotFoundResponse {
         success: bool,
         error: String,
         #[serde(flatten)]
-        how: How,
+        how: ReadFields,
     }
     let key = key(&uri);
-    let query = Query::of(&uri, &["consistency", "raw"])?;
+    let query = Query::parse(&uri, &["consistency", "raw"])?;
     // The key itself is the first key with this prefix.
     let first = app.backend.node.pairs(context(), key.clone(), None, 1, query.consistency);
-    let Pairs { pairs, how: read, .. } = app.answer(first).await??;
-    let how = How::from(&read);
+    let Pairs { pairs, how: read, .. } = app.await_response(first).await??;
+    let how = ReadFields::from(&read);
     let mut response = match pairs.into_iter().next().filter(|pair| pair.key == key) {
         None => {
             let error = format!("key not found: {:?}", String::from_utf8_lossy(&key));
-            json(StatusCode::NOT_FOUND, &Missing { success: false, error, how })
+            json(StatusCode::NOT_FOUND, &NotFoundResponse { success: false, error, how })
         }
         Some(pair) if query.raw => {
             let is_text = std::str::from_utf8(&pair.value).is_ok();
             let mut response = Response::new(Body::from(pair.value.to_vec()));
-            plain(
+            set_content_headers(
                 &mut response,
                 if is_text { "text/plain; charset=utf-8" } else { "application/octet-stream" },
             );
             response
         }
-        Some(pair) => json(StatusCode::OK, &Found { value: key_value(None, Some(&pair.value)), how }),
+        Some(pair) => json(StatusCode::OK, &ValueResponse { value: key_value(None, Some(&pair.value)), how }),
     };
-    mark(&mut response, &read);
+    add_read_headers(&mut response, &read);
     Ok(response)
 }
 
-pub(crate) async fn write(State(app): State<App>, request: Request) -> Result<Response, Problem> {
+pub(crate) async fn write(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
-    Query::of_write(&parts.uri)?;
+    Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
     let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let write = written(&body, content_type)?;
     let write = if only_if_absent(&parts.headers) { write.only_if_absent()? } else { write };
-    done(&app, &parts.uri, write).await
+    execute_write(&app, &parts.uri, write).await
 }
 
-pub(crate) async fn delete(State(app): State<App>, request: Request) -> Result<Response, Problem> {
+pub(crate) async fn delete(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
-    Query::of_write(&parts.uri)?;
+    Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
-    done(&app, &parts.uri, deletion(&body)?).await
+    execute_write(&app, &parts.uri, deletion(&body)?).await
 }
 
 /// Executes a write.
-async fn done(app: &App, uri: &Uri, write: Write) -> Result<Response, Problem> {
+async fn execute_write(app: &App, uri: &Uri, write: Write) -> Result<Response, ApiError> {
     #[derive(Serialize)]
-    struct Written {
+    struct WriteResponse {
         success: bool,
         #[serde(skip_serializing_if = "Option::is_none")]
         error: Option<&'static str>,
@@ -93,47 +95,47 @@ async fn done(app: &App, uri: &Uri, write: Write) -> Result<Response, Problem> {
     } else {
         (StatusCode::CONFLICT, Some("the key does not have the value in `if`; nothing was changed"))
     };
-    let mut response = json(status, &Written { success, error, index });
-    mark_index(&mut response, index);
+    let mut response = json(status, &WriteResponse { success, error, index });
+    add_index_header(&mut response, index);
     Ok(response)
 }
 
-pub(crate) async fn list(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn list(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
-    struct Listed<'a> {
+    struct ListResponse<'a> {
         /// The pairs that are text.
         keys: BTreeMap<&'a str, &'a str>,
         /// The pairs whose key or value is not text.
         #[serde(skip_serializing_if = "Vec::is_empty")]
-        others: Vec<ShownPair>,
+        others: Vec<JsonPair>,
         more: bool,
         /// The path of the next page, if there is one.
         #[serde(skip_serializing_if = "Option::is_none")]
         next: Option<String>,
         #[serde(flatten)]
-        how: How,
+        how: ReadFields,
     }
-    let query = Query::of(&uri, &["prefix", "after", "limit", "consistency"])?;
+    let query = Query::parse(&uri, &["prefix", "after", "limit", "consistency"])?;
     let (prefix, limit) = (query.prefix.clone(), query.limit.unwrap_or(1_000));
     let listed = app.backend.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
-    let Pairs { pairs, more, how, .. } = app.answer(listed).await??;
+    let Pairs { pairs, more, how, .. } = app.await_response(listed).await??;
     let last = pairs.last().filter(|_| more);
-    let listed = Listed {
+    let listed = ListResponse {
         keys: pairs.iter().filter_map(Pair::text).collect(),
         others: pairs.iter().filter(|pair| pair.text().is_none()).map(pair).collect(),
         more,
-        next: last.map(|last| next(&query, &last.key, limit)),
-        how: How::from(&how),
+        next: last.map(|last| next_page_path(&query, &last.key, limit)),
+        how: ReadFields::from(&how),
     };
     let mut response = json(StatusCode::OK, &listed);
-    mark(&mut response, &how);
+    add_read_headers(&mut response, &how);
     Ok(response)
 }
 
 /// Returns the path of the page after this key.
-fn next(query: &Query, after: &[u8], limit: u32) -> String {
+fn next_page_path(query: &Query, after: &[u8], limit: u32) -> String {
     let [prefix, after] = [&query.prefix, after].map(|bytes| percent_encode(bytes, NON_ALPHANUMERIC));
-    let consistency = word(query.consistency);
+    let consistency = consistency_name(query.consistency);
     format!("/kv?prefix={prefix}&after={after}&limit={limit}&consistency={consistency}")
 }
 

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Invariants
-//! - It runs on a separate thread and never blocks the server's.
+//! - It runs on a separate thread and never blocks the server's thread.
 //! - Every error is JSON with a message that explains what to do. Responses contain the applied index, or the store's
 //!   revision.
 //! - Stored data is always returned as text or JSON, never as a web page.
@@ -13,11 +13,12 @@
 //! This crate contains no store logic. It sends requests to the server like any other client.
 
 mod answer;
-mod ask;
 mod body;
 mod cluster;
 mod conditions;
 mod connections;
+mod deprecated;
+mod forwarder;
 mod guard;
 mod health;
 mod keys;
@@ -30,15 +31,16 @@ mod transfer;
 mod update;
 mod write;
 
-pub use ask::{Ask, Node};
-pub use listen::Place;
+pub use forwarder::{Forwarder, Node};
+pub use listen::ListenAddress;
 pub use server::{Backend, HttpServer, Limits, ServerOptions};
-// The original names, which external programs import.
-#[doc(hidden)]
-pub use server::{Backend as Behind, HttpServer as Doors, ServerOptions as Entry};
 
 use axum::Router;
 use axum::routing::{any, delete, get, post};
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use deprecated::{Ask, Behind, Doors, Entry, Place};
 
 /// The state shared by all requests.
 #[derive(Clone)]
@@ -54,7 +56,7 @@ fn router(app: App) -> Router {
     let conditions = axum::middleware::from_fn_with_state(app.clone(), conditions::check);
     let routes = Router::new()
         .route("/", get(health::welcome))
-        .route("/openapi.json", get(health::description))
+        .route("/openapi.json", get(health::openapi))
         .route("/kv", get(keys::list))
         .route("/kv/", get(keys::list))
         .route("/kv/{*key}", get(keys::read).put(keys::write).post(keys::write).delete(keys::delete))
@@ -63,8 +65,8 @@ fn router(app: App) -> Router {
         .route("/watch", get(store::watch))
         .route("/leases", get(store::leases).post(store::grant))
         .route("/leases/{lease}", get(store::remaining).post(store::renew).delete(store::revoke))
-        .route("/services", get(services::all))
-        .route("/services/{name}", get(services::of))
+        .route("/services", get(services::list_all))
+        .route("/services/{name}", get(services::list_one))
         .route("/services/{name}/{*address}", get(services::health).put(services::register))
         .route("/services/{name}/{*address}", post(services::renew).delete(services::deregister))
         .route("/export", get(transfer::export))
@@ -81,16 +83,16 @@ fn router(app: App) -> Router {
         .route_layer(conditions);
     health_routes()
         .merge(routes)
-        .fallback(health::nothing_here)
-        .method_not_allowed_fallback(health::other_method)
+        .fallback(health::not_found)
+        .method_not_allowed_fallback(health::method_not_allowed)
         .with_state(app)
 }
 
 /// Returns the routes that are available without a certificate.
 fn health_router(app: App) -> Router {
     health_routes()
-        .fallback(health::only_health_here)
-        .method_not_allowed_fallback(health::only_health_here)
+        .fallback(health::health_only_fallback)
+        .method_not_allowed_fallback(health::health_only_fallback)
         .with_state(app)
 }
 

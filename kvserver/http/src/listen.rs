@@ -1,11 +1,11 @@
-//! The listening address: an IP address, or a host name that may be resolvable only later and may change.
+//! The listening address: an IP address, or a host name that may not resolve at first and whose addresses may change.
 //!
-//! A machine may boot before its name is known, and a container receives another address when its network is
-//! reattached. Names are therefore resolved periodically, and the server listens on every address found. Earlier
-//! sockets stay open for clients that still use them.
+//! A machine may boot before its name resolves, and a container gets a new address when its network is reattached.
+//! Names are therefore resolved periodically, and the server listens on every address found. Existing sockets stay open
+//! for clients that still use them.
 //!
-//! Invariant: if only this machine may reach the server, no socket is opened on an address that others can reach, even
-//! after the name changes.
+//! Invariant: if the server is restricted to local access, no socket is opened on an address that other machines can
+//! reach, even if the name later resolves to one.
 
 use futures::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -19,27 +19,27 @@ use tokio::sync::mpsc;
 /// Interval between lookups of a name.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The place to listen on.
+/// The address to listen on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct ListenAddress {
     /// An IP address or a host name, with a port.
     pub address: String,
-    /// Whether only this machine may reach it.
+    /// Whether access is restricted to this machine.
     pub only_here: bool,
 }
 
-impl Place {
+impl ListenAddress {
     /// Returns whether this is a host name. An IP address never changes.
-    pub fn is_name(&self) -> bool {
+    pub fn is_host_name(&self) -> bool {
         self.address.parse::<SocketAddr>().is_err()
     }
 
     /// Resolves the address. Blocks while a name is looked up.
     ///
     /// # Errors
-    /// Returns an error if the name cannot be resolved yet, or, as [`ErrorKind::PermissionDenied`], if other machines
-    /// could reach the address and must not.
-    pub fn look(&self) -> io::Result<Vec<SocketAddr>> {
+    /// Returns an error if the name cannot be resolved yet, or [`ErrorKind::PermissionDenied`] if access is restricted
+    /// to this machine but other machines could reach the address.
+    pub fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
         let found: Vec<SocketAddr> = self.address.to_socket_addrs()?.collect();
         match found.iter().find(|one| self.only_here && !one.ip().is_loopback()) {
             Some(outside) => Err(io::Error::new(
@@ -53,21 +53,21 @@ impl Place {
         }
     }
 
-    /// Listens on every further address of a name and sends the sockets until the receiver is dropped. Runs on a
-    /// separate thread. `known` are the addresses that are already in use.
+    /// Spawns a thread that listens on each new address that the name resolves to, and sends the sockets to `to` until
+    /// the receiver is dropped. `known` lists the addresses already in use.
     ///
     /// # Errors
     /// Returns an error if the thread cannot be started.
-    pub fn follow(self, known: Vec<SocketAddr>, to: mpsc::UnboundedSender<TcpListener>) -> io::Result<()> {
+    pub fn watch_dns(self, known: Vec<SocketAddr>, to: mpsc::UnboundedSender<TcpListener>) -> io::Result<()> {
         // Port 0 would be a different port each time.
-        if self.is_name() && !self.address.ends_with(":0") {
-            let follow = move || self.look_again(known, &to);
+        if self.is_host_name() && !self.address.ends_with(":0") {
+            let follow = move || self.poll_dns(known, &to);
             thread::Builder::new().name("addresses".to_owned()).spawn(follow)?;
         }
         Ok(())
     }
 
-    fn look_again(&self, mut known: Vec<SocketAddr>, to: &mpsc::UnboundedSender<TcpListener>) {
+    fn poll_dns(&self, mut known: Vec<SocketAddr>, to: &mpsc::UnboundedSender<TcpListener>) {
         let mut told = None;
         while !to.is_closed() {
             let problem = self.open_new(&mut known, to).err();
@@ -85,7 +85,7 @@ impl Place {
         known: &mut Vec<SocketAddr>,
         to: &mpsc::UnboundedSender<TcpListener>,
     ) -> Result<(), String> {
-        let found = match self.look() {
+        let found = match self.resolve() {
             Ok(found) => found,
             Err(why) if why.kind() == ErrorKind::PermissionDenied => return Err(why.to_string()),
             // If the lookup fails, assume that the addresses have not changed.
@@ -117,14 +117,14 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Accepts connections on this socket and on further addresses of its place. It must be created in the runtime in
-    /// which it is used.
-    pub(crate) fn new(first: TcpListener, place: Option<Place>) -> io::Result<Listener> {
+    /// Accepts connections on this socket and on any new addresses that `place` resolves to. The listener must be
+    /// created in the runtime that uses it.
+    pub(crate) fn new(first: TcpListener, place: Option<ListenAddress>) -> io::Result<Listener> {
         let (to, later) = mpsc::unbounded_channel();
         let known = first.local_addr()?;
         let mut listener = Listener { sockets: Vec::new(), later };
         listener.add(first)?;
-        place.map_or(Ok(()), |place| place.follow(vec![known], to))?;
+        place.map_or(Ok(()), |place| place.watch_dns(vec![known], to))?;
         Ok(listener)
     }
 

@@ -3,7 +3,7 @@
 //! Invariant: an unknown parameter is an error. Otherwise, a misspelt `consistency` would silently result in a strong
 //! read.
 
-use crate::answer::Problem;
+use crate::answer::ApiError;
 use axum::http::Uri;
 use kv_cluster::protocol::Consistency;
 use kv_store::Bytes;
@@ -25,13 +25,13 @@ pub(crate) struct Query {
 
 impl Query {
     /// Checks that a write has no parameters. Its conditions belong in the body.
-    pub(crate) fn of_write(uri: &Uri) -> Result<Query, Problem> {
+    pub(crate) fn parse_for_write(uri: &Uri) -> Result<Query, ApiError> {
         let instead = "; to compare first, use {\"if\":\"old\"} in the body";
-        Query::of(uri, &[]).map_err(|why| why.adding(instead))
+        Query::parse(uri, &[]).map_err(|why| why.with_suffix(instead))
     }
 
-    /// Parses the parameters, of which only the `known` ones are allowed.
-    pub(crate) fn of(uri: &Uri, known: &[&str]) -> Result<Query, Problem> {
+    /// Parses the parameters, rejecting any that are not in `known`.
+    pub(crate) fn parse(uri: &Uri, known: &[&str]) -> Result<Query, ApiError> {
         let mut query = Query::default();
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -43,28 +43,30 @@ impl Query {
                 } else {
                     format!("one of: {}", known.join(", "))
                 };
-                return Err(Problem::wrong(format!(
+                return Err(ApiError::bad_request(format!(
                     "unknown parameter `{}`; expected {known}",
                     name.escape_debug()
                 )));
             }
             match name {
-                "consistency" => query.consistency = value.parse().map_err(Problem::wrong)?,
-                "raw" => query.raw = yes(name, &value)?,
-                "verbose" => query.verbose = yes(name, &value)?,
+                "consistency" => query.consistency = value.parse().map_err(ApiError::bad_request)?,
+                "raw" => query.raw = parse_flag(name, &value)?,
+                "verbose" => query.verbose = parse_flag(name, &value)?,
                 "prefix" => query.prefix = bytes,
                 "after" => query.after = Some(bytes),
                 "key" => query.key = Some(bytes),
                 "revision" => {
                     let revision = value.parse().ok().filter(|revision| *revision > 0);
                     query.revision = Some(
-                        revision.ok_or_else(|| Problem::wrong("`revision` must be a positive integer"))?,
+                        revision
+                            .ok_or_else(|| ApiError::bad_request("`revision` must be a positive integer"))?,
                     );
                 }
                 "limit" => {
                     let limit = value.parse().ok().filter(|limit| *limit > 0);
-                    query.limit =
-                        Some(limit.ok_or_else(|| Problem::wrong("`limit` must be a positive integer"))?);
+                    query.limit = Some(
+                        limit.ok_or_else(|| ApiError::bad_request("`limit` must be a positive integer"))?,
+                    );
                 }
                 _ => {}
             }
@@ -74,11 +76,11 @@ impl Query {
 }
 
 /// Parses a flag: `?raw`, `?raw=true` and `?raw=1` are equivalent.
-fn yes(name: &str, value: &str) -> Result<bool, Problem> {
+fn parse_flag(name: &str, value: &str) -> Result<bool, ApiError> {
     match value {
         "" | "true" | "1" => Ok(true),
         "false" | "0" => Ok(false),
-        _ => Err(Problem::wrong(format!("`{name}` must be true or false"))),
+        _ => Err(ApiError::bad_request(format!("`{name}` must be true or false"))),
     }
 }
 

@@ -2,12 +2,12 @@
 //!
 //! Invariants
 //! - The number of connections exceeds the limit only slightly: see `connections`.
-//! - A connection is closed if a request header takes too long, or if it is idle for the same time.
-//! - [`HttpServer::stop`] waits for requests in flight, up to a time limit.
+//! - A connection is closed if a request header takes too long to arrive, or if the connection is idle for that long.
+//! - [`HttpServer::stop`] waits for in-flight requests, up to a timeout.
 
 use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
-use crate::listen::{Listener, Place};
+use crate::listen::{ListenAddress, Listener};
 use crate::{App, Node, health, health_router, router};
 use axum::Router;
 use axum::body::Body;
@@ -40,12 +40,12 @@ pub struct Backend {
     pub metrics: Arc<Metrics>,
     /// The known HTTP addresses of the servers.
     pub places: BTreeMap<Server, String>,
-    /// The TLS configuration. With it, every connection is encrypted and requires a client certificate.
+    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate.
     pub tls: Option<Tls>,
 }
 
 impl From<Node> for Backend {
-    /// A server without additional information.
+    /// Creates a backend without any additional cluster information.
     fn from(node: Node) -> Backend {
         Backend { node, metrics: Arc::default(), places: BTreeMap::new(), tls: None }
     }
@@ -58,7 +58,7 @@ pub struct Limits {
     pub connections: usize,
     /// Timeout for a request header, and for an idle connection.
     pub header: Duration,
-    /// Maximum delay between two parts of a body.
+    /// Maximum delay between consecutive chunks of a body.
     pub body: Duration,
     /// Timeout for the server's response. It must be longer than the server needs to detect that there is no leader.
     pub answer: Duration,
@@ -78,8 +78,8 @@ impl Default for Limits {
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
     /// The address of the socket, if it may change.
-    pub place: Option<Place>,
-    /// The TLS configuration. With it, every connection is encrypted and requires a client certificate.
+    pub place: Option<ListenAddress>,
+    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate.
     pub tls: Option<Tls>,
     /// The accepted host names. If empty: the names of this machine, or any name if other machines can reach the
     /// socket.
@@ -103,7 +103,7 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Starts serving this socket with the given server behind it.
+    /// Starts serving on this socket, forwarding requests to `backend`.
     ///
     /// # Errors
     /// Returns an error if the thread cannot be started or the socket is invalid.
@@ -113,14 +113,14 @@ impl HttpServer {
             socket,
             ServerOptions { tls: backend.tls.clone(), limits, ..ServerOptions::default() },
         )?;
-        server.lead_to(backend);
+        server.set_backend(backend);
         Ok(server)
     }
 
     /// Starts serving only health checks on this socket, without requiring a certificate.
     ///
     /// # Errors
-    /// Returns an error as [`HttpServer::open`] does.
+    /// Fails in the same cases as [`HttpServer::open`].
     pub fn open_for_health(
         socket: TcpListener,
         backend: impl Into<Backend>,
@@ -130,14 +130,14 @@ impl HttpServer {
             socket,
             ServerOptions { only_health: true, limits, ..ServerOptions::default() },
         )?;
-        server.lead_to(backend);
+        server.set_backend(backend);
         Ok(server)
     }
 
-    /// Starts serving before the server behind it has started. Until then, it reports that the process is alive.
+    /// Starts serving before the backend is available. Until then, it reports that the process is alive.
     ///
     /// # Errors
-    /// Returns an error as [`HttpServer::open`] does.
+    /// Fails in the same cases as [`HttpServer::open`].
     pub fn open_early(socket: TcpListener, options: ServerOptions) -> io::Result<HttpServer> {
         let address = socket.local_addr()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -146,7 +146,7 @@ impl HttpServer {
             Listener::new(socket, options.place.clone())?
         };
         let (stop, stopped) = oneshot::channel();
-        let routes = Arc::new(RwLock::new(health::before_the_start()));
+        let routes = Arc::new(RwLock::new(health::startup_router()));
         let (only_health, limits, present) = (options.only_health, options.limits.clone(), routes.clone());
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
@@ -154,8 +154,8 @@ impl HttpServer {
         Ok(HttpServer { address, only_health, limits, routes, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// Passes requests to this server from now on.
-    pub fn lead_to(&self, backend: impl Into<Backend>) {
+    /// Forwards requests to this backend from now on.
+    pub fn set_backend(&self, backend: impl Into<Backend>) {
         let imports = Arc::new(Semaphore::new(self.limits.imports));
         let app = App { backend: Arc::new(backend.into()), limits: self.limits.clone(), imports };
         let routes = if self.only_health { health_router(app) } else { router(app) };
@@ -179,7 +179,7 @@ impl HttpServer {
 
 /// Timeout for requests in flight when the server stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay before accepting again after the limit for open files was reached.
+/// Delay before accepting connections again after hitting the open file limit.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 async fn serve(
@@ -202,7 +202,7 @@ async fn serve(
             accepted = accepted => match accepted {
                 (Ok((stream, at)), Some(slot)) => (stream, at, slot),
                 (accepted, _) => {
-                    accepted.err().iter().for_each(|why| connections.make_room(why));
+                    accepted.err().iter().for_each(|why| connections.evict_one(why));
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
@@ -214,7 +214,7 @@ async fn serve(
         let context = ConnectionContext {
             slot: slot.clone(),
             routes: routes.clone(),
-            guard: Guard::at(at, hosts.clone(), only_health),
+            guard: Guard::for_socket(at, hosts.clone(), only_health),
             header,
         };
         let (tls, watcher) = (tls.clone(), under_way.watcher());
@@ -231,7 +231,7 @@ async fn serve(
             };
             tokio::select! {
                 biased;
-                () = slot.is_needed() => {}
+                () = slot.evicted() => {}
                 () = served => {}
             }
         });
@@ -249,10 +249,10 @@ struct ConnectionContext {
 }
 
 impl ConnectionContext {
-    async fn answer(&self, request: hyper::Request<Incoming>) -> Response {
+    async fn handle(&self, request: hyper::Request<Incoming>) -> Response {
         let refused = self.guard.check(&request).err();
-        // A rejection needs no slot.
-        let at_once = refused.is_some() || health::is_about(request.uri().path());
+        // A rejected request does not need a slot.
+        let at_once = refused.is_some() || health::is_health_path(request.uri().path());
         let turn = match self.slot.begin(at_once).await {
             Ok(turn) => turn,
             Err(why) => {
@@ -269,7 +269,7 @@ impl ConnectionContext {
                 Err(never) => match never {},
             },
         };
-        response.map(|body| turn.answered_with(body))
+        response.map(|body| turn.wrap_body(body))
     }
 }
 
@@ -282,7 +282,7 @@ async fn serve_connection(
     let (stream, header, context) = (context.slot.watch(stream), context.header, Arc::new(context));
     let service = hyper::service::service_fn(move |request: hyper::Request<Incoming>| {
         let context = context.clone();
-        async move { Ok::<_, Infallible>(context.answer(request).await) }
+        async move { Ok::<_, Infallible>(context.handle(request).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

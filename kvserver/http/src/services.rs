@@ -1,7 +1,7 @@
 //! `/services`: service discovery, with the same keys as `kv service`.
 
 use crate::App;
-use crate::answer::{Problem, json};
+use crate::answer::{ApiError, json};
 use crate::body::collect;
 use crate::query::Query;
 use crate::store::{execute, find};
@@ -18,73 +18,75 @@ use serde_json::{Value, json as object};
 /// The default time until a registration expires.
 const DEFAULT_TTL_SECONDS: u32 = 30;
 
-fn shown(name: &str, address: &str) -> Value {
+fn service_json(name: &str, address: &str) -> Value {
     object!({ "name": name, "address": address })
 }
 
-fn gone(name: &str, address: &str) -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, services::gone(name, address))
+fn not_registered(name: &str, address: &str) -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, services::not_registered_message(name, address))
 }
 
 /// Returns the pairs under these keys, and the revision of the read.
-async fn registered(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), Problem> {
+async fn registered(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiError> {
     let answer = find(app, Read::of(keys), Consistency::Strong).await?;
     let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
     Ok((answer.revision, found.pairs))
 }
 
 /// Returns the lease of an address.
-async fn lease(app: &App, name: &str, address: &str) -> Result<LeaseId, Problem> {
+async fn lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
     let (_, pairs) = registered(app, Keys::One(services::key(name, address).as_str().into())).await?;
-    pairs.first().map(|pair| pair.lease).ok_or_else(|| gone(name, address))
+    pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered(name, address))
 }
 
-async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, Problem> {
-    Query::of(uri, &[])?;
+async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiError> {
+    Query::parse(uri, &[])?;
     let (revision, pairs) = registered(app, services::keys(name)).await?;
-    let found = pairs.iter().filter_map(|pair| services::parts(&pair.key));
-    let found: Vec<Value> = found.map(|(name, address)| shown(&name, &address)).collect();
+    let found = pairs.iter().filter_map(|pair| services::parse_key(&pair.key));
+    let found: Vec<Value> = found.map(|(name, address)| service_json(&name, &address)).collect();
     Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": found })))
 }
 
-pub(crate) async fn all(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
+pub(crate) async fn list_all(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     list(&app, &uri, None).await
 }
 
-pub(crate) async fn of(
+pub(crate) async fn list_one(
     State(app): State<App>,
     Path(name): Path<String>,
     uri: Uri,
-) -> Result<Response, Problem> {
-    list(&app, &uri, Some(&services::name(&name).map_err(Problem::wrong)?)).await
+) -> Result<Response, ApiError> {
+    list(&app, &uri, Some(&services::validate_name(&name).map_err(ApiError::bad_request)?)).await
 }
 
 pub(crate) async fn register(
     State(app): State<App>,
     Path((name, address)): Path<(String, String)>,
     request: Request,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Registered {
+    struct RegisterRequest {
         seconds: u32,
     }
     let (parts, body) = request.into_parts();
-    Query::of_write(&parts.uri)?;
-    let name = services::name(&name).map_err(Problem::wrong)?;
+    Query::parse_for_write(&parts.uri)?;
+    let name = services::validate_name(&name).map_err(ApiError::bad_request)?;
     let body = collect(&app, &parts.headers, body).await?;
     let seconds = if body.is_empty() {
         DEFAULT_TTL_SECONDS
     } else {
-        let read = serde_json::from_slice::<Registered>(&body);
-        read.map_err(|why| Problem::wrong(format!(r#"expected {{"seconds":30}}: {why}"#)))?.seconds.max(1)
+        let read = serde_json::from_slice::<RegisterRequest>(&body);
+        read.map_err(|why| ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {why}"#)))?
+            .seconds
+            .max(1)
     };
     let lease = rand::random_range(1..=LeaseId::MAX);
     execute(&app, Command::Grant { lease, seconds: seconds.into() }).await?;
     for command in services::register(&name, std::slice::from_ref(&address), lease) {
         execute(&app, command).await?;
     }
-    let mut told = shown(&name, &address);
+    let mut told = service_json(&name, &address);
     told["seconds"] = seconds.into();
     Ok(json(StatusCode::OK, &told))
 }
@@ -93,27 +95,27 @@ pub(crate) async fn renew(
     State(app): State<App>,
     Path((name, address)): Path<(String, String)>,
     uri: Uri,
-) -> Result<Response, Problem> {
-    Query::of_write(&uri)?;
+) -> Result<Response, ApiError> {
+    Query::parse_for_write(&uri)?;
     let lease = lease(&app, &name, &address).await?;
-    let seconds = app.answer(app.backend.node.renew(context(), vec![lease])).await??;
+    let seconds = app.await_response(app.backend.node.renew(context(), vec![lease])).await??;
     let seconds = seconds.first().copied().filter(|seconds| *seconds > 0);
-    let mut told = shown(&name, &address);
-    told["seconds"] = seconds.ok_or_else(|| gone(&name, &address))?.into();
+    let mut told = service_json(&name, &address);
+    told["seconds"] = seconds.ok_or_else(|| not_registered(&name, &address))?.into();
     Ok(json(StatusCode::OK, &told))
 }
 
-/// Returns whether the service is registered at the address, and for how much longer.
+/// Returns whether the service is registered at the address, and its remaining TTL.
 pub(crate) async fn health(
     State(app): State<App>,
     Path((name, address)): Path<(String, String)>,
     uri: Uri,
-) -> Result<Response, Problem> {
-    Query::of(&uri, &[])?;
+) -> Result<Response, ApiError> {
+    Query::parse(&uri, &[])?;
     let lease = lease(&app, &name, &address).await?;
-    let left = app.answer(app.backend.node.remaining(context(), lease)).await??;
-    let (left, seconds) = left.ok_or_else(|| gone(&name, &address))?;
-    let mut told = shown(&name, &address);
+    let left = app.await_response(app.backend.node.remaining(context(), lease)).await??;
+    let (left, seconds) = left.ok_or_else(|| not_registered(&name, &address))?;
+    let mut told = service_json(&name, &address);
     (told["seconds"], told["left"]) = (seconds.into(), left.into());
     Ok(json(StatusCode::OK, &told))
 }
@@ -122,11 +124,11 @@ pub(crate) async fn deregister(
     State(app): State<App>,
     Path((name, address)): Path<(String, String)>,
     uri: Uri,
-) -> Result<Response, Problem> {
-    Query::of_write(&uri)?;
+) -> Result<Response, ApiError> {
+    Query::parse_for_write(&uri)?;
     let answer = execute(&app, services::deregister(&name, &address)).await?;
     match answer.done {
-        Done::Delete(0, _) => Err(gone(&name, &address)),
-        _ => Ok(json(StatusCode::OK, &shown(&name, &address))),
+        Done::Delete(0, _) => Err(not_registered(&name, &address)),
+        _ => Ok(json(StatusCode::OK, &service_json(&name, &address))),
     }
 }

@@ -2,7 +2,7 @@
 //! [`kv_cluster::json`].
 
 use crate::App;
-use crate::answer::{Problem, json, plain};
+use crate::answer::{ApiError, json, set_content_headers};
 use crate::body::collect;
 use crate::query::Query;
 use axum::body::{Body, Bytes};
@@ -17,36 +17,37 @@ use serde::Deserialize;
 use serde_json::{Value, json as object};
 use std::io;
 
-/// Maximum time that the server may delay its response to a watch. The stream then shows that the server is alive.
+/// Maximum time that the server may hold a watch request. After that, the stream sends a keep-alive line.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 
 /// Converts an error from the store.
-fn refused(why: &Refusal) -> Problem {
+fn store_error(why: &Refusal) -> ApiError {
     let status = match why {
         Refusal::Compacted(_) => StatusCode::GONE,
         Refusal::NoLease => StatusCode::NOT_FOUND,
         Refusal::LeaseExists => StatusCode::CONFLICT,
         _ => StatusCode::BAD_REQUEST,
     };
-    Problem::new(status, why.to_string())
+    ApiError::new(status, why.to_string())
 }
 
-pub(crate) async fn execute(app: &App, command: Command) -> Result<Answer, Problem> {
-    let answer = app.answer(app.backend.node.execute(context(), command)).await??;
-    answer.map_err(|why| refused(&why))
+pub(crate) async fn execute(app: &App, command: Command) -> Result<Answer, ApiError> {
+    let answer = app.await_response(app.backend.node.execute(context(), command)).await??;
+    answer.map_err(|why| store_error(&why))
 }
 
-pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Answer, Problem> {
-    let answer = app.answer(app.backend.node.find(context(), read, how)).await??;
-    answer.map_err(|why| refused(&why))
+pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Answer, ApiError> {
+    let answer = app.await_response(app.backend.node.find(context(), read, how)).await??;
+    answer.map_err(|why| store_error(&why))
 }
 
-pub(crate) async fn txn(State(app): State<App>, request: Request) -> Result<Response, Problem> {
+pub(crate) async fn txn(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
-    Query::of_write(&parts.uri)?;
+    Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
-    let text = std::str::from_utf8(&body).map_err(|_| Problem::wrong("the transaction must be JSON text"))?;
-    let txn = json::transaction(text).map_err(Problem::wrong)?;
+    let text =
+        std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
+    let txn = json::parse_transaction(text).map_err(ApiError::bad_request)?;
     let answer = execute(&app, Command::Do(Operation::Txn(txn))).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }
@@ -56,12 +57,12 @@ fn keys(query: &Query) -> Keys {
     match &query.key {
         Some(key) => Keys::One(key.clone()),
         None if query.prefix.is_empty() => Keys::all(),
-        None => Keys::beginning_with(&query.prefix),
+        None => Keys::with_prefix(&query.prefix),
     }
 }
 
-pub(crate) async fn pairs(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
-    let query = Query::of(&uri, &["key", "prefix", "limit", "revision", "consistency"])?;
+pub(crate) async fn pairs(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+    let query = Query::parse(&uri, &["key", "prefix", "limit", "revision", "consistency"])?;
     let limit = Some(query.limit.unwrap_or(1_000).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
     let answer = find(&app, read, query.consistency).await?;
@@ -70,14 +71,15 @@ pub(crate) async fn pairs(State(app): State<App>, uri: Uri) -> Result<Response, 
 }
 
 /// Returns the next events for these keys.
-async fn events(app: &App, keys: &Keys, from: Option<Revision>, within_ms: u64) -> Result<Events, Problem> {
-    let told = app.answer(app.backend.node.events(context(), keys.clone(), from, within_ms)).await??;
-    told.map_err(|why| refused(&why))
+async fn events(app: &App, keys: &Keys, from: Option<Revision>, within_ms: u64) -> Result<Events, ApiError> {
+    let told =
+        app.await_response(app.backend.node.events(context(), keys.clone(), from, within_ms)).await??;
+    told.map_err(|why| store_error(&why))
 }
 
-/// Streams events, one per line, until the client disconnects. Empty lines show that the server is alive.
-pub(crate) async fn watch(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
-    let query = Query::of(&uri, &["key", "prefix", "revision"])?;
+/// Streams events, one per line, until the client disconnects. Empty lines serve as keep-alives.
+pub(crate) async fn watch(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+    let query = Query::parse(&uri, &["key", "prefix", "revision"])?;
     let keys = keys(&query);
     // Errors must be detected before the header is sent.
     let first = events(&app, &keys, query.revision, 0).await?;
@@ -99,63 +101,66 @@ pub(crate) async fn watch(State(app): State<App>, uri: Uri) -> Result<Response, 
         }
     });
     let mut response = Response::new(Body::from_stream(lines));
-    plain(&mut response, "application/x-ndjson");
+    set_content_headers(&mut response, "application/x-ndjson");
     // nginx would otherwise buffer events.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }
 
-fn lease(text: &str) -> Result<LeaseId, Problem> {
-    json::lease(text).map_err(Problem::wrong)
+fn parse_lease(text: &str) -> Result<LeaseId, ApiError> {
+    json::parse_lease_id(text).map_err(ApiError::bad_request)
 }
 
-fn shown(lease: LeaseId, seconds: i64) -> Value {
-    object!({ "lease": json::lease_id(lease), "seconds": seconds })
+fn lease_json(lease: LeaseId, seconds: i64) -> Value {
+    object!({ "lease": json::format_lease_id(lease), "seconds": seconds })
 }
 
-pub(crate) async fn grant(State(app): State<App>, request: Request) -> Result<Response, Problem> {
+pub(crate) async fn grant(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Granted {
+    struct GrantRequest {
         seconds: u32,
     }
     let (parts, body) = request.into_parts();
-    Query::of_write(&parts.uri)?;
+    Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
-    let Granted { seconds } = serde_json::from_slice(&body)
-        .map_err(|why| Problem::wrong(format!(r#"expected {{"seconds":60}}: {why}"#)))?;
+    let GrantRequest { seconds } = serde_json::from_slice(&body)
+        .map_err(|why| ApiError::bad_request(format!(r#"expected {{"seconds":60}}: {why}"#)))?;
     let seconds = i64::from(seconds.max(1));
     let lease = rand::random_range(1..=LeaseId::MAX);
     execute(&app, Command::Grant { lease, seconds }).await?;
-    Ok(json(StatusCode::CREATED, &shown(lease, seconds)))
+    Ok(json(StatusCode::CREATED, &lease_json(lease, seconds)))
 }
 
-pub(crate) async fn leases(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
-    Query::of(&uri, &[])?;
-    let leases = app.answer(app.backend.node.leases(context())).await??;
-    let leases: Vec<Value> = leases.into_iter().map(|(lease, seconds)| shown(lease, seconds)).collect();
+pub(crate) async fn leases(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+    Query::parse(&uri, &[])?;
+    let leases = app.await_response(app.backend.node.leases(context())).await??;
+    let leases: Vec<Value> = leases.into_iter().map(|(lease, seconds)| lease_json(lease, seconds)).collect();
     Ok(json(StatusCode::OK, &object!({ "leases": leases })))
 }
 
-pub(crate) async fn renew(State(app): State<App>, Path(name): Path<String>) -> Result<Response, Problem> {
-    let lease = lease(&name)?;
-    let seconds = app.answer(app.backend.node.renew(context(), vec![lease])).await??;
+pub(crate) async fn renew(State(app): State<App>, Path(name): Path<String>) -> Result<Response, ApiError> {
+    let lease = parse_lease(&name)?;
+    let seconds = app.await_response(app.backend.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
-        Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &shown(lease, *seconds))),
-        _ => Err(refused(&Refusal::NoLease)),
+        Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
+        _ => Err(store_error(&Refusal::NoLease)),
     }
 }
 
-pub(crate) async fn remaining(State(app): State<App>, Path(name): Path<String>) -> Result<Response, Problem> {
-    let lease = lease(&name)?;
-    let left = app.answer(app.backend.node.remaining(context(), lease)).await??;
-    let (left, granted) = left.ok_or_else(|| refused(&Refusal::NoLease))?;
-    let mut told = shown(lease, granted);
+pub(crate) async fn remaining(
+    State(app): State<App>,
+    Path(name): Path<String>,
+) -> Result<Response, ApiError> {
+    let lease = parse_lease(&name)?;
+    let left = app.await_response(app.backend.node.remaining(context(), lease)).await??;
+    let (left, granted) = left.ok_or_else(|| store_error(&Refusal::NoLease))?;
+    let mut told = lease_json(lease, granted);
     told["left"] = left.into();
     Ok(json(StatusCode::OK, &told))
 }
 
-pub(crate) async fn revoke(State(app): State<App>, Path(name): Path<String>) -> Result<Response, Problem> {
-    let answer = execute(&app, Command::Revoke(lease(&name)?)).await?;
+pub(crate) async fn revoke(State(app): State<App>, Path(name): Path<String>) -> Result<Response, ApiError> {
+    let answer = execute(&app, Command::Revoke(parse_lease(&name)?)).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }

@@ -7,7 +7,7 @@
 //! - An import sets each key in the order of the body, so it can be repeated safely.
 
 use crate::App;
-use crate::answer::{Problem, json, mark, mark_index, plain};
+use crate::answer::{ApiError, add_index_header, add_read_headers, json, set_content_headers};
 use crate::query::Query;
 use crate::store::execute;
 use crate::update::{find, put};
@@ -19,9 +19,9 @@ use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use futures::StreamExt;
 use futures::future::try_join_all;
-use kv_cluster::protocol::{Consistency, ONLY_TEXT, Pairs, Refused};
+use kv_cluster::protocol::{Consistency, NodeError, Pairs, TEXT_ONLY_MESSAGE};
 use kv_store::{Command, Keys, Pair, Read as ReadPairs, Revision};
-use kv_transfer::{Batch, Export, Format, Others, SkippedKeys};
+use kv_transfer::{Batch, BinaryBatch, Export, Format, SkippedKeys};
 use kv_words::KvCall;
 use labrpc::context;
 use serde::Serialize;
@@ -30,16 +30,16 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Number of keys per page. The server returns fewer if they are large.
-const PAGE: u32 = 10_000;
+const PAGE_SIZE: u32 = 10_000;
 
-pub(crate) async fn export(State(app): State<App>, uri: Uri) -> Result<Response, Problem> {
-    let query = Query::of(&uri, &["prefix", "consistency"])?;
+pub(crate) async fn export(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+    let query = Query::parse(&uri, &["prefix", "consistency"])?;
     let (prefix, consistency) = (query.prefix, query.consistency);
     // Read the first page before sending the header, so that a missing leader can be reported.
     let first = page(&app, &prefix, None, consistency).await?;
     let (how, began) = (first.how, first.revision);
-    if how.may_lack() {
-        return Err(Problem::new(
+    if how.may_miss_writes() {
+        return Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "this server has no leader, so the export could lack committed writes. To save its data anyway, \
              run `kv --consistency stale export`",
@@ -65,13 +65,13 @@ pub(crate) async fn export(State(app): State<App>, uri: Uri) -> Result<Response,
         }
     });
     let mut response = Response::new(Body::from_stream(pages));
-    plain(&mut response, "application/json");
-    mark(&mut response, &how);
+    set_content_headers(&mut response, "application/json");
+    add_read_headers(&mut response, &how);
     Ok(response)
 }
 
-/// The stage of an export. It first reads all pairs for text, and then again for pairs that are empty or not text, if
-/// there are any.
+/// The stage of an export. The first pass writes the text pairs. A second pass, if needed, writes the pairs that are
+/// empty or not text.
 struct Stage {
     texts: bool,
     others: bool,
@@ -96,68 +96,73 @@ async fn page(
     prefix: &kv_store::Bytes,
     after: Option<kv_store::Bytes>,
     how: Consistency,
-) -> Result<Pairs, Problem> {
-    Ok(app.answer(app.backend.node.pairs(context(), prefix.clone(), after, PAGE, how)).await??)
+) -> Result<Pairs, ApiError> {
+    Ok(app.await_response(app.backend.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, how)).await??)
 }
 
-pub(crate) async fn import(State(app): State<App>, request: Request) -> Result<Response, Problem> {
+pub(crate) async fn import(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
     #[derive(Serialize)]
-    struct Imported {
+    struct ImportResponse {
         success: bool,
         imported: u64,
         index: u64,
         /// The number of keys with an empty value.
         #[serde(skip_serializing_if = "Option::is_none")]
         left_out: Option<u64>,
-        /// The first of these keys.
+        /// The first few of these keys.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         left_out_keys: Vec<String>,
     }
     let (parts, body) = request.into_parts();
-    Query::of(&parts.uri, &[])?;
-    let Ok(_place) = app.imports.clone().try_acquire_owned() else { return Err(Refused::Busy.into()) };
+    Query::parse(&parts.uri, &[])?;
+    let Ok(_place) = app.imports.clone().try_acquire_owned() else { return Err(NodeError::Busy.into()) };
     let csv = parts.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
     let format = if csv { Format::Csv { delimiter: None } } else { Format::Json };
-    let mut done = Done::default();
-    write_all(&app, body, format, &mut done).await.map_err(|why| why.after(done.imported))?;
-    let Done { imported, index, left_out: SkippedKeys { count, keys } } = done;
+    let mut done = ImportProgress::default();
+    write_all(&app, body, format, &mut done).await.map_err(|why| why.with_imported(done.imported))?;
+    let ImportProgress { imported, index, left_out: SkippedKeys { count, keys } } = done;
     let left_out = Some(count).filter(|count| *count > 0);
-    let imported = Imported { success: true, imported, index, left_out, left_out_keys: keys };
+    let imported = ImportResponse { success: true, imported, index, left_out, left_out_keys: keys };
     let mut response = json(StatusCode::OK, &imported);
-    mark_index(&mut response, index);
+    add_index_header(&mut response, index);
     Ok(response)
 }
 
 /// The progress of an import.
 #[derive(Default)]
-struct Done {
+struct ImportProgress {
     imported: u64,
     index: u64,
     left_out: SkippedKeys,
 }
 
-/// Parses entries on a thread that may block, and writes them here, one batch after another.
-async fn write_all(app: &App, body: Body, format: Format, so_far: &mut Done) -> Result<(), Problem> {
+/// Parses entries on a blocking thread, and writes them from this task one batch at a time.
+async fn write_all(
+    app: &App,
+    body: Body,
+    format: Format,
+    so_far: &mut ImportProgress,
+) -> Result<(), ApiError> {
     let (to_reader, pieces) = mpsc::channel(4);
     let (to_writer, mut batches) = mpsc::channel(2);
     let body = body.into_data_stream();
     tokio::task::spawn_blocking(move || {
-        kv_transfer::send_all(Pieces { pieces, now: Bytes::new() }, Some(format), &to_writer);
+        kv_transfer::send_all(ChunkReader { pieces, now: Bytes::new() }, Some(format), &to_writer);
     });
     // When writing ends, the channel closes. This stops the parser, and with it the task that feeds the parser.
     let writing = async move {
         while let Some(batch) = batches.recv().await {
             let (batch, mut others) =
-                batch.map_err(|why| Problem::wrong(format!("cannot import the data: {why}")))?;
-            let call = |key: &str, value: &str| Write::Put(value.into()).call(key.as_bytes());
+                batch.map_err(|why| ApiError::bad_request(format!("cannot import the data: {why}")))?;
+            let call = |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
             let (batch, rest): (Batch, Batch) =
                 batch.into_iter().partition(|(key, value)| call(key, value).is_some());
             others.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
-            write_others(app, others, so_far).await?;
+            write_binary(app, others, so_far).await?;
             let writes = batch.into_iter().map(|(key, value)| async {
-                app.answer(app.backend.node.operate(context(), KvCall::Put { key, value }))
+                app.await_response(app.backend.node.operate(context(), KvCall::Put { key, value }))
                     .await?
-                    .map_err(Problem::from)
+                    .map_err(ApiError::from)
             });
             let done = try_join_all(writes).await?;
             so_far.imported += done.len() as u64;
@@ -169,7 +174,7 @@ async fn write_all(app: &App, body: Body, format: Format, so_far: &mut Done) -> 
 }
 
 /// Sets keys to arbitrary bytes. Without the store, skips keys with an empty value and rejects all others.
-async fn write_others(app: &App, others: Others, so_far: &mut Done) -> Result<(), Problem> {
+async fn write_binary(app: &App, others: BinaryBatch, so_far: &mut ImportProgress) -> Result<(), ApiError> {
     if others.is_empty() {
         return Ok(());
     }
@@ -178,7 +183,7 @@ async fn write_others(app: &App, others: Others, so_far: &mut Done) -> Result<()
         let mut empty = Batch::new();
         for (key, value) in others {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
-            empty.insert(key.ok_or_else(|| Problem::wrong(ONLY_TEXT))?, String::new());
+            empty.insert(key.ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?, String::new());
         }
         so_far.left_out.take_from(&mut empty);
         return Ok(());
@@ -187,11 +192,11 @@ async fn write_others(app: &App, others: Others, so_far: &mut Done) -> Result<()
         .into_iter()
         .map(async |(key, value)| execute(app, Command::Do(put(key.into(), value.into()))).await);
     so_far.imported += try_join_all(puts).await?.len() as u64;
-    so_far.index = app.answer(app.backend.node.status(context())).await?.applied_index;
+    so_far.index = app.await_response(app.backend.node.status(context())).await?.applied_index;
     Ok(())
 }
 
-/// Passes a body to the parser, piece by piece, until it ends or the parser stops.
+/// Feeds a body to the parser, chunk by chunk, until it ends or the parser stops.
 async fn feed(mut body: BodyDataStream, to: mpsc::Sender<io::Result<Bytes>>, pause: Duration) {
     loop {
         let piece = match tokio::time::timeout(pause, body.next()).await {
@@ -206,13 +211,13 @@ async fn feed(mut body: BodyDataStream, to: mpsc::Sender<io::Result<Bytes>>, pau
     }
 }
 
-/// A body whose pieces are received from another thread.
-struct Pieces {
+/// A reader for a body whose chunks arrive from another thread.
+struct ChunkReader {
     pieces: mpsc::Receiver<io::Result<Bytes>>,
     now: Bytes,
 }
 
-impl Read for Pieces {
+impl Read for ChunkReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.now.is_empty() {
             match self.pieces.blocking_recv() {

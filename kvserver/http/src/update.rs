@@ -1,54 +1,55 @@
-//! Executes a write of one key: arbitrary bytes with the store, otherwise text.
+//! Writes a single key: arbitrary bytes if the cluster runs the store, otherwise only text.
 
 use crate::App;
-use crate::answer::Problem;
+use crate::answer::ApiError;
 use crate::body::too_large;
 use crate::store::execute;
 use crate::write::Write;
-use kv_cluster::protocol::{Consistency, Done, MAX_REQUEST_BYTES, ONLY_TEXT, Refused};
+use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE};
 use kv_store::{
-    Answer, Bytes, Command, Compare, Delete, Done as Answered, Found, Keys, Operand, Operation, Put, Read,
-    Relation, Txn,
+    Answer, Bytes, Command, Compare, Delete, Done as Answered, Keys, Operand, Operation, Put, Read,
+    ReadResult, Relation, Txn,
 };
 use kv_words::{KvCall, KvOutcome};
 use labrpc::context;
 
 /// Executes a write. Returns whether the condition was met, and the applied index.
-pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool, u64), Problem> {
+pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool, u64), ApiError> {
     if key.is_empty() {
-        return Err(Problem::wrong("the key must not be empty"));
+        return Err(ApiError::bad_request("the key must not be empty"));
     }
     if key.len() + write.len() > MAX_REQUEST_BYTES {
         return Err(too_large());
     }
     // Only the store distinguishes an empty value from a missing key.
-    let call = write.call(&key).filter(|_| !matches!(write, Write::Swap(None, _)));
+    let call = write.to_legacy_call(&key).filter(|_| !matches!(write, Write::Swap(None, _)));
     if let Some(call) = call {
         match operate(app, call).await? {
             // The value would exceed one megabyte.
-            Err(Refused::TooLarge(_)) if matches!(write, Write::Append(_)) => {}
+            Err(NodeError::TooLarge(_)) if matches!(write, Write::Append(_)) => {}
             done => return Ok(done?),
         }
     }
     if let Some(done) = update_store(app, &key, &write).await? {
-        return Ok((done, app.answer(app.backend.node.status(context())).await?.applied_index));
+        return Ok((done, app.await_response(app.backend.node.status(context())).await?.applied_index));
     }
-    let call = write.call(&key).ok_or_else(|| Problem::wrong(ONLY_TEXT))?;
+    let call = write.to_legacy_call(&key).ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?;
     Ok(operate(app, call).await??)
 }
 
-async fn operate(app: &App, call: KvCall) -> Result<Result<(bool, u64), Refused>, Problem> {
-    let done = app.answer(app.backend.node.operate(context(), call)).await?;
-    Ok(done.map(|Done { outcome, index }| (outcome != KvOutcome::Swapped { swapped: false }, index)))
+async fn operate(app: &App, call: KvCall) -> Result<Result<(bool, u64), NodeError>, ApiError> {
+    let done = app.await_response(app.backend.node.operate(context(), call)).await?;
+    Ok(done
+        .map(|OperationResult { outcome, index }| (outcome != KvOutcome::Swapped { swapped: false }, index)))
 }
 
-/// Executes a write on the store. Returns none if the cluster does not run it.
-async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bool>, Problem> {
+/// Executes a write on the store. Returns `None` if the cluster does not run the store.
+async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bool>, ApiError> {
     let one = || Keys::One(key.clone());
     loop {
         let Some(found) = find(app, Read::of(one()), Consistency::Strong).await? else { return Ok(None) };
         let held = found.pairs.first();
-        let Some(value) = write.change(held.map(|pair| &pair.value)) else { return Ok(Some(false)) };
+        let Some(value) = write.new_value(held.map(|pair| &pair.value)) else { return Ok(Some(false)) };
         if key.len() + value.as_ref().map_or(0, |value| value.len()) > MAX_REQUEST_BYTES {
             return Err(too_large());
         }
@@ -65,7 +66,7 @@ async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bo
                 Operation::Txn(Txn { compare, success: vec![change], failure: Vec::new() })
             }
         };
-        // Otherwise, another client has changed the key in the meantime. Try again.
+        // If the comparison fails, another client has changed the key in the meantime, so retry.
         if !matches!(execute(app, Command::Do(change)).await?.done, Answered::Txn(false, _)) {
             return Ok(Some(true));
         }
@@ -77,12 +78,12 @@ pub(crate) fn put(key: Bytes, value: Bytes) -> Operation {
     Operation::Put(Put { key, value: Some(value), lease: Some(0), previous: false })
 }
 
-/// Reads from the store. Returns none if the cluster does not run it.
-pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Option<Found>, Problem> {
-    match app.answer(app.backend.node.find(context(), read, how)).await? {
+/// Reads from the store. Returns `None` if the cluster does not run the store.
+pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Option<ReadResult>, ApiError> {
+    match app.await_response(app.backend.node.find(context(), read, how)).await? {
         Ok(Ok(Answer { done: Answered::Read(found), .. })) => Ok(Some(found)),
-        Err(Refused::Invalid(_)) => Ok(None),
+        Err(NodeError::Invalid(_)) => Ok(None),
         Err(why) => Err(why.into()),
-        Ok(_) => Err(Problem::wrong("unexpected response from the store")),
+        Ok(_) => Err(ApiError::bad_request("unexpected response from the store")),
     }
 }

@@ -1,4 +1,4 @@
-//! Parses the body of a write, and converts it for the store or the service of earlier versions.
+//! Parses the body of a write, and converts it for the store or the legacy service.
 //!
 //! - JSON is an object: `{"value":"new"}`, with `"if":"old"` to set the key only if it has that value (`null`: if it
 //!   does not exist), or `{"append":"more"}`. Bytes that are not text are given in `valueBase64`, `ifBase64` and
@@ -6,15 +6,15 @@
 //! - Any other body is the value itself.
 //! - A deletion has no body, or `{"if":"old"}`.
 //!
-//! curl declares every body as a form, so a body that is not declared as `application/json` or `text/…` is treated as
-//! JSON if it starts with `{`. To store such text itself, the client must send `Content-Type: text/plain`. Guessing
-//! whether an object is meant as a value was rejected, because a misspelt field would become part of a value.
+//! curl labels every body as a form by default, so a body that is not declared as `application/json` or `text/…` is
+//! treated as JSON if it starts with `{`. To store such text verbatim, the client must send `Content-Type: text/plain`.
+//! Guessing whether an object is meant as a value was rejected, because a misspelt field would become part of a value.
 
-use crate::answer::Problem;
+use crate::answer::ApiError;
 use kv_cluster::json::bytes;
 use kv_store::Bytes;
 use kv_words::KvCall;
-use kvclient::protocol::MOST_BYTES;
+use kvclient::protocol::MAX_OPERATION_BYTES;
 use serde::Deserialize;
 
 /// A write of one key.
@@ -22,7 +22,7 @@ use serde::Deserialize;
 pub(crate) enum Write {
     Put(Bytes),
     Append(Bytes),
-    /// Sets or deletes the key if it has the first value. If that is `None`, the key must not exist.
+    /// Sets or deletes the key if its value equals the first field. If that field is `None`, the key must not exist.
     Swap(Option<Bytes>, Option<Bytes>),
     Delete,
 }
@@ -47,56 +47,67 @@ fn present<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Option<St
 const SHAPES: &str = r#"expected {"value":"new"}, with "if":"old" to compare first, or {"append":"more"}"#;
 
 /// Returns the bytes of a field that may be given as base64; `None` if it is missing.
-fn either(name: &str, text: Option<String>, base64: Option<String>) -> Result<Option<Bytes>, Problem> {
+fn text_or_base64(
+    name: &str,
+    text: Option<String>,
+    base64: Option<String>,
+) -> Result<Option<Bytes>, ApiError> {
     let is_there = text.is_some() || base64.is_some();
-    is_there.then(|| bytes(name, text, base64)).transpose().map_err(Problem::wrong)
+    is_there.then(|| bytes(name, text, base64)).transpose().map_err(ApiError::bad_request)
 }
 
 /// Returns the expected value. `Some(None)`: the key must not exist.
-fn condition(text: Option<Option<String>>, base64: Option<String>) -> Result<Option<Option<Bytes>>, Problem> {
+fn condition(
+    text: Option<Option<String>>,
+    base64: Option<String>,
+) -> Result<Option<Option<Bytes>>, ApiError> {
     match (text, base64) {
         (Some(None), None) => Ok(Some(None)),
-        (text, base64) => Ok(either("if", text.flatten(), base64)?.map(Some)),
+        (text, base64) => Ok(text_or_base64("if", text.flatten(), base64)?.map(Some)),
     }
 }
 
 /// Parses the body of a write.
-pub(crate) fn write(body: &[u8], content_type: Option<&str>) -> Result<Write, Problem> {
+pub(crate) fn write(body: &[u8], content_type: Option<&str>) -> Result<Write, ApiError> {
     let content_type = content_type.unwrap_or_default();
     let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let declared = kind == "application/json" || kind.ends_with("+json");
     let undeclared = !declared && !kind.starts_with("text/") && kind != "application/octet-stream";
-    let json = without_mark(body);
+    let json = strip_bom(body);
     let begins = json.trim_ascii_start().first() == Some(&b'{');
-    if declared || (undeclared && begins) { object(json, declared) } else { Ok(Write::Put(body.into())) }
+    if declared || (undeclared && begins) {
+        parse_json_body(json, declared)
+    } else {
+        Ok(Write::Put(body.into()))
+    }
 }
 
-fn object(json: &[u8], declared: bool) -> Result<Write, Problem> {
+fn parse_json_body(json: &[u8], declared: bool) -> Result<Write, ApiError> {
     let body: Body = serde_json::from_slice(json).map_err(|why| {
         let instead = if declared {
             ""
         } else {
             "; to store this text as the value, send it with Content-Type: text/plain"
         };
-        Problem::wrong(format!("{SHAPES}: {why}{instead}"))
+        ApiError::bad_request(format!("{SHAPES}: {why}{instead}"))
     })?;
-    let value = either("value", body.value, body.value_base64)?;
-    let append = either("append", body.append, body.append_base64)?;
+    let value = text_or_base64("value", body.value, body.value_base64)?;
+    let append = text_or_base64("append", body.append, body.append_base64)?;
     match (value, append, condition(body.only_if, body.if_base64)?) {
         (Some(to), None, Some(from)) => Ok(Write::Swap(from, Some(to))),
         (Some(value), None, None) => Ok(Write::Put(value)),
         (None, Some(more), None) => Ok(Write::Append(more)),
-        _ => Err(Problem::wrong(SHAPES)),
+        _ => Err(ApiError::bad_request(SHAPES)),
     }
 }
 
 /// Removes the byte order mark that Windows programs add to JSON.
-fn without_mark(body: &[u8]) -> &[u8] {
+fn strip_bom(body: &[u8]) -> &[u8] {
     body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body)
 }
 
 /// Parses the body of a deletion.
-pub(crate) fn deletion(body: &[u8]) -> Result<Write, Problem> {
+pub(crate) fn deletion(body: &[u8]) -> Result<Write, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Body {
@@ -108,22 +119,22 @@ pub(crate) fn deletion(body: &[u8]) -> Result<Write, Problem> {
         return Ok(Write::Delete);
     }
     let wrong = |why: &dyn std::fmt::Display| {
-        Problem::wrong(format!(
+        ApiError::bad_request(format!(
             r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {why}"#
         ))
     };
-    let body: Body = serde_json::from_slice(without_mark(body)).map_err(|why| wrong(&why))?;
+    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(|why| wrong(&why))?;
     let from = condition(body.only_if, body.if_base64)?;
     from.map(|from| Write::Swap(from, None)).ok_or_else(|| wrong(&"`if` is missing"))
 }
 
 impl Write {
     /// Adds the condition that the key must not exist.
-    pub(crate) fn only_if_absent(self) -> Result<Write, Problem> {
+    pub(crate) fn only_if_absent(self) -> Result<Write, ApiError> {
         match self {
             Write::Put(value) => Ok(Write::Swap(None, Some(value))),
             Write::Swap(None, Some(_)) => Ok(self),
-            _ => Err(Problem::wrong(
+            _ => Err(ApiError::bad_request(
                 "`If-None-Match: *` can only be combined with a new value. Remove the header or the other \
                  fields of the body",
             )),
@@ -138,9 +149,9 @@ impl Write {
         }
     }
 
-    /// Returns the equivalent call of clients without revisions, which support only text and treat an empty value as a
+    /// Returns the equivalent call for the legacy service, which supports only text and treats an empty value as a
     /// missing key. `None` if there is no equivalent.
-    pub(crate) fn call(&self, key: &[u8]) -> Option<KvCall> {
+    pub(crate) fn to_legacy_call(&self, key: &[u8]) -> Option<KvCall> {
         let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
         let filled = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
         let from = |from: &Option<Bytes>| from.as_ref().map_or(Some(String::new()), |from| text(from));
@@ -153,16 +164,16 @@ impl Write {
             Write::Delete => KvCall::Delete { key },
         };
         let compared = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };
-        Some(call).filter(|call| call.key().len() + self.len() + compared <= MOST_BYTES)
+        Some(call).filter(|call| call.key().len() + self.len() + compared <= MAX_OPERATION_BYTES)
     }
 
     /// Returns the new value for the store, `Some(None)` to delete the key, or `None` if the condition is not met.
-    pub(crate) fn change(&self, held: Option<&Bytes>) -> Option<Option<Bytes>> {
+    pub(crate) fn new_value(&self, held: Option<&Bytes>) -> Option<Option<Bytes>> {
         match self {
             Write::Put(value) => Some(Some(value.clone())),
             Write::Append(more) => Some(Some([held.map_or(&[][..], |held| held), more].concat().into())),
             Write::Swap(None, to) => held.is_none().then(|| to.clone()),
-            // Earlier clients also use an empty text for a missing key.
+            // Older clients also use an empty string to mean a missing key.
             Write::Swap(Some(from), to) => (held.map_or(&[][..], |held| held) == &**from).then(|| to.clone()),
             Write::Delete => Some(None),
         }

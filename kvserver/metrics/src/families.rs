@@ -1,7 +1,7 @@
 //! The labels, and the metrics that are derived from a server's status.
 
-use crate::Answer;
-use kv_cluster::Ends;
+use crate::RequestOutcome;
+use kv_cluster::Expiry;
 use kv_cluster::protocol::NodeStatus;
 use kv_words::KvCall;
 use prometheus_client::encoding::{
@@ -27,13 +27,13 @@ pub enum Kind {
     Append,
     Cas,
     Delete,
-    /// A command of the store with revisions, or the expiry of a lease.
+    /// A command for the versioned store, or the expiry of a lease.
     Store,
 }
 
 impl Kind {
     /// Returns the kind of an operation.
-    pub fn of(call: &KvCall) -> Kind {
+    pub fn from_call(call: &KvCall) -> Kind {
         match call {
             KvCall::Get { .. } => Kind::Get,
             KvCall::Put { .. } => Kind::Put,
@@ -69,11 +69,11 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) fn of(command: Kind, answer: Answer) -> Request {
+    pub(crate) fn new(command: Kind, answer: RequestOutcome) -> Request {
         let answer = match answer {
-            Answer::Done => "done",
-            Answer::Refused => "refused",
-            Answer::Unknown => "unknown",
+            RequestOutcome::Done => "done",
+            RequestOutcome::Refused => "refused",
+            RequestOutcome::Unknown => "unknown",
         };
         Request { command, answer }
     }
@@ -85,7 +85,7 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn of(server: Server) -> Peer {
+    pub(crate) fn new(server: Server) -> Peer {
         Peer { peer: server.to_string() }
     }
 }
@@ -105,7 +105,7 @@ struct Identity {
     version: String,
 }
 
-/// A gauge whose released name ends like that of a counter.
+/// A gauge whose published name has a counter-style suffix.
 #[derive(Clone, Debug, Default)]
 struct Untyped(Gauge);
 
@@ -187,7 +187,7 @@ impl Gauges {
             "Identity of the server and its cluster",
             gauges.identity.clone(),
         );
-        let help = "Number of log entries that a follower lags behind; only on the leader";
+        let help = "Number of log entries by which a follower lags; reported only by the leader";
         registry.register("raft_replication_lag", help, gauges.lag.clone());
         gauges
     }
@@ -231,14 +231,14 @@ impl Gauges {
         for member in status.members.iter().filter(|member| member.server != status.server) {
             if let Some(matched) = member.matched {
                 let lag = status.last_index.saturating_sub(matched);
-                self.lag.get_or_create(&Peer::of(member.server)).set(number(lag));
+                self.lag.get_or_create(&Peer::new(member.server)).set(number(lag));
             }
         }
     }
 }
 
 impl Gauges {
-    pub(crate) fn certificates_end(&self, ends: &Ends) {
+    pub(crate) fn set_certificate_expiry(&self, ends: &Expiry) {
         for (of, end) in [("server", ends.certificate), ("authority", ends.authority)] {
             let since_1970 = end.duration_since(UNIX_EPOCH).unwrap_or_default();
             let seconds = i64::try_from(since_1970.as_secs()).unwrap_or(i64::MAX);
@@ -247,7 +247,7 @@ impl Gauges {
     }
 }
 
-/// Reads the value from a file in `/proc`; it is not available on other systems than Linux.
+/// Reads the value from `/proc`, so it is available only on Linux.
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

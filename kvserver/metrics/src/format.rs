@@ -21,7 +21,7 @@ impl Format {
     }
 
     /// Returns the format preferred by an `Accept` header. The default is text, for people who use curl.
-    pub fn accepted(accept: &str) -> Format {
+    pub fn from_accept_header(accept: &str) -> Format {
         let weight = |kind: &str| {
             let of_kind = accept.split(',').map(|one| one.split(';').map(str::trim));
             let weights = of_kind.filter_map(|mut words| {
@@ -38,7 +38,7 @@ impl Format {
 
 /// Converts OpenMetrics to the older format, where the `TYPE` line contains a counter's full name and there is no end
 /// marker.
-pub(crate) fn older(text: &str) -> String {
+pub(crate) fn to_legacy_format(text: &str) -> String {
     let (mut older, mut help) = (String::with_capacity(text.len()), None);
     for line in text.lines() {
         let mut words = line.splitn(4, ' ');

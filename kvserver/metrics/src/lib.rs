@@ -1,16 +1,16 @@
-//! Metrics of a server in a real cluster, for Prometheus.
+//! Prometheus metrics for a production server.
 //!
 //! Counters and durations are recorded where they occur. Values that are part of the server's status are read when the
 //! metrics are requested.
 //!
-//! Invariant: a released name keeps its meaning, because dashboards and alerts use it.
+//! Invariant: once released, a metric name keeps its meaning, because dashboards and alerts depend on it.
 
 mod families;
 mod format;
 
 pub use families::Kind;
 use families::{ByCommand, ByPeer, Command, Gauges, Peer, Request};
-use kv_cluster::Ends;
+use kv_cluster::Expiry;
 use kv_cluster::protocol::NodeStatus;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -59,7 +59,7 @@ pub struct Metrics {
 
 /// The outcome of a client's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum RequestOutcome {
     /// The request was executed.
     Done,
     /// The request was rejected and had no effect.
@@ -68,8 +68,8 @@ pub enum Answer {
     Unknown,
 }
 
-/// Creates a histogram that starts at 0.1 ms, because fast disks and networks need less than one.
-fn from_tenth_of_ms() -> Histogram {
+/// Creates a histogram that starts at 0.1 ms, because fast disks and networks take less than a millisecond.
+fn latency_histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.000_1, 2.0, 16))
 }
 
@@ -87,12 +87,12 @@ impl Default for Metrics {
             restores: Counter::default(),
             // Applying a command takes about a microsecond.
             apply: Histogram::new(exponential_buckets(0.000_000_25, 4.0, 12)),
-            commit: from_tenth_of_ms(),
+            commit: latency_histogram(),
             snapshot: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
-            fsync: from_tenth_of_ms(),
-            round_trips: ByPeer::new_with_constructor(from_tenth_of_ms),
+            fsync: latency_histogram(),
+            round_trips: ByPeer::new_with_constructor(latency_histogram),
             requests: Family::default(),
-            request: [from_tenth_of_ms(), from_tenth_of_ms()],
+            request: [latency_histogram(), latency_histogram()],
             registry,
         };
         metrics.register()
@@ -151,41 +151,41 @@ impl Metrics {
     }
 
     /// Records the response to a client's request.
-    pub fn answered(&self, kind: Kind, answer: Answer, took: Duration) {
-        self.requests.get_or_create(&Request::of(kind, answer)).inc();
+    pub fn record_request(&self, kind: Kind, answer: RequestOutcome, took: Duration) {
+        self.requests.get_or_create(&Request::new(kind, answer)).inc();
         self.request[usize::from(kind != Kind::Get)].observe(took.as_secs_f64());
     }
 
     /// Records that a command was applied.
-    pub fn executed(&self, command: Kind, took: Duration) {
+    pub fn record_apply(&self, command: Kind, took: Duration) {
         self.applied.get_or_create(&Command { command }).inc();
         self.apply.observe(took.as_secs_f64());
     }
 
-    /// Records that an entry was applied on the leader, this long after it was appended to the log.
-    pub fn committed(&self, after: Duration) {
+    /// Records the time from appending an entry to applying it on the leader.
+    pub fn record_commit(&self, after: Duration) {
         self.commit.observe(after.as_secs_f64());
     }
 
     /// Records that a batch of log entries was synced to disk.
-    pub fn synced(&self, took: Duration) {
+    pub fn record_fsync(&self, took: Duration) {
         self.fsync.observe(took.as_secs_f64());
     }
 
     /// Records that a snapshot was taken.
-    pub fn snapshot_taken(&self, took: Duration) {
+    pub fn record_snapshot(&self, took: Duration) {
         self.snapshots.inc();
         self.snapshot.observe(took.as_secs_f64());
     }
 
     /// Records the round-trip time of a message to another server.
-    pub fn round_trip(&self, peer: Server, took: Duration) {
-        self.round_trips.get_or_create(&Peer::of(peer)).observe(took.as_secs_f64());
+    pub fn record_round_trip(&self, peer: Server, took: Duration) {
+        self.round_trips.get_or_create(&Peer::new(peer)).observe(took.as_secs_f64());
     }
 
-    /// Sets when the server's certificates expire.
-    pub fn certificates_end(&self, ends: &Ends) {
-        self.gauges.certificates_end(ends);
+    /// Sets the expiry times of the server's certificates.
+    pub fn set_certificate_expiry(&self, ends: &Expiry) {
+        self.gauges.set_certificate_expiry(ends);
     }
 
     /// Returns all metrics in this format.
@@ -193,7 +193,7 @@ impl Metrics {
         let text = self.render(status);
         match format {
             Format::OpenMetrics => text,
-            Format::Text => format::older(&text),
+            Format::Text => format::to_legacy_format(&text),
         }
     }
 

@@ -1,8 +1,8 @@
 //! Checks that the metrics used in the dashboard and the alerts exist.
 
-use kv_cluster::Ends;
+use kv_cluster::Expiry;
 use kv_cluster::protocol::{Disk, Member, NodeStatus};
-use kv_metrics::{Answer, Format, Kind, Metrics};
+use kv_metrics::{Format, Kind, Metrics, RequestOutcome};
 use kv_words::KvCall;
 use raft_words::{Role, Server};
 use std::collections::BTreeSet;
@@ -45,25 +45,28 @@ fn status() -> NodeStatus {
 }
 
 /// Returns metrics in which everything has been recorded once.
-fn measured() -> Metrics {
+fn sample_metrics() -> Metrics {
     let metrics = Metrics::default();
     let get = KvCall::Get { key: "a".to_owned() };
     let second = Duration::from_secs(1);
-    metrics.executed(Kind::of(&get), second);
-    metrics.committed(second);
-    metrics.synced(second);
-    metrics.snapshot_taken(second);
-    metrics.round_trip(Server(2), second);
-    metrics.answered(Kind::of(&get), Answer::Done, second);
-    metrics.certificates_end(&Ends { certificate: UNIX_EPOCH + second, authority: UNIX_EPOCH + 2 * second });
+    metrics.record_apply(Kind::from_call(&get), second);
+    metrics.record_commit(second);
+    metrics.record_fsync(second);
+    metrics.record_snapshot(second);
+    metrics.record_round_trip(Server(2), second);
+    metrics.record_request(Kind::from_call(&get), RequestOutcome::Done, second);
+    metrics.set_certificate_expiry(&Expiry {
+        certificate: UNIX_EPOCH + second,
+        authority: UNIX_EPOCH + 2 * second,
+    });
     metrics
 }
 
 fn rendered() -> String {
-    measured().render(&status())
+    sample_metrics().render(&status())
 }
 
-/// Runs promtool, which is part of Prometheus. Returns none if it is not installed.
+/// Runs promtool, which is part of Prometheus. Returns `None` if it is not installed.
 fn promtool(arguments: &[&str], input: &str) -> Option<(bool, String)> {
     let mut command = Command::new("promtool");
     command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/grafana"));
@@ -81,7 +84,7 @@ fn promtool(arguments: &[&str], input: &str) -> Option<(bool, String)> {
 
 #[test]
 fn promtool_accepts_metrics_and_alerts() {
-    let metrics = measured().render_as(Format::Text, &status());
+    let metrics = sample_metrics().render_as(Format::Text, &status());
     assert!(!metrics.contains("# EOF"));
     for (arguments, input) in [
         (&["check", "metrics"][..], &*metrics),
@@ -109,7 +112,7 @@ fn accept_header_selects_the_format() {
         ("application/openmetrics-text;q=0.1, text/plain", Format::Text),
         ("application/openmetrics-text;q=0", Format::Text),
     ] {
-        assert_eq!(Format::accepted(accept), format, "{accept}");
+        assert_eq!(Format::from_accept_header(accept), format, "{accept}");
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Invariants
 //! - A client that does not start with a handshake gets no response.
-//! - A caller that expects another cluster or server is refused with an explanation.
+//! - A caller that expects a different cluster or server is refused with an explanation.
 
 use crate::address_book::{AddressBook, Stage};
 use crate::admission::Admission;
@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use tarpc::server::Serve;
 use tokio::net::TcpStream;
 
-/// How long a handshake waits for gossip that may cause the caller to be accepted. Callers wait for a second.
+/// How long a handshake waits for gossip that might allow the caller to be accepted. Callers time out after one second.
 const GOSSIP_TIMEOUT: Duration = Duration::from_millis(700);
 /// The timeout for a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,9 +88,9 @@ fn is_raft(hello: &Hello) -> bool {
 
 impl Acceptor {
     /// Returns the reason for refusing this caller, if there is one.
-    fn refusal_of(&self, hello: &Hello) -> Option<String> {
+    fn refusal_reason(&self, hello: &Hello) -> Option<String> {
         let Acceptor { cluster, me, book, .. } = self;
-        // A caller's first request can only contain the cluster name from its settings.
+        // On its first request, a caller knows only the cluster name from its settings.
         let asks = hello.purpose == Purpose::Control
             || (hello.purpose == Purpose::Node && hello.from.server().is_none());
         let means = |meant: &String| *meant == book.cluster || (asks && meant == cluster);
@@ -154,9 +154,9 @@ impl Acceptor {
         }
     }
 
-    /// Whether the decision may change soon: the cluster may just have been created or have added the caller, or this
-    /// server has just started.
-    fn may_change(&self, hello: &Hello) -> bool {
+    /// Whether the decision may change soon: the cluster may have just been created or have just added the caller, or
+    /// this server has just started.
+    fn decision_may_change(&self, hello: &Hello) -> bool {
         let caller = hello.from.server().filter(|_| hello.purpose != Purpose::Control);
         caller.is_some_and(|server| match self.book.stage() {
             Stage::New => true,
@@ -210,7 +210,7 @@ impl Acceptor {
         ended
     }
 
-    /// Performs the server's side of the handshake. Returns `None` if the caller was refused; it has received the
+    /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after sending it the
     /// reason.
     async fn admit(&self, socket: TcpStream) -> io::Result<Option<(Box<dyn Stream>, Hello)>> {
         let (mut stream, certificate): (Box<dyn Stream>, _) = match &self.tls {
@@ -222,15 +222,15 @@ impl Acceptor {
         };
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
         let end = Instant::now() + GOSSIP_TIMEOUT;
-        while self.may_change(&hello) && Instant::now() < end {
-            self.book.asked.notify_one();
+        while self.decision_may_change(&hello) && Instant::now() < end {
+            self.book.recheck.notify_one();
             tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
         }
         let refusal = match (&certificate, hello.from) {
-            (Some(certificate), Node::Server(server)) if !certificate.is(&server_name(server)) => {
+            (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
                 Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
             }
-            _ => self.refusal_of(&hello),
+            _ => self.refusal_reason(&hello),
         };
         let checked = match refusal {
             Some(why)
@@ -251,7 +251,7 @@ impl Acceptor {
             return Ok(None);
         }
         let (cluster, server, card) = (self.cluster.clone(), self.me, self.disks.own.clone());
-        let (answer, extension) = (Ok(Welcome { cluster, server, card }), self.admission.past());
+        let (answer, extension) = (Ok(Welcome { cluster, server, card }), self.admission.encoded_history());
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;
         hello.from.server().and_then(|server| self.refused.borrow_mut().remove(&server));
         Ok(Some((stream, hello)))

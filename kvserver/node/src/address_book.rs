@@ -4,19 +4,18 @@
 //! gossip. New servers become known in the same way. Membership is separate: it is stored in Raft's log.
 //!
 //! The file `members` contains the IDs of the initial members; it exists as soon as the cluster has been created. The
-//! file `places` has a line for each server: its ID, its address, the number of its starts when it moved there, and its
-//! HTTP address if it has one. The file `recovered` exists if the cluster was created from a single server's data
-//! directory: it contains the cluster's new name.
+//! file `places` has a line for each server: its ID, its address, its start count when it moved to that address, and
+//! its HTTP address if it has one. The file `recovered` exists if the cluster was created from a single server's data
+//! directory, and contains the cluster's new name.
 //!
-//! Decision: the address of a server that has never moved comes from each server's own settings. Rejected: every server
-//! announces its address at every start; with address translation, a server does not have the same address for all
-//! others.
+//! Decision: the address of a server that has never moved comes from each server's own settings. Rejected: having every
+//! server announce its address at every start, because with NAT, different peers reach a server at different addresses.
 
-use crate::cluster_files::{OUTDATED, name_file, read_cluster, write_cluster};
+use crate::cluster_files::{OUTDATED_FILE, name_file, read_cluster, write_cluster};
 use crate::files::{bad_line, read, write};
 use crate::service_choice::Service;
 use crate::settings::Settings;
-use crate::stored_backup::{FROM, stored_backup};
+use crate::stored_backup::{NAME_SEPARATOR, stored_backup};
 use raft::Raft;
 use raft::core::{Index, Role, Server};
 use serde::{Deserialize, Serialize};
@@ -28,19 +27,19 @@ use tokio::sync::{Notify, watch};
 
 /// The addresses of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct ServerAddresses {
     /// The address for servers and clients.
     pub(crate) address: String,
     /// The HTTP address.
     pub(crate) http: Option<String>,
-    /// The number of its starts when it moved there; 0 if it has never moved.
+    /// The server's start count when it moved to this address; 0 if it has never moved.
     pub(crate) start: u32,
 }
 
 /// The information that servers exchange about the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Gossip {
-    pub(crate) places: BTreeMap<Server, Place>,
+    pub(crate) places: BTreeMap<Server, ServerAddresses>,
     /// The members, according to the sender.
     pub(crate) members: BTreeSet<Server>,
     /// The sender's commit index.
@@ -54,23 +53,23 @@ pub(crate) enum Stage {
     New,
     /// It is asking a running cluster to add it.
     Joining,
-    /// It has restarted with its data, and is asking the other servers whether that is up to date.
+    /// It has restarted with its data, and is asking the other servers whether that data is up to date.
     Checking,
-    /// No server has objected. Before it votes, it has the others record this start.
+    /// No server has objected. Before it votes, it asks the others to record this restart.
     Returning,
     /// It has been a member of a cluster, and may still be one.
     Member,
-    /// Its data is outdated, or another server runs with the same data. It neither votes nor follows a leader.
+    /// Its data is outdated, or another server is running with the same data. It neither votes nor follows a leader.
     Excluded,
 }
 
-/// The information about its cluster that a server needs at its first start.
+/// The cluster information that a server needs when it first starts.
 pub(crate) struct InitialCluster {
     /// The initial members of the cluster.
     pub(crate) initial_members: Vec<Server>,
     /// The addresses of servers.
-    pub(crate) places: BTreeMap<Server, String>,
-    /// The cluster's name among its servers.
+    pub(crate) addresses: BTreeMap<Server, String>,
+    /// The cluster name that the servers use internally.
     pub(crate) cluster: String,
     /// The service that the cluster runs.
     pub(crate) service: Service,
@@ -80,40 +79,40 @@ pub(crate) struct InitialCluster {
 pub(crate) struct AddressBook {
     folder: PathBuf,
     me: Server,
-    /// The cluster's name among its servers. Differs from the settings if the cluster was restored or recovered, to
-    /// keep it apart from the original cluster.
+    /// The cluster name that the servers use internally. It differs from the configured name if the cluster was
+    /// restored or recovered, to distinguish it from the original cluster.
     pub(crate) cluster: String,
     /// The initial members of the cluster.
     pub(crate) initial_members: Vec<Server>,
     service: Service,
-    places: RefCell<BTreeMap<Server, Place>>,
-    /// The addresses of the other servers in the settings. They are tried as well, because all servers may have moved
-    /// at the same time.
+    places: RefCell<BTreeMap<Server, ServerAddresses>>,
+    /// The configured addresses of the other servers. They are tried as well, because all servers may have moved at the
+    /// same time.
     configured: BTreeMap<Server, String>,
     /// Addresses given for new servers. An address is adopted once the server has answered there.
-    tried: RefCell<BTreeMap<Server, String>>,
+    candidates: RefCell<BTreeMap<Server, String>>,
     /// The highest log index at which another server reported that this server is not a member.
-    left: Cell<Index>,
+    removed_at: Cell<Index>,
     stage: watch::Sender<Stage>,
     /// What a server without a cluster is waiting for.
-    pub(crate) waits_for: RefCell<String>,
+    pub(crate) wait_reason: RefCell<String>,
     /// The servers that an operator has excluded from the creation of the cluster.
     pub(crate) without: RefCell<BTreeSet<Server>>,
     /// The reason why this server is excluded.
     pub(crate) excluded: RefCell<String>,
-    /// Triggers the next check whether the cluster has been created.
-    pub(crate) asked: Notify,
+    /// Triggers the next check for whether the cluster has been created.
+    pub(crate) recheck: Notify,
     /// How this server should restart.
     pub(crate) next_start: RefCell<Option<NextStart>>,
     /// Restarts this server from its disk, within the process.
-    pub(crate) again: Notify,
-    /// Whether another server has contacted this one. Until then, all servers refuse a server that is joining.
-    pub(crate) met: Cell<bool>,
+    pub(crate) restart: Notify,
+    /// Whether another server has contacted this one. Until then, a joining server is refused by all the others.
+    pub(crate) contacted: Cell<bool>,
     /// Whether this server has been removed from the cluster.
     pub(crate) removed: watch::Sender<bool>,
 }
 
-/// New information that requires a server to restart in a different way.
+/// A change of startup mode that takes effect when the server restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NextStart {
     /// Run this service, because the other servers do.
@@ -125,8 +124,8 @@ pub(crate) enum NextStart {
 }
 
 impl AddressBook {
-    /// Reads the cluster information in the data directory, and stores this server's current address. `initial`
-    /// contains what the server has learned from others at its first start. Without either, the cluster has not been
+    /// Reads the cluster information from the data directory, and stores this server's current address. `initial` is
+    /// what the server learned from the others when it first started. If neither is present, the cluster has not been
     /// created yet. `is_unused` is true if the server's log has always been empty.
     pub(crate) fn open(
         settings: &Settings,
@@ -140,7 +139,7 @@ impl AddressBook {
             let name = Some(cluster).filter(|name| **name != settings.cluster);
             write_cluster(&folder, initial_members, service, name)?;
         }
-        let outdated = read(&folder.join(OUTDATED))?;
+        let outdated = read(&folder.join(OUTDATED_FILE))?;
         let (initial_members, stage) = match read_cluster(&folder)? {
             Some((initial_members, _)) if is_unused && !initial_members.contains(&me) => {
                 (initial_members, Stage::Joining)
@@ -152,19 +151,21 @@ impl AddressBook {
         };
         let cluster = match read(&name_file(&folder))? {
             Some(name) => Some(name.trim_end().to_owned()),
-            None => stored_backup(&folder)?.map(|(digest, _)| format!("{}{FROM}{digest}", settings.cluster)),
+            None => stored_backup(&folder)?
+                .map(|(digest, _)| format!("{}{NAME_SEPARATOR}{digest}", settings.cluster)),
         };
         let text = read(&folder.join("places"))?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
-        let known = lines.map(|line| place(line).ok_or_else(|| bad_line(&folder.join("places"), line)));
+        let known = lines.map(|line| parse_entry(line).ok_or_else(|| bad_line(&folder.join("places"), line)));
         let mut places: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
-        let told = initial.map(|initial| initial.places).unwrap_or_default();
+        let told = initial.map(|initial| initial.addresses).unwrap_or_default();
         for (server, address) in told.iter().chain(&settings.members) {
-            let place = Place { address: address.clone(), http: None, start: 0 };
+            let place = ServerAddresses { address: address.clone(), http: None, start: 0 };
             places.entry(*server).or_insert(place);
         }
         let address = settings.members.get(&me).cloned().unwrap_or_default();
-        let own = places.entry(me).or_insert(Place { address: address.clone(), http: None, start: 0 });
+        let own =
+            places.entry(me).or_insert(ServerAddresses { address: address.clone(), http: None, start: 0 });
         // While a server is joining, others may have stored a wrong address for it.
         if own.address != address
             || own.http.as_ref().is_some_and(|http| settings.http.as_ref() != Some(http))
@@ -181,16 +182,16 @@ impl AddressBook {
             service,
             places: places.into(),
             configured: settings.members.clone(),
-            tried: RefCell::default(),
-            left: Cell::new(0),
+            candidates: RefCell::default(),
+            removed_at: Cell::new(0),
             stage: watch::Sender::new(stage),
-            waits_for: RefCell::new("the other servers have not answered yet".to_owned()),
+            wait_reason: RefCell::new("the other servers have not answered yet".to_owned()),
             without: RefCell::default(),
             excluded: RefCell::new(outdated.unwrap_or_default().trim_end().to_owned()),
-            asked: Notify::new(),
+            recheck: Notify::new(),
             next_start: RefCell::default(),
-            again: Notify::new(),
-            met: Cell::new(false),
+            restart: Notify::new(),
+            contacted: Cell::new(false),
             removed: watch::Sender::new(false),
         };
         book.save()?;
@@ -218,31 +219,31 @@ impl AddressBook {
         Ok(())
     }
 
-    /// Restarts this server in a different way.
+    /// Restarts this server in the given mode.
     pub(crate) fn restart_as(&self, how: NextStart) {
         self.next_start.replace(Some(how));
-        self.again.notify_one();
+        self.restart.notify_one();
     }
 
     /// Excludes this server from the cluster, for a reason that another server has reported. If its data is outdated,
-    /// that is stored for later starts.
+    /// that fact is persisted across restarts.
     pub(crate) fn exclude(&self, why: &str, is_outdated: bool) {
         if !matches!(self.stage(), Stage::Checking | Stage::Returning | Stage::Member) {
             return;
         }
         tracing::error!("excluded from the cluster: {why}");
-        if is_outdated && let Err(why) = write(&self.folder.join(OUTDATED), &format!("{why}\n")) {
+        if is_outdated && let Err(why) = write(&self.folder.join(OUTDATED_FILE), &format!("{why}\n")) {
             tracing::error!("cannot record that the data is outdated: {why}");
         }
         if self.stage() == Stage::Member {
             // Raft already has connections, so restart. The other servers will then report the reason again.
-            return self.again.notify_one();
+            return self.restart.notify_one();
         }
         self.excluded.replace(why.to_owned());
         self.stage.send_replace(Stage::Excluded);
     }
 
-    /// Continues the return to the cluster, because no other server has objected.
+    /// Proceeds with rejoining the cluster, because no other server has objected.
     pub(crate) fn start_returning(&self) {
         self.stage.send_replace(Stage::Returning);
     }
@@ -252,7 +253,7 @@ impl AddressBook {
         self.stage.send_replace(Stage::Member);
     }
 
-    /// Whether a server belongs to this cluster, with or without a vote, and may connect.
+    /// Whether a server belongs to this cluster, as a voter or a learner, and may connect.
     pub(crate) fn knows(&self, server: Server) -> bool {
         self.places.borrow().contains_key(&server)
     }
@@ -262,16 +263,16 @@ impl AddressBook {
         self.places.borrow().keys().copied().collect()
     }
 
-    pub(crate) fn place(&self, server: Server) -> Option<Place> {
+    pub(crate) fn entry(&self, server: Server) -> Option<ServerAddresses> {
         self.places.borrow().get(&server).cloned()
     }
 
     /// Returns the possible addresses of a server, the most likely one first.
     pub(crate) fn addresses_of(&self, server: Server) -> Vec<String> {
-        if let Some(address) = self.tried.borrow().get(&server) {
+        if let Some(address) = self.candidates.borrow().get(&server) {
             return vec![address.clone()];
         }
-        let known = self.place(server).map(|place| place.address);
+        let known = self.entry(server).map(|place| place.address);
         let configured =
             self.configured.get(&server).filter(|configured| Some(*configured) != known.as_ref());
         known.iter().chain(configured).cloned().collect()
@@ -279,7 +280,7 @@ impl AddressBook {
 
     /// Restricts connections to a server to this address; `None` removes the restriction.
     pub(crate) fn restrict_address(&self, server: Server, address: Option<String>) {
-        let mut tried = self.tried.borrow_mut();
+        let mut tried = self.candidates.borrow_mut();
         match address {
             Some(address) => tried.insert(server, address),
             None => tried.remove(&server),
@@ -287,19 +288,20 @@ impl AddressBook {
     }
 
     /// Adopts the address at which a new server has answered.
-    pub(crate) fn note(&self, server: Server, address: String) {
+    pub(crate) fn adopt_address(&self, server: Server, address: String) {
         let mut places = self.places.borrow_mut();
-        let place = places.entry(server).or_insert(Place { address: String::new(), http: None, start: 0 });
+        let place =
+            places.entry(server).or_insert(ServerAddresses { address: String::new(), http: None, start: 0 });
         place.address = address;
     }
 
-    pub(crate) fn places(&self) -> BTreeMap<Server, Place> {
+    pub(crate) fn entries(&self) -> BTreeMap<Server, ServerAddresses> {
         self.places.borrow().clone()
     }
 
     /// Merges newer information from another server: addresses, and whether this server is a member.
-    pub(crate) fn learn(&self, gossip: Gossip) -> io::Result<()> {
-        let before = self.places();
+    pub(crate) fn merge_gossip(&self, gossip: Gossip) -> io::Result<()> {
+        let before = self.entries();
         for (server, place) in gossip.places {
             let mut places = self.places.borrow_mut();
             match places.get_mut(&server) {
@@ -310,7 +312,7 @@ impl AddressBook {
             }
         }
         if !gossip.members.contains(&self.me) {
-            self.left.set(self.left.get().max(gossip.index));
+            self.removed_at.set(self.removed_at.get().max(gossip.index));
         }
         if *self.places.borrow() == before { Ok(()) } else { self.save() }
     }
@@ -318,8 +320,8 @@ impl AddressBook {
     /// Updates whether this server has been removed, according to its own log and to servers with a longer log.
     pub(crate) fn update_removed(&self, raft: &Raft) {
         let state = raft.state();
-        let stays = raft.members().all().contains(&self.me) && self.left.get() <= state.last_index;
-        // A leader that is being removed leads until the change is complete.
+        let stays = raft.members().all().contains(&self.me) && self.removed_at.get() <= state.last_index;
+        // A leader that is being removed remains the leader until the change is complete.
         let removed = !stays && state.role != Role::Leader && self.stage() == Stage::Member;
         if self.removed.send_if_modified(|before| std::mem::replace(before, removed) != removed) && removed {
             tracing::warn!("removed from the cluster: stop this server and delete its data");
@@ -328,7 +330,7 @@ impl AddressBook {
 
     fn save(&self) -> io::Result<()> {
         let places = self.places.borrow();
-        let line = |(server, place): (&Server, &Place)| {
+        let line = |(server, place): (&Server, &ServerAddresses)| {
             let http = place.http.as_deref().unwrap_or_default();
             format!("{server} {} {} {http}", place.address, place.start).trim_end().to_owned() + "\n"
         };
@@ -336,9 +338,9 @@ impl AddressBook {
     }
 }
 
-fn place(line: &str) -> Option<(Server, Place)> {
+fn parse_entry(line: &str) -> Option<(Server, ServerAddresses)> {
     let mut words = line.split_whitespace();
     let server = words.next()?.parse().ok()?;
     let (address, start) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
-    Some((server, Place { address, start, http: words.next().map(str::to_owned) }))
+    Some((server, ServerAddresses { address, start, http: words.next().map(str::to_owned) }))
 }

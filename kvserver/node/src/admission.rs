@@ -1,13 +1,13 @@
 //! Decides whether to accept another server, regardless of which of the two opened the connection.
 //!
-//! A restarted server is accepted unless there is evidence against it: what is stored about it (`disk_history.rs`), or
-//! another running server with the same data. To find the latter, its last known address is checked first. A refused
-//! server receives the reason and then stops taking part in the cluster: `returning.rs`.
+//! A restarted server is accepted unless there is evidence against it: its recorded history (`disk_history.rs`), or
+//! another running server with the same data. To detect the latter, its last known address is probed first. A refused
+//! server receives the reason and then stops participating in the cluster: see `returning.rs`.
 //!
 //! Invariants
-//! - While the original of a copied disk answers, it remains accepted, and nothing is stored about the copy.
-//! - Two starts of a server are never both accepted, unless the second one has everything that the first one had
-//!   confirmed.
+//! - As long as the server with the original disk responds, it remains accepted, and nothing is stored about the copy.
+//! - Two incarnations of a server are never both accepted, unless the second has everything that the first
+//!   acknowledged.
 
 use crate::address_book::{AddressBook, Stage};
 use crate::disk_history::{DiskHistory, DiskIdentity, KnownServer, ProbeResult, Refusal, RefusalAction};
@@ -33,8 +33,8 @@ use tokio::time::timeout;
 /// several round trips.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a handshake waits for an inquiry. The caller waits for a second in total, and then retries.
-const INQUIRY_TIMEOUT: Duration = Duration::from_millis(400);
+/// How long a handshake waits for a probe. The caller waits for one second in total, and then retries.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 /// The interval between checks for a result.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a positive result is valid.
@@ -42,11 +42,11 @@ const RESULT_TTL: Duration = Duration::from_secs(10);
 /// How long a process that accepts connections but never answers can block a restarted server.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
 
-/// An inquiry into a start of a server.
-struct Inquiry {
+/// A probe that checks one incarnation of a server.
+struct Probe {
     start: DiskIdentity,
     began: Instant,
-    /// The result and its time.
+    /// The result and when it was obtained.
     result: Option<(Instant, Result<(), Refusal>)>,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Admission {
     pub(crate) tls: Option<Tls>,
     /// Set when Raft starts.
     pub(crate) raft: OnceCell<Raft>,
-    inquiries: RefCell<BTreeMap<Server, Inquiry>>,
+    inquiries: RefCell<BTreeMap<Server, Probe>>,
 }
 
 impl Admission {
@@ -64,8 +64,8 @@ impl Admission {
         Rc::new(Admission { disks, book, tls, raft: OnceCell::new(), inquiries: RefCell::default() })
     }
 
-    /// Checks another server within the given time. `address` is the address at which it was called; `None` if it
-    /// called this server.
+    /// Checks another server within the given time. `address` is the address that this server dialled, or `None` for an
+    /// incoming connection.
     pub(crate) async fn check(
         self: &Rc<Self>,
         server: Server,
@@ -74,15 +74,15 @@ impl Admission {
         address: Option<&str>,
         within: Duration,
     ) -> Result<(), Refusal> {
-        self.note_replies(server);
+        self.record_acks(server);
         let Some(met) = self.disks.compare(server, identity, past)? else { return Ok(()) };
-        self.inquire(server, &met, identity.into(), address, within).await?;
-        // Another start may have been accepted during the inquiry.
+        self.check_for_original(server, &met, identity.into(), address, within).await?;
+        // Another incarnation may have been accepted during the probe.
         self.disks.compare(server, identity, past).map(drop)
     }
 
-    /// Checks another server and records its start. `address` is the address at which it was called; `None` if it
-    /// called this server.
+    /// Checks another server and records its incarnation. `address` is the address that this server dialled, or `None`
+    /// for an incoming connection.
     pub(crate) async fn admit(
         self: &Rc<Self>,
         server: Server,
@@ -90,24 +90,25 @@ impl Admission {
         past: Option<&DiskHistory>,
         address: Option<&str>,
     ) -> Result<(), Refusal> {
-        self.check(server, identity, past, address, INQUIRY_TIMEOUT).await?;
+        self.check(server, identity, past, address, PROBE_TIMEOUT).await?;
         if past.is_some_and(|past| !past.takes_part) {
             return Ok(());
         }
         self.disks.accept(server, identity.into(), address).map_err(Refusal::from)
     }
 
-    /// Returns this server's handshake extension: the past of its disk.
-    pub(crate) fn past(&self) -> Vec<u8> {
+    /// Returns this server's handshake extension: its encoded disk history.
+    pub(crate) fn encoded_history(&self) -> Vec<u8> {
         encode(&DiskHistory {
             takes_part: !matches!(self.book.stage(), Stage::Checking | Stage::Excluded),
-            ..self.disks.past.clone()
+            ..self.disks.history.clone()
         })
     }
 
-    /// Records what a follower has confirmed to this leader. Only valid if the follower waits for its disk.
-    fn note_replies(&self, server: Server) {
-        if self.disks.reports(server)
+    /// Records what a follower has acknowledged to this leader. This is valid only if the follower syncs to disk before
+    /// it replies.
+    fn record_acks(&self, server: Server) {
+        if self.disks.has_reported(server)
             && let Some(raft) = self.raft.get()
             && let Some(heard) = raft.heard().get(&server)
         {
@@ -122,7 +123,8 @@ impl Admission {
         hello: &Hello,
         address: &str,
     ) -> io::Result<Box<dyn Stream>> {
-        let (stream, reply) = handshake::call(socket, hello, &self.past(), self.tls.as_ref()).await?;
+        let (stream, reply) =
+            handshake::call(socket, hello, &self.encoded_history(), self.tls.as_ref()).await?;
         let denied = |Refusal { why, consequence }| {
             // Temporary refusals are not reported to operators.
             let passes = consequence == RefusalAction::AskAgain;
@@ -130,7 +132,7 @@ impl Admission {
         };
         let welcome = reply.answer.map_err(|why| {
             let refusal = Refusal { why, consequence: decode(&reply.extension).unwrap_or_default() };
-            self.book.refused(&refusal);
+            self.book.handle_refusal(&refusal);
             denied(refusal)
         })?;
         let past = decode(&reply.extension).ok();
@@ -138,9 +140,9 @@ impl Admission {
         admitted.map(|()| stream).map_err(denied)
     }
 
-    /// Refuses a restarted server if the previously accepted start is still running at its last address. The inquiry
-    /// continues after the timeout, so the caller can ask again.
-    async fn inquire(
+    /// Refuses a restarted server if the previously accepted incarnation is still running at its last address. The
+    /// probe continues after the timeout, so the caller can retry.
+    async fn check_for_original(
         self: &Rc<Self>,
         server: Server,
         met: &KnownServer,
@@ -156,19 +158,19 @@ impl Admission {
         let end = Instant::now() + within;
         loop {
             let (began, result) = match self.inquiries.borrow().get(&server).filter(|one| one.start == new) {
-                Some(Inquiry { began, result, .. }) => (Some(*began), result.clone()),
+                Some(Probe { began, result, .. }) => (Some(*began), result.clone()),
                 None => (None, None),
             };
             match result {
                 Some((at, result))
-                    if at.elapsed() < if result.is_ok() { RESULT_TTL } else { INQUIRY_TIMEOUT } =>
+                    if at.elapsed() < if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT } =>
                 {
                     return result;
                 }
                 None if began.is_some() => {}
                 _ => {
                     let began = began.unwrap_or_else(Instant::now);
-                    let inquiry = Inquiry { start: new, began, result: None };
+                    let inquiry = Probe { start: new, began, result: None };
                     self.inquiries.borrow_mut().insert(server, inquiry);
                     let (admission, addresses) = (self.clone(), addresses.clone());
                     tokio::task::spawn_local(async move {
@@ -196,9 +198,10 @@ impl Admission {
         addresses: BTreeSet<String>,
         began: Instant,
     ) -> Result<(), Refusal> {
-        let asked = addresses.into_iter().map(async |address| (self.ask(server, &address).await, address));
+        let asked =
+            addresses.into_iter().map(async |address| (self.probe_address(server, &address).await, address));
         for (answer, address) in join_all(asked).await {
-            let consequence = answer.consequence(new);
+            let consequence = answer.action_for(new);
             if consequence == RefusalAction::AskAgain && began.elapsed() > SILENCE_LIMIT {
                 continue;
             }
@@ -218,10 +221,12 @@ impl Admission {
         Ok(())
     }
 
-    async fn ask(&self, server: Server, address: &str) -> ProbeResult {
+    async fn probe_address(&self, server: Server, address: &str) -> ProbeResult {
         let connecting = async { TcpStream::connect(&*resolve(address.to_owned()).await?).await };
-        let Ok(Ok(socket)) = timeout(CONNECT_TIMEOUT, connecting).await else { return ProbeResult::Gone };
-        // All versions answer a client's handshake, and include the identity of their start.
+        let Ok(Ok(socket)) = timeout(CONNECT_TIMEOUT, connecting).await else {
+            return ProbeResult::NotRunning;
+        };
+        // All versions answer a client's handshake and include the identity of their incarnation.
         let hello = Hello {
             cluster: Some(self.book.cluster.clone()),
             from: Node::Client(0),
@@ -231,15 +236,15 @@ impl Admission {
         };
         match timeout(RESPONSE_TIMEOUT, handshake::call(socket, &hello, &[], self.tls.as_ref())).await {
             Ok(Ok((_, reply))) => {
-                // Earlier versions do not report whether they take part.
+                // Earlier versions do not report whether they are participating.
                 let takes_part = decode::<DiskHistory>(&reply.extension).map_or(true, |past| past.takes_part);
                 match reply.answer {
-                    Ok(welcome) if takes_part => ProbeResult::Runs((&welcome.card).into()),
-                    _ => ProbeResult::Gone,
+                    Ok(welcome) if takes_part => ProbeResult::Running((&welcome.card).into()),
+                    _ => ProbeResult::NotRunning,
                 }
             }
-            Ok(Err(_)) => ProbeResult::Gone,
-            Err(_) => ProbeResult::Silent,
+            Ok(Err(_)) => ProbeResult::NotRunning,
+            Err(_) => ProbeResult::Unresponsive,
         }
     }
 }

@@ -1,10 +1,10 @@
-//! The server's background tasks: creating, joining or returning to its cluster, and maintenance.
+//! The server's background tasks: creating, joining or rejoining its cluster, and maintenance.
 
 use crate::address_book::Stage;
 use crate::bootstrap::Bootstrap;
 use crate::join;
 use crate::roles::log_roles;
-use crate::service::{NodeService, Parts};
+use crate::service::{Components, NodeService};
 use crate::service_choice::Service;
 use crate::stored_backup::remove_backup;
 use futures::StreamExt;
@@ -20,13 +20,21 @@ pub(crate) type LocalRequest = (NodeRpcRequest, oneshot::Sender<NodeRpcResponse>
 
 /// Starts the background tasks.
 pub(crate) fn start_tasks(node: &NodeService) {
-    let Parts { settings, host, server, service, tls, book, disks, peers, .. } = &*node.0;
+    let Components { settings, host, server, service, tls, book, disks, peers, .. } = &*node.0;
     match book.stage() {
         Stage::New => {
             let (host, book, peers) = (host.clone(), book.clone(), peers.clone());
             let (disks, service, is_wanted) = (disks.clone(), *service, settings.service.is_some());
             let (host, cluster) = (host.clone(), settings.cluster.clone());
-            let bootstrap = Bootstrap { host: host.clone(), book, disks, peers, cluster, service, is_wanted };
+            let bootstrap = Bootstrap {
+                host: host.clone(),
+                book,
+                disks,
+                peers,
+                cluster,
+                service,
+                is_explicit: is_wanted,
+            };
             host.spawn(Box::pin(bootstrap.run()));
         }
         Stage::Joining => {
@@ -40,7 +48,7 @@ pub(crate) fn start_tasks(node: &NodeService) {
                 book.become_member();
             }));
         }
-        Stage::Checking => host.spawn(Box::pin(node.clone().return_to_cluster())),
+        Stage::Checking => host.spawn(Box::pin(node.clone().rejoin())),
         Stage::Returning | Stage::Member | Stage::Excluded => {}
     }
     if let Some(size) = settings.size {
@@ -52,12 +60,12 @@ pub(crate) fn start_tasks(node: &NodeService) {
     }
     host.spawn(Box::pin(node.clone().watch_space()));
     host.spawn(Box::pin(node.clone().watch_tolerance()));
-    host.spawn(Box::pin(node.clone().report_confirmed()));
+    host.spawn(Box::pin(node.clone().report_progress()));
     host.spawn(Box::pin(node.clone().log_problems()));
 }
 
 /// Answers requests from other threads.
-pub(crate) async fn answer_requests(
+pub(crate) async fn serve_local_requests(
     node: NodeService,
     questions: Rc<Mutex<mpsc::UnboundedReceiver<LocalRequest>>>,
 ) {

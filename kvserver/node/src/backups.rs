@@ -1,7 +1,7 @@
 //! Backups in progress, which clients fetch in parts.
 
 use crate::store_server::StoreServer;
-use kv_cluster::protocol::{BackupPart, Refused};
+use kv_cluster::protocol::{BackupPart, NodeError};
 use kv_service::SnapshotParts;
 use kv_store::Revision;
 use std::cell::RefCell;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// The timeout after which an inactive backup is abandoned.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum size of a part in bytes.
-const PART_BYTES: usize = 1 << 20;
+const MAX_PART_BYTES: usize = 1 << 20;
 /// The maximum number of backups in progress. Each prevents the store from freeing compacted revisions.
 const MAX_BACKUPS: usize = 4;
 
@@ -19,7 +19,7 @@ struct Backup {
     saving: SnapshotParts,
     revision: Revision,
     /// The number of parts sent.
-    given: u64,
+    parts_sent: u64,
     /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a part.
     rest: Vec<u8>,
     asked: Instant,
@@ -31,35 +31,38 @@ pub(crate) struct Backups(RefCell<BTreeMap<u64, Backup>>);
 
 impl Backups {
     /// Starts a backup of the current state.
-    pub(crate) fn begin(&self, store: &StoreServer, number: u64) -> Result<(), Refused> {
-        self.forget();
+    pub(crate) fn begin(&self, store: &StoreServer, number: u64) -> Result<(), NodeError> {
+        self.remove_abandoned();
         let mut all = self.0.borrow_mut();
         if all.len() >= MAX_BACKUPS {
-            return Err(Refused::Busy);
+            return Err(NodeError::Busy);
         }
         let saving = store.replica.with_log(SnapshotParts::begin);
         let revision = store.replica.with_machine(|machine| machine.store.store.revision());
-        all.insert(number, Backup { saving, revision, given: 0, rest: Vec::new(), asked: Instant::now() });
+        all.insert(
+            number,
+            Backup { saving, revision, parts_sent: 0, rest: Vec::new(), asked: Instant::now() },
+        );
         Ok(())
     }
 
     /// Removes abandoned backups.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn remove_abandoned(&self) {
         self.0.borrow_mut().retain(|_, backup| backup.asked.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Returns the part after the given number of parts; empty at the end. If a response was lost, the backup cannot be
-    /// continued.
+    /// Returns the next part, given that the client has received `had` parts, or `None` at the end. If a response was
+    /// lost, the backup cannot be resumed.
     pub(crate) fn next(
         &self,
         store: &StoreServer,
         number: u64,
         had: u64,
-    ) -> Result<Option<BackupPart>, Refused> {
+    ) -> Result<Option<BackupPart>, NodeError> {
         let mut all = self.0.borrow_mut();
-        let again = || Refused::Invalid("this server cannot continue the backup; start it again".to_owned());
-        let backup = all.get_mut(&number).filter(|backup| backup.given == had).ok_or_else(again)?;
-        (backup.given, backup.asked) = (had + 1, Instant::now());
+        let again = || NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned());
+        let backup = all.get_mut(&number).filter(|backup| backup.parts_sent == had).ok_or_else(again)?;
+        (backup.parts_sent, backup.asked) = (had + 1, Instant::now());
         if backup.rest.is_empty() {
             match store.replica.with_machine(|machine| backup.saving.next(&machine.store)) {
                 Ok(Some(part)) => part.write(&mut backup.rest).expect("writing to memory does not fail"),
@@ -69,7 +72,7 @@ impl Backups {
                 }
             }
         }
-        let rest = backup.rest.split_off(backup.rest.len().min(PART_BYTES));
+        let rest = backup.rest.split_off(backup.rest.len().min(MAX_PART_BYTES));
         let bytes = std::mem::replace(&mut backup.rest, rest);
         Ok(Some(BackupPart { number, revision: backup.revision, bytes }))
     }

@@ -1,26 +1,27 @@
-//! The creation of a cluster: its servers verify that none of them has data or a history.
+//! Cluster bootstrap: the servers verify that none of them has existing data or history.
 //!
-//! A server with an empty data directory cannot tell whether it is new or has lost its disk. Only the other servers
-//! can, and only all of them together, because a missing one may have all the data. So the first server in the list
-//! creates the cluster once every other one has answered and is new. It records the disk of each server. The others
-//! adopt this record, and from then on no server is accepted with a different disk.
+//! A server with an empty data directory cannot tell whether it is new or has lost its disk. Only the other servers can
+//! tell, and all of them are needed, because a missing one may have all the data. The first server in the list
+//! therefore creates the cluster once all the others have answered and are new, and records each server's disk ID. The
+//! others adopt this record, and from then on no server is accepted with a different disk.
 //!
 //! Invariants
 //! - Until its cluster has been created, a server has no Raft connections: it neither votes nor receives votes.
-//! - The creation is stored on disk before any other server learns of it.
+//! - The new cluster is persisted before any other server learns of it.
 //!
-//! Decision: a single server decides, the one with the lowest ID. Rejected: each server decides when it has heard from
-//! all; some servers would then accept a disk that is replaced at that moment, and others would not.
+//! Decision: a single server decides, the one with the lowest ID. Rejected: letting each server decide once it has
+//! heard from all the others; if a disk were replaced at that moment, some servers would accept it and others would
+//! not.
 
 use crate::address_book::{AddressBook, NextStart, Stage};
-use crate::cluster_files::names;
+use crate::cluster_files::format_servers;
 use crate::control::ClusterView;
 use crate::disks::Disks;
 use crate::peers::Peer;
 use crate::service_choice::Service;
-use crate::stored_backup::FROM;
+use crate::stored_backup::NAME_SEPARATOR;
 use futures::future::join_all;
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kvclient::remote::until;
 use labrpc::Host;
 use raft::core::Server;
@@ -30,10 +31,10 @@ use std::time::Duration;
 
 /// The timeout for a response from another server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The intervals between rounds of requests: at first, and after `ROUNDS` rounds.
-const INTERVALS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
-const ROUNDS: u32 = 40;
-/// The number of rounds after which the missing condition is logged.
+/// The intervals between rounds of requests: initially, and after `FAST_ROUNDS` rounds.
+const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
+const FAST_ROUNDS: u32 = 40;
+/// The number of rounds after which the reason for waiting is logged.
 const ROUNDS_BEFORE_LOG: u32 = 10;
 
 /// The responses of the other listed servers, or why they did not answer.
@@ -43,14 +44,14 @@ type Services = BTreeMap<Server, Service>;
 
 /// The next step, according to the responses.
 #[derive(Debug, PartialEq, Eq)]
-enum Next {
+enum NextStep {
     /// Create the cluster, with the disks of all servers that have answered.
     Create,
     /// The cluster has been created, and this server is a member.
     Follow,
     /// Create the cluster from the backup in this server's data directory.
     Restore,
-    /// Join the cluster that this server has created from the backup.
+    /// Join the cluster that the given server has created from the backup.
     Join(Server),
     /// The cluster cannot be created yet, for this reason.
     Wait(String),
@@ -62,35 +63,35 @@ struct NewServer<'a> {
     disk: u64,
     /// The initial members in the settings.
     list: &'a [Server],
-    /// The servers that an operator has excluded from the creation.
+    /// The servers that an operator has excluded from the bootstrap.
     without: &'a BTreeSet<Server>,
     /// The cluster name in the settings.
     cluster: &'a str,
-    /// If this server has a backup to restore, the cluster name of all servers with the same backup.
+    /// If this server has a backup to restore, the cluster name shared by all servers with that backup.
     restored: Option<&'a str>,
 }
 
 impl NewServer<'_> {
-    fn decide(&self, answers: &Answers) -> Next {
+    fn decide(&self, answers: &Answers) -> NextStep {
         let NewServer { me, list, .. } = self;
         let answered = || answers.iter().filter_map(|(server, answer)| Some((server, answer.as_ref().ok()?)));
         let created = || answered().filter(|(_, view)| view.created);
         let remembered = |view: &ClusterView| view.disks.get(me).map(|met| met.disk == self.disk);
         if let Some((server, _)) = created().find(|(_, view)| remembered(view) == Some(false)) {
-            return Next::Wait(format!(
+            return NextStep::Wait(format!(
                 "{server} knows {me} with a different disk. {me} has therefore lost its data, possibly \
                  including confirmed writes. Replace it: start a server with a new ID, an empty data \
                  directory and `--cluster-replace {me}`. If most servers have lost their data, run \
                  `kvserver recover` on one that still has its data"
             ));
         }
-        let name = format!("{}{FROM}", self.cluster);
+        let name = format!("{}{NAME_SEPARATOR}", self.cluster);
         let restored = || answered().filter(|(_, view)| view.cluster.starts_with(&name));
         if let Some(own) = self.restored
             && let Some((server, _)) =
                 restored().chain(created()).find(|(_, view)| !view.cluster.starts_with(own))
         {
-            return Next::Wait(format!(
+            return NextStep::Wait(format!(
                 "{me} was restored from a backup, but {server} has different data. Either restore the same \
                  backup on all servers, each with an empty data directory, or empty the data directory of \
                  {me} to join {server}"
@@ -99,31 +100,31 @@ impl NewServer<'_> {
         if let Some((server, _)) =
             restored().find(|(_, view)| view.created && !view.initial_members.contains(me))
         {
-            return Next::Join(*server);
+            return NextStep::Join(*server);
         }
         if let Some((server, view)) = created().find(|(_, view)| !view.initial_members.contains(me)) {
-            return Next::Wait(format!(
+            return NextStep::Wait(format!(
                 "{server} already belongs to a cluster, whose initial members are {}. To join it, start \
                  this server with `--cluster-join` and the address of {server}",
-                names(&view.initial_members)
+                format_servers(&view.initial_members)
             ));
         }
         if let Some((server, view)) = answered().find(|(_, view)| view.initial_members != *list) {
-            return Next::Wait(format!(
+            return NextStep::Wait(format!(
                 "{server} has a different list of initial members ({}); give all servers the same list",
-                names(&view.initial_members)
+                format_servers(&view.initial_members)
             ));
         }
-        // If no server of the cluster remembers this disk, either none of them has met this server, or they run an
-        // earlier version, which does not store disks. In that case, all servers must answer.
+        // If no server in the cluster remembers this disk, then either none of them has seen this server, or they run
+        // an earlier version that does not record disks. In that case, all servers must answer.
         if created().any(|(_, view)| remembered(view) == Some(true)) {
-            return Next::Follow;
+            return NextStep::Follow;
         }
         let silent = answers.iter().filter_map(|(server, answer)| Some((*server, answer.as_ref().err()?)));
         let silent: Vec<_> = silent.filter(|(server, _)| !self.without.contains(server)).collect();
         if !silent.is_empty() {
             let each: Vec<String> = silent.iter().map(|(server, why)| format!("{server}: {why}")).collect();
-            return Next::Wait(format!(
+            return NextStep::Wait(format!(
                 "a new cluster is created once all its servers have answered, because a missing one may \
                  have data. Missing: {}",
                 each.join("; ")
@@ -132,10 +133,10 @@ impl NewServer<'_> {
         match restored().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
             // When an operator has excluded servers, this server does not wait for the first one.
             Some(first) if first == *me || (self.restored.is_some() && !self.without.is_empty()) => {
-                return Next::Restore;
+                return NextStep::Restore;
             }
             Some(first) => {
-                return Next::Wait(format!(
+                return NextStep::Wait(format!(
                     "all servers have answered; waiting for {first} to restore the backup"
                 ));
             }
@@ -143,11 +144,11 @@ impl NewServer<'_> {
         }
         let first = answered().map(|(server, _)| *server).chain([*me]).min();
         if created().next().is_some() {
-            Next::Follow
+            NextStep::Follow
         } else if first == Some(*me) || !self.without.is_empty() {
-            Next::Create
+            NextStep::Create
         } else {
-            Next::Wait(
+            NextStep::Wait(
                 "all servers have answered; waiting for the first one to create the cluster".to_owned(),
             )
         }
@@ -164,7 +165,7 @@ pub(crate) struct Bootstrap {
     pub(crate) cluster: String,
     pub(crate) service: Service,
     /// Whether the settings explicitly select this service.
-    pub(crate) is_wanted: bool,
+    pub(crate) is_explicit: bool,
 }
 
 impl Bootstrap {
@@ -173,8 +174,8 @@ impl Bootstrap {
         let Bootstrap { book, disks, .. } = &self;
         let (me, mut rounds, mut told) = (book.me(), 0, String::new());
         while book.stage() == Stage::New {
-            let (answers, services) = self.ask().await;
-            let other = self.other_service(&answers, &services);
+            let (answers, services) = self.query_peers().await;
+            let other = self.service_mismatch(&answers, &services);
             if let Some(service) = other.as_ref().and_then(|(_, follow)| *follow) {
                 return book.restart_as(NextStart::Service(service));
             }
@@ -188,53 +189,53 @@ impl Bootstrap {
                 restored: Some(&*book.cluster).filter(|name| **name != self.cluster),
             };
             let next = match (new_server.decide(&answers), other) {
-                (Next::Wait(why), _) => Next::Wait(why),
-                (_, Some((why, _))) => Next::Wait(why),
+                (NextStep::Wait(why), _) => NextStep::Wait(why),
+                (_, Some((why, _))) => NextStep::Wait(why),
                 (next, _) => next,
             };
             match next {
-                Next::Wait(why) => {
+                NextStep::Wait(why) => {
                     // Servers started at the same time need a moment.
                     if rounds > ROUNDS_BEFORE_LOG && told != why {
                         tracing::info!("waiting: {why}");
                         told = why.clone();
                     }
-                    book.waits_for.replace(why);
+                    book.wait_reason.replace(why);
                 }
-                Next::Restore => return book.restart_as(NextStart::Restore),
-                Next::Join(server) => return book.restart_as(NextStart::Join(book.addresses_of(server))),
+                NextStep::Restore => return book.restart_as(NextStart::Restore),
+                NextStep::Join(server) => return book.restart_as(NextStart::Join(book.addresses_of(server))),
                 next => {
                     let known = answers.into_values().flatten().flat_map(|view| view.disks);
                     let written = disks.learn(me, known).and_then(|()| book.record_creation());
                     match written {
-                        Ok(()) if next == Next::Create => tracing::info!("created the cluster"),
+                        Ok(()) if next == NextStep::Create => tracing::info!("created the cluster"),
                         Ok(()) => tracing::info!("joined the new cluster"),
                         Err(why) => tracing::error!("cannot record that the cluster was created: {why}"),
                     }
                 }
             }
             rounds += 1;
-            let pause = INTERVALS[usize::from(rounds > ROUNDS)];
-            // Woken early when an operator excludes missing servers, or when a server of the cluster calls.
-            let _ = until(&*self.host, self.host.now() + pause, book.asked.notified()).await;
+            let pause = RETRY_INTERVALS[usize::from(rounds > FAST_ROUNDS)];
+            // Woken early when an operator excludes missing servers, or when a cluster member connects.
+            let _ = until(&*self.host, self.host.now() + pause, book.recheck.notified()).await;
         }
     }
 
     /// Checks whether another server runs a different service. Returns an explanation, and the service to adopt if this
     /// server should switch.
-    fn other_service(&self, answers: &Answers, services: &Services) -> Option<(String, Option<Service>)> {
+    fn service_mismatch(&self, answers: &Answers, services: &Services) -> Option<(String, Option<Service>)> {
         let is_created = |server: &Server| matches!(&answers[server], Ok(view) if view.created);
         if services.iter().any(|(server, service)| *service == self.service && is_created(server)) {
             // An existing cluster runs this server's service, so servers with a different one cannot join it.
             return None;
         }
-        // An existing cluster's service has priority. Otherwise the lab service has, because it was either selected
+        // An existing cluster's service takes priority. Otherwise the lab service does, because it was either selected
         // explicitly or is the only one that the server supports.
         let (server, other) = services
             .iter()
             .filter(|(_, service)| **service != self.service)
             .max_by_key(|(server, service)| (is_created(server), **service == Service::Lab))?;
-        let follow = !self.is_wanted && (is_created(server) || *other == Service::Lab);
+        let follow = !self.is_explicit && (is_created(server) || *other == Service::Lab);
         let why = format!(
             "{server} runs the service `{other}`, but this server runs `{}`; use the same version and the \
              same `--service` on all servers",
@@ -244,10 +245,10 @@ impl Bootstrap {
     }
 
     /// Queries all other servers in the list.
-    async fn ask(&self) -> (Answers, Services) {
+    async fn query_peers(&self) -> (Answers, Services) {
         let others = self.book.initial_members.iter().filter(|server| **server != self.book.me());
         let answers = others.map(|server| async move {
-            let asked = self.peers[server].about();
+            let asked = self.peers[server].cluster_info();
             let late = || Err("no response in time".to_owned());
             (
                 *server,
@@ -266,23 +267,22 @@ pub(crate) async fn create_without(
     host: &dyn Host,
     book: &AddressBook,
     without: BTreeSet<Server>,
-) -> Result<(), Refused> {
-    // With a restored backup, one server creates the cluster and restarts for that, so the client sends this request
-    // twice.
-    let is_done =
-        book.cluster.contains(FROM) && !book.initial_members.iter().any(|member| without.contains(member));
+) -> Result<(), NodeError> {
+    // With a restored backup, one server has to restart to create the cluster, so the client sends this request twice.
+    let is_done = book.cluster.contains(NAME_SEPARATOR)
+        && !book.initial_members.iter().any(|member| without.contains(member));
     if book.stage() != Stage::New && is_done {
         return Ok(());
     }
     if book.stage() != Stage::New {
-        return Err(Refused::Invalid(format!(
+        return Err(NodeError::Invalid(format!(
             "{} already belongs to a cluster; nothing was changed",
             book.me()
         )));
     }
     let left = book.initial_members.iter().filter(|server| !without.contains(server)).count();
     if without.contains(&book.me()) || left * 2 <= book.initial_members.len() {
-        return Err(Refused::Invalid(format!(
+        return Err(NodeError::Invalid(format!(
             "a cluster of {} servers needs at least {} to be created; if fewer are left, start them with a \
              shorter list in `cluster.nodes`",
             book.initial_members.len(),
@@ -290,12 +290,12 @@ pub(crate) async fn create_without(
         )));
     }
     book.without.replace(without);
-    book.asked.notify_one();
+    book.recheck.notify_one();
     let mut stage = book.watch();
     let created = stage.wait_for(|stage| *stage != Stage::New);
     let created = until(host, host.now() + 3 * RESPONSE_TIMEOUT, created).await.is_some();
     book.without.take();
-    if created { Ok(()) } else { Err(Refused::Invalid(book.waits_for.borrow().clone())) }
+    if created { Ok(()) } else { Err(NodeError::Invalid(book.wait_reason.borrow().clone())) }
 }
 
 #[cfg(test)]
@@ -317,8 +317,8 @@ mod tests {
         })
     }
 
-    /// Returns the next step of server `me`, with disk ID 7, after these responses.
-    fn decide(me: u8, without: &[u8], answers: [Result<ClusterView, String>; 2]) -> Next {
+    /// Returns the next step for server `me`, whose disk ID is 7, given these responses.
+    fn decide(me: u8, without: &[u8], answers: [Result<ClusterView, String>; 2]) -> NextStep {
         decide_restored(me, without, None, answers)
     }
 
@@ -327,7 +327,7 @@ mod tests {
         without: &[u8],
         restored: Option<&str>,
         answers: [Result<ClusterView, String>; 2],
-    ) -> Next {
+    ) -> NextStep {
         let without = without.iter().copied().map(Server).collect();
         let others = LIST.into_iter().filter(|server| server.0 != me);
         let new_server =
@@ -339,13 +339,13 @@ mod tests {
         view(false, &LIST, &[])
     }
 
-    fn assert_waits_for(next: Next, words: &str) {
-        assert!(matches!(&next, Next::Wait(why) if why.contains(words)), "{next:?}");
+    fn assert_waits_for(next: NextStep, words: &str) {
+        assert!(matches!(&next, NextStep::Wait(why) if why.contains(words)), "{next:?}");
     }
 
     #[test]
     fn the_first_server_creates_the_cluster_once_all_have_answered() {
-        assert_eq!(decide(1, &[], [new(), new()]), Next::Create);
+        assert_eq!(decide(1, &[], [new(), new()]), NextStep::Create);
         assert_waits_for(decide(2, &[], [new(), new()]), "the first one");
         assert_waits_for(decide(1, &[], [new(), Err("away".to_owned())]), "Missing: s3: away");
         assert_waits_for(decide(1, &[], [new(), view(false, &LIST[..2], &[])]), "s3 has a different list");
@@ -354,7 +354,7 @@ mod tests {
     #[test]
     fn missing_servers_must_be_excluded_by_name() {
         let away = || Err("away".to_owned());
-        assert_eq!(decide(2, &[1], [away(), new()]), Next::Create);
+        assert_eq!(decide(2, &[1], [away(), new()]), NextStep::Create);
         assert_waits_for(decide(2, &[3], [away(), new()]), "Missing: s1");
         // A server that answers and has data counts, even if it was excluded.
         assert_waits_for(decide(2, &[1], [view(true, &LIST, &[(2, 6)]), new()]), "lost its data");
@@ -363,11 +363,11 @@ mod tests {
     #[test]
     fn an_existing_cluster_accepts_only_its_initial_disks() {
         let created = |disks| view(true, &LIST, disks);
-        assert_eq!(decide(3, &[], [created(&[(3, 7)]), Err("away".to_owned())]), Next::Follow);
+        assert_eq!(decide(3, &[], [created(&[(3, 7)]), Err("away".to_owned())]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created(&[(3, 6)]), new()]), "lost its data");
         assert_waits_for(decide(3, &[], [created(&[]), created(&[(3, 6)])]), "lost its data");
-        // No server has met it. That is conclusive only if all of them have answered.
-        assert_eq!(decide(3, &[], [created(&[]), created(&[])]), Next::Follow);
+        // No server has seen this one before. That is conclusive only if all of them have answered.
+        assert_eq!(decide(3, &[], [created(&[]), created(&[])]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created(&[]), Err("away".to_owned())]), "Missing: s2");
     }
 
@@ -378,16 +378,16 @@ mod tests {
         };
         let (a, b) = ("kv, restored from backup a", "kv, restored from backup b");
         let same = || called(a, new());
-        assert_eq!(decide_restored(1, &[], Some(a), [same(), same()]), Next::Restore);
+        assert_eq!(decide_restored(1, &[], Some(a), [same(), same()]), NextStep::Restore);
         assert_waits_for(decide_restored(2, &[], Some(a), [same(), same()]), "for s1 to restore the backup");
         assert_waits_for(decide_restored(1, &[], Some(a), [same(), Err("away".to_owned())]), "Missing: s3");
         assert_waits_for(decide_restored(1, &[], Some(b), [same(), new()]), "s2 has different data");
         // A server without the backup does not create the cluster.
         assert_waits_for(decide(1, &[], [same(), new()]), "for s2 to restore the backup");
-        assert_eq!(decide_restored(2, &[], Some(a), [new(), new()]), Next::Restore);
+        assert_eq!(decide_restored(2, &[], Some(a), [new(), new()]), NextStep::Restore);
         let created = || called(&format!("{a} on s1 (1f)"), view(true, &LIST[..1], &[]));
-        assert_eq!(decide_restored(2, &[], Some(a), [created(), new()]), Next::Join(Server(1)));
-        assert_eq!(decide(3, &[], [created(), new()]), Next::Join(Server(1)));
+        assert_eq!(decide_restored(2, &[], Some(a), [created(), new()]), NextStep::Join(Server(1)));
+        assert_eq!(decide(3, &[], [created(), new()]), NextStep::Join(Server(1)));
         assert_waits_for(decide_restored(2, &[], Some(b), [created(), new()]), "s1 has different data");
         assert_waits_for(
             decide_restored(2, &[], Some(a), [view(true, &LIST, &[]), new()]),

@@ -1,4 +1,4 @@
-//! The last membership change on this leader, stored so that repeated requests find it.
+//! The last membership change on this leader, kept so that retried requests can find it.
 
 use raft::core::{ChangeError, Server};
 use std::cell::RefCell;

@@ -1,9 +1,9 @@
 //! Health checks of a server, for `kv status`, `/readyz` and alerts.
 
 use crate::address_book::Stage;
-use crate::cluster_files::names;
+use crate::cluster_files::format_servers;
 use crate::peers::JUST_STARTED;
-use crate::service::{NodeService, Parts};
+use crate::service::{Components, NodeService};
 use bytesize::ByteSize;
 use kv_cluster::protocol::Check;
 use kvclient::remote::Handlers;
@@ -11,17 +11,17 @@ use raft::core::{Role, Server};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-/// How long a follower may go without all confirmed entries before it counts as lagging.
+/// How long a follower can be missing committed entries before it counts as lagging.
 const MAX_LAG_TIME: Duration = Duration::from_secs(10);
 /// The interval between checks, and the number of consecutive failures after which a problem is logged.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const FAILED_CHECKS: u32 = 5;
+const FAILURES_BEFORE_LOG: u32 = 5;
 /// How long a server may be silent before it counts as missing, in milliseconds.
-const SILENT_MS: u64 = 2_000;
-/// The number of days before a certificate's expiry from which a warning is shown.
+const MAX_SILENCE_MS: u64 = 2_000;
+/// How many days before a certificate expires to start warning.
 const CERTIFICATE_WARNING_DAYS: u64 = 14;
 /// A day in seconds.
-const DAY: u64 = 24 * 3600;
+const SECONDS_PER_DAY: u64 = 24 * 3600;
 
 impl NodeService {
     pub(crate) fn list_checks(&self) -> Vec<Check> {
@@ -33,7 +33,7 @@ impl NodeService {
             check("log", self.lag_problem()),
             check("disk", self.disk_problem()),
         ];
-        checks.extend(self.certificate());
+        checks.extend(self.check_certificate());
         checks
     }
 
@@ -49,7 +49,7 @@ impl NodeService {
             for (name, problem) in now {
                 let failures = since.entry(name).or_insert(0);
                 *failures += 1;
-                if *failures == FAILED_CHECKS {
+                if *failures == FAILURES_BEFORE_LOG {
                     tracing::warn!("{problem}");
                 }
             }
@@ -59,7 +59,7 @@ impl NodeService {
     fn membership_problem(&self) -> Option<String> {
         let book = &self.0.book;
         match book.stage() {
-            Stage::New => Some(book.waits_for.borrow().clone()),
+            Stage::New => Some(book.wait_reason.borrow().clone()),
             Stage::Joining => Some("the cluster has not made this server a voter yet".to_owned()),
             Stage::Checking | Stage::Returning => Some(JUST_STARTED.to_owned()),
             Stage::Excluded => Some(book.excluded.borrow().clone()),
@@ -74,14 +74,14 @@ impl NodeService {
 
     /// Returns why there is no leader, as far as this server can tell.
     fn leader_problem(&self) -> Option<String> {
-        let Parts { settings, server, refusals, book, .. } = &*self.0;
+        let Components { settings, server, refusals, book, .. } = &*self.0;
         let raft = server.raft();
         // A server that is not a member yet does not need a leader.
         if raft.state().leader_id.is_some() || book.stage() != Stage::Member {
             return None;
         }
         let (members, refusals) = (raft.members(), refusals.borrow());
-        let lately = |voter: &Server| self.heard_ms(*voter).is_some_and(|ms| ms <= SILENT_MS);
+        let lately = |voter: &Server| self.last_contact_ms(*voter).is_some_and(|ms| ms <= MAX_SILENCE_MS);
         let others = members.voters().iter().filter(|voter| **voter != settings.me);
         let missed: Vec<Server> =
             others.copied().filter(|other| refusals.contains_key(other) || !lately(other)).collect();
@@ -94,14 +94,14 @@ impl NodeService {
                 ". There is no quorum without {}. Start the missing servers with the data directories that \
                  they last used. If those are lost for good, `kvserver recover` creates a new cluster from \
                  this server's data, and `kv --consistency stale export` exports its keys",
-                names(&missed)
+                format_servers(&missed)
             );
         }
         Some(why)
     }
 
     fn lag_problem(&self) -> Option<String> {
-        let Parts { server, started, host, .. } = &*self.0;
+        let Components { server, started, host, .. } = &*self.0;
         let state = server.raft().state();
         if state.leader_id.is_none() || state.role == Role::Leader {
             return None;
@@ -109,13 +109,13 @@ impl NodeService {
         if !Handlers::status(server).ready() {
             return Some("this server has not caught up since it started".to_owned());
         }
-        let since = server.meter.fresh.get().map_or(host.now() - *started, |at| at.elapsed());
+        let since = server.meter.caught_up_at.get().map_or(host.now() - *started, |at| at.elapsed());
         (since > MAX_LAG_TIME)
-            .then(|| format!("this server has been missing confirmed entries for {} s", since.as_secs()))
+            .then(|| format!("this server has been missing committed entries for {} s", since.as_secs()))
     }
 
     fn disk_problem(&self) -> Option<String> {
-        let Parts { wal, settings, .. } = &*self.0;
+        let Components { wal, settings, .. } = &*self.0;
         wal.space().low.then(|| {
             format!(
                 "the disk is nearly full: {} will accept writes again once another {} is free. Delete keys \
@@ -127,8 +127,8 @@ impl NodeService {
     }
 
     /// Warns before a certificate expires, because other servers then refuse new connections.
-    fn certificate(&self) -> Option<Check> {
-        let ends = self.0.tls.as_ref()?.ends();
+    fn check_certificate(&self) -> Option<Check> {
+        let ends = self.0.tls.as_ref()?.expiry();
         let (what, end) = if ends.authority < ends.certificate {
             ("the certificate of the cluster's CA", ends.authority)
         } else {
@@ -138,7 +138,7 @@ impl NodeService {
         let problem = if left.is_zero() {
             Some(format!("{what} has expired, so no new connections are possible; replace it"))
         } else {
-            let days = left.as_secs() / DAY;
+            let days = left.as_secs() / SECONDS_PER_DAY;
             (days < CERTIFICATE_WARNING_DAYS)
                 .then(|| format!("{what} expires in {days} days; replace it before then"))
         };

@@ -7,17 +7,17 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// An operation that creates a cluster in a data directory. While its mark file exists, the data is incomplete and no
-/// server may run with it.
+/// An operation that creates a cluster in a data directory. While its marker file exists, the data is incomplete and no
+/// server may use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mark {
+pub(crate) enum Marker {
     Restoring,
     Recovering,
 }
 
-impl Mark {
+impl Marker {
     fn file(self, folder: &Path) -> PathBuf {
-        folder.join(if self == Mark::Restoring { "restoring" } else { "recovering" })
+        folder.join(if self == Marker::Restoring { "restoring" } else { "recovering" })
     }
 
     pub(crate) fn set(self, folder: &Path) -> io::Result<()> {
@@ -32,27 +32,27 @@ impl Mark {
         self.file(folder).exists()
     }
 
-    /// Returns what to do if the operation was interrupted.
+    /// Returns the recovery instructions for an interrupted operation.
     pub(crate) fn advice(self) -> &'static str {
         match self {
-            Mark::Restoring => {
+            Marker::Restoring => {
                 "a backup was only partly restored here. Empty the data directory and restore the backup \
                  again"
             }
-            Mark::Recovering => "`kvserver recover` was interrupted here; run it again",
+            Marker::Recovering => "`kvserver recover` was interrupted here; run it again",
         }
     }
 }
 
-/// The file that states why the data is outdated.
-pub(crate) const OUTDATED: &str = "outdated";
+/// The file that records why the data is outdated.
+pub(crate) const OUTDATED_FILE: &str = "outdated";
 
-/// The file with the initial members.
+/// The file that lists the initial members.
 fn members_file(folder: &Path) -> PathBuf {
     folder.join("members")
 }
 
-/// The file with the name of a recovered cluster among its servers.
+/// The file that stores the internal name of a recovered cluster.
 pub(crate) fn name_file(folder: &Path) -> PathBuf {
     folder.join("recovered")
 }
@@ -63,10 +63,10 @@ pub(crate) fn read_cluster(folder: &Path) -> io::Result<Option<(Vec<Server>, Ser
     read_marked_cluster(folder, None)
 }
 
-/// Refuses a data directory if the snapshot from which its cluster was created is missing. Such a cluster comes from a
-/// backup or from another cluster's data. Earlier versions left a log entry before the snapshot, which could hide the
-/// loss of a damaged one.
-pub(crate) fn expect_snapshot(folder: &Path, me: Server) -> io::Result<()> {
+/// Rejects a data directory if the snapshot from which its cluster was created is missing. This applies to clusters
+/// created from a backup or from another cluster's data. Earlier versions left a log entry before the snapshot, which
+/// could hide the loss of a damaged snapshot.
+pub(crate) fn require_snapshot(folder: &Path, me: Server) -> io::Result<()> {
     match read_cluster(folder)? {
         Some((initial_members, _)) if initial_members == [me] && name_file(folder).exists() => {
             Err(io::Error::other(
@@ -78,12 +78,12 @@ pub(crate) fn expect_snapshot(folder: &Path, me: Server) -> io::Result<()> {
     }
 }
 
-/// Like [`read_cluster`], for the operation that this mark belongs to.
+/// Like [`read_cluster`], for use by the operation that set this marker.
 pub(crate) fn read_marked_cluster(
     folder: &Path,
-    goes_on: Option<Mark>,
+    goes_on: Option<Marker>,
 ) -> io::Result<Option<(Vec<Server>, Service)>> {
-    let marks = [Mark::Restoring, Mark::Recovering].into_iter().filter(|mark| Some(*mark) != goes_on);
+    let marks = [Marker::Restoring, Marker::Recovering].into_iter().filter(|mark| Some(*mark) != goes_on);
     if let Some(mark) = marks.into_iter().find(|mark| mark.is_set(folder)) {
         return Err(io::Error::other(mark.advice()));
     }
@@ -96,11 +96,10 @@ pub(crate) fn read_marked_cluster(
     Ok(Some((names.collect::<Result<_, _>>()?, service.parse().map_err(|_| bad())?)))
 }
 
-/// Stores the initial members of a cluster, its service, and its name among its servers if that differs from the
-/// settings.
+/// Stores a cluster's initial members, its service, and its internal name if that differs from the configured one.
 ///
-/// The lab service is not stored, so that earlier versions can continue with the data. They refuse the data directory
-/// of a store, which they could not read, and print the line with the explanation.
+/// The lab service is not recorded, so that earlier versions can keep using the data. Those versions cannot read a
+/// store's data directory, so they reject it and print the line that explains why.
 pub(crate) fn write_cluster(
     folder: &Path,
     initial_members: &[Server],
@@ -116,12 +115,12 @@ pub(crate) fn write_cluster(
             format!("{service} (earlier versions of this program cannot go on with this folder)\n")
         }
     };
-    write(&members_file(folder), &format!("{}\n{service}", names(initial_members)))
+    write(&members_file(folder), &format!("{}\n{service}", format_servers(initial_members)))
 }
 
 /// Removes all information about the previous cluster from a data directory.
 pub(crate) fn clear(folder: &Path) -> io::Result<()> {
-    for name in ["places", "disks", "origin", OUTDATED] {
+    for name in ["places", "disks", "origin", OUTDATED_FILE] {
         match fs::remove_file(folder.join(name)) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -131,6 +130,6 @@ pub(crate) fn clear(folder: &Path) -> io::Result<()> {
 }
 
 /// Formats a list of servers for messages.
-pub(crate) fn names<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
+pub(crate) fn format_servers<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
     servers.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -1,12 +1,12 @@
 //! Determines which commands all members of the cluster can decode.
 //!
-//! Invariant: a command that is new in this version is added to the log only when no member runs an earlier version,
-//! which would stop at it.
+//! Invariant: a command introduced in this version is appended to the log only when no member runs an earlier version,
+//! which would halt on that entry.
 
-use crate::cluster_files::names;
+use crate::cluster_files::format_servers;
 use crate::service::NodeService;
 use futures::future::join_all;
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kv_store::Command;
 use labrpc::context;
 use raft::core::Server;
@@ -17,8 +17,8 @@ use tokio::time::timeout;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl NodeService {
-    /// Refuses a command if a member may not support it.
-    pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), Refused> {
+    /// Rejects a command if any member might not support it.
+    pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
         let needs = command.needs();
         if needs <= Command::KINDS_IN_FIRST_VERSION {
             return Ok(());
@@ -38,10 +38,10 @@ impl NodeService {
         if unknown.is_empty() {
             return Ok(());
         }
-        Err(Refused::Invalid(format!(
-            "this request requires all servers to run this version. Start or upgrade the servers that do \
-             not answer or run an earlier version ({}), and retry",
-            names(&unknown)
+        Err(NodeError::Invalid(format!(
+            "this request requires all servers to run this version. Start or upgrade the servers that are not \
+             responding or are running an earlier version ({}), and retry",
+            format_servers(&unknown)
         )))
     }
 }

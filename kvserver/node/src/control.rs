@@ -1,15 +1,15 @@
-//! Requests about the cluster itself, which servers also exchange before they belong to one: whether it has been
+//! Requests about the cluster itself, which servers can exchange even before they belong to one: whether it has been
 //! created, and which servers are about to stop.
 //!
-//! Decision: a separate purpose in the handshake. Rejected: more calls in [`PeerRpc`](crate::peer_rpc::PeerRpc); a
-//! server of an earlier version closes the connection at an unknown call, and all other requests in progress on it
-//! would be lost.
+//! Decision: a separate purpose in the handshake. Rejected: adding calls to [`PeerRpc`](crate::peer_rpc::PeerRpc),
+//! because an older server closes the connection on an unknown call, and all other in-flight requests on it would be
+//! lost.
 
 use crate::disk_history::{DiskHistory, DiskIdentity, Refusal};
 use crate::service_choice::Service;
+use kv_cluster::describe_rpc_error;
 use kv_cluster::handshake::ServerIdentity;
 use kv_cluster::protocol::NodeStatus;
-use kv_cluster::reason;
 use labrpc::tcp::Unreachable;
 use labrpc::{End, context};
 use raft::core::{Index, Server};
@@ -27,15 +27,15 @@ pub(crate) struct ClusterView {
     pub(crate) initial_members: Vec<Server>,
     /// The addresses of servers.
     pub(crate) places: BTreeMap<Server, String>,
-    /// The disk identity of each server that it has met, and its own.
+    /// The disk identity of this server and of every server that it has seen.
     pub(crate) disks: BTreeMap<Server, DiskIdentity>,
-    /// The cluster's name among its servers.
+    /// The cluster name that the servers use internally.
     pub(crate) cluster: String,
 }
 
 impl From<NodeStatus> for ClusterView {
-    /// Converts the status of a server of an earlier version. Such a server does not report which disks it knows, but
-    /// refuses servers whose disk has changed.
+    /// Converts the status of an older server. Such a server does not report which disks it knows, but refuses servers
+    /// whose disk has changed.
     fn from(status: NodeStatus) -> ClusterView {
         ClusterView {
             created: true,
@@ -61,8 +61,8 @@ pub(crate) type ControlClient = ControlRpcClient<End<ControlRpcRequest, ControlR
 /// may lead to several servers.
 ///
 /// # Errors
-/// Returns an error if any of the requests fails. The caller must not draw conclusions then.
-pub(crate) async fn about(
+/// Returns an error if any of the requests fails, in which case the caller must not assume anything about the server.
+pub(crate) async fn query_server(
     control: impl Fn() -> ControlClient,
     status: impl AsyncFn() -> Result<NodeStatus, String>,
 ) -> Result<(ClusterView, Service), String> {
@@ -72,30 +72,30 @@ pub(crate) async fn about(
         match (control.view(context()).await, earlier) {
             (Ok(view), _) => {
                 let service = control.service(context()).await;
-                return service.map(|service| (view, service)).map_err(|why| reason(&why));
+                return service.map(|service| (view, service)).map_err(|why| describe_rpc_error(&why));
             }
-            // Servers of earlier versions close the connection at this request, but answer others. A server that is
-            // stopping closes it as well, but does not answer the next request.
+            // Older servers close the connection on this request but answer others. A server that is shutting down also
+            // closes it, but does not answer the next request.
             (Err(why), None) if was_closed(&why) => earlier = Some(ClusterView::from(status().await?)),
             (Err(why), Some(view)) if was_closed(&why) => return Ok((view, Service::Lab)),
-            (Err(why), _) => return Err(reason(&why)),
+            (Err(why), _) => return Err(describe_rpc_error(&why)),
         }
     }
 }
 
-/// The calls.
+/// The control RPCs.
 #[tarpc::service]
 pub(crate) trait ControlRpc {
     /// Returns what this server knows about its cluster.
     async fn view() -> ClusterView;
-    /// Records that a server may be stopped within this time; 0 ms revokes that. Returns the other servers that may be
-    /// stopped.
+    /// Records that a server has permission to stop within `within_ms`; 0 revokes the permission. Returns the other
+    /// servers that have permission to stop.
     async fn stops(server: Server, within_ms: u64) -> BTreeSet<Server>;
     /// Returns the service that this server runs.
     async fn service() -> Service;
     /// Returns why this server cannot migrate from the lab service to the store, if it cannot.
     async fn cannot_migrate() -> Option<String>;
-    /// Asks whether a restarted server with data may return to the cluster. Nothing is stored.
+    /// Asks whether a restarted server with existing data may rejoin the cluster. Nothing is stored.
     async fn may_return(server: Server, identity: ServerIdentity, past: DiskHistory) -> Result<(), Refusal>;
     /// Reports that a server's log is committed, and durable on that server, up to this entry.
     async fn confirmed(server: Server, identity: DiskIdentity, index: Index);

@@ -5,7 +5,7 @@ use crate::control::{ClusterView, ControlRpc};
 use crate::disk_history::{DiskHistory, DiskIdentity, Refusal};
 use crate::migration::migration_obstacle;
 use crate::returning::RESPONSE_TIMEOUT;
-use crate::service::{NodeService, Parts};
+use crate::service::{Components, NodeService};
 use crate::service_choice::Service;
 use kv_cluster::handshake::ServerIdentity;
 use raft::core::{Index, Server};
@@ -15,9 +15,9 @@ use tarpc::context::Context;
 
 impl ControlRpc for NodeService {
     async fn view(self, _: Context) -> ClusterView {
-        let Parts { book, disks, server, .. } = &*self.0;
+        let Components { book, disks, server, .. } = &*self.0;
         let members = server.raft().members().all();
-        let places = book.places().into_iter().filter(|(server, _)| members.contains(server));
+        let places = book.entries().into_iter().filter(|(server, _)| members.contains(server));
         ClusterView {
             created: !matches!(book.stage(), Stage::New | Stage::Joining),
             initial_members: book.initial_members.clone(),
@@ -28,7 +28,7 @@ impl ControlRpc for NodeService {
     }
 
     async fn stops(self, _: Context, server: Server, within_ms: u64) -> BTreeSet<Server> {
-        self.0.permits.note(server, Duration::from_millis(within_ms), &self.0.disks)
+        self.0.permits.record(server, Duration::from_millis(within_ms), &self.0.disks)
     }
 
     async fn service(self, _: Context) -> Service {

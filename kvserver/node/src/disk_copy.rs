@@ -1,7 +1,7 @@
-//! Reads of the data on disk, for a server that has had no leader since its start: everything that its disk knows to be
-//! confirmed.
+//! Serves reads from disk on a server that has had no leader since it started. They see every entry that the disk
+//! records as committed.
 //!
-//! Raft executes the end of the log only when a leader sends its commit index. If a majority is lost, there will be no
+//! Raft applies the tail of the log only after a leader sends its commit index. If a majority is lost, there will be no
 //! leader, but the last copy of the keys must remain readable.
 
 use crate::disk_machine::DiskMachine;
@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-/// The machine read from the disk, once it has been requested.
+/// The state machine loaded from disk, cached on first use.
 #[derive(Default)]
 pub(crate) struct DiskCopy(RefCell<Option<Rc<(DiskMachine, Index)>>>);
 
@@ -25,15 +25,15 @@ impl DiskCopy {
         let reading = tokio::task::spawn_blocking(move || {
             let saved = disk.read().map_err(io::Error::other)?;
             let index = saved.log.last_index();
-            Ok((crate::disk_machine::machine(&saved, index, &snapshots)?, index))
+            Ok((crate::disk_machine::rebuild_machine(&saved, index, &snapshots)?, index))
         });
         let read = Rc::new(reading.await.unwrap_or_else(|why| Err(io::Error::other(why)))?);
         self.0.replace(Some(read.clone()));
         Ok(read)
     }
 
-    /// Drops the copy. With a leader, the machine itself has all the data.
-    pub(crate) fn forget(&self) {
+    /// Drops the copy. Once there is a leader, the live state machine has all the data.
+    pub(crate) fn clear(&self) {
         self.0.take();
     }
 }

@@ -1,13 +1,13 @@
-//! Determines whether a restarted server still has everything that it had confirmed to another one.
+//! Determines whether a restarted server still has everything that it acknowledged to other servers.
 //!
-//! A disk that was wiped, or reset to an older state, has lost votes and entries. If its server took part in the
-//! cluster, committed entries could be lost. If a disk is cloned, both copies may start. So each server stores the last
-//! accepted start of every other one, and how far that server's log was committed and durable. A restarted server must
-//! be a continuation of that state.
+//! A disk that was wiped or rolled back has lost votes and entries. If its server participated in the cluster,
+//! committed entries could be lost. If a disk is cloned, both copies might start. Each server therefore stores the last
+//! accepted start of every peer, and how far that peer's log was committed and durable. A restarted server must
+//! continue from that state.
 //!
-//! The restarted server first asks all others whether it may return, and only then has them record its start. One case
-//! cannot be detected: a clone that, together with all servers that it can reach, is cut off from its running original.
-//! To these servers, the original appears to be gone.
+//! The restarted server first asks all peers whether it may rejoin, and only then has them record its start. One case
+//! cannot be detected: a clone that, along with every server it can reach, is cut off from the running original. To
+//! those servers, the original appears to be gone.
 //!
 //! This module does no I/O.
 
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskIdentity {
     pub(crate) disk: u64,
-    /// The number of the server's starts from this disk.
+    /// How many times the server has started from this disk.
     pub(crate) start: u32,
     /// A random number chosen at that start.
     pub(crate) drawn: u64,
@@ -31,30 +31,30 @@ impl From<&ServerIdentity> for DiskIdentity {
     }
 }
 
-/// The past of a server's disk, as reported by the server. Earlier versions do not report it.
+/// The history of a server's disk, as reported by that server. Earlier versions do not report it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskHistory {
-    /// False while the server asks whether it may return, and after it has been excluded. Others then do not record
-    /// this start, and it does not block another one.
+    /// False while the server is asking whether it may rejoin, and after it has been excluded. In that case peers do
+    /// not record this start, and it does not block another start.
     pub(crate) takes_part: bool,
     /// Earlier starts with their random numbers.
     pub(crate) starts: Vec<(u32, u64)>,
-    /// The index of the last log entry at the start.
+    /// The index of the last log entry at startup.
     pub(crate) last: Index,
 }
 
-/// What a server stores about another one.
+/// What a server stores about a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KnownServer {
     /// The last accepted start.
     pub(crate) identity: DiskIdentity,
-    /// The address where it answered.
+    /// The address at which it was reached.
     pub(crate) address: Option<String>,
     /// The index up to which its log was committed and durable.
     pub(crate) confirmed: Index,
 }
 
-/// The result for a server that may take part.
+/// The result of the comparison for a server that may participate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartStatus {
     /// It has not restarted.
@@ -63,7 +63,7 @@ pub(crate) enum StartStatus {
     Restarted,
 }
 
-/// Why a server must not take part.
+/// Why a server must not participate in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Conflict {
     /// Its disk was wiped or replaced.
@@ -71,9 +71,9 @@ pub(crate) enum Conflict {
     /// A later start has already been accepted.
     EarlierStart,
     /// The disk was copied, and another copy has been accepted since then.
-    OtherPast,
-    /// Its log ends before an entry that it had confirmed.
-    Forgotten { last: Index, confirmed: Index },
+    Diverged,
+    /// Its log ends before an entry that it has acknowledged.
+    LostEntries { last: Index, confirmed: Index },
 }
 
 /// What a refused server should do. Sent after the reason in the handshake.
@@ -84,9 +84,9 @@ pub(crate) enum RefusalAction {
     None,
     /// Ask again later: the other server cannot decide yet.
     AskAgain,
-    /// Stop taking part: another server runs with the same data.
+    /// Stop participating: another server is running with the same data.
     Duplicate,
-    /// Stop taking part: it has lost data that it had confirmed.
+    /// Stop participating: the server has lost data that it acknowledged.
     Outdated,
 }
 
@@ -107,26 +107,26 @@ impl From<String> for Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProbeResult {
     /// The server is not running there.
-    Gone,
+    NotRunning,
     /// A process accepts connections but does not answer. It may be paused.
-    Silent,
-    /// This start of the server is running there and takes part.
-    Runs(DiskIdentity),
+    Unresponsive,
+    /// This incarnation of the server is running there and participating.
+    Running(DiskIdentity),
 }
 
 impl ProbeResult {
-    /// Returns the consequence for a server that has restarted.
-    pub(crate) fn consequence(self, new: DiskIdentity) -> RefusalAction {
+    /// Returns the action that the restarted server `new` must take, given this result.
+    pub(crate) fn action_for(self, new: DiskIdentity) -> RefusalAction {
         match self {
-            ProbeResult::Runs(other) if other.disk == new.disk && other != new => RefusalAction::Duplicate,
-            ProbeResult::Silent => RefusalAction::AskAgain,
-            ProbeResult::Runs(_) | ProbeResult::Gone => RefusalAction::None,
+            ProbeResult::Running(other) if other.disk == new.disk && other != new => RefusalAction::Duplicate,
+            ProbeResult::Unresponsive => RefusalAction::AskAgain,
+            ProbeResult::Running(_) | ProbeResult::NotRunning => RefusalAction::None,
         }
     }
 }
 
 impl KnownServer {
-    /// Compares a server with the stored information about it.
+    /// Compares a server's current identity and history with this record.
     pub(crate) fn compare(
         &self,
         now: DiskIdentity,
@@ -144,10 +144,10 @@ impl KnownServer {
         }
         let Some(past) = past else { return Ok(StartStatus::Restarted) };
         if past.starts.iter().any(|(start, drawn)| *start == before.start && *drawn != before.drawn) {
-            return Err(Conflict::OtherPast);
+            return Err(Conflict::Diverged);
         }
         if past.last < self.confirmed {
-            return Err(Conflict::Forgotten { last: past.last, confirmed: self.confirmed });
+            return Err(Conflict::LostEntries { last: past.last, confirmed: self.confirmed });
         }
         Ok(StartStatus::Restarted)
     }

@@ -1,8 +1,9 @@
 //! The state machine of either service, read from disk.
 //!
-//! The log determines the service: the store starts at the migration entry, or at the first entry of a new cluster.
+//! The log determines the service: the store takes effect at the migration entry, or at the first entry of a new
+//! cluster.
 
-use crate::text::Text;
+use crate::text::DataView;
 use kv_service::{
     Log, LogEntry, StoreMachine, is_replica_entry, is_store_snapshot, migration_entry, read_migration_entry,
 };
@@ -14,7 +15,7 @@ use raft::core::{Index, Saved};
 use raft_wal::{Descriptor, Snapshots};
 use std::io::{self, BufRead, BufReader, Write};
 
-/// The revision of migrated data, unless the cluster was created from another one's data.
+/// The revision of migrated data, unless the cluster was created from another cluster's data.
 pub(crate) const FIRST_REVISION: Revision = 2;
 
 /// The state machine of either service, read from disk.
@@ -29,7 +30,7 @@ pub(crate) enum DiskMachine {
 pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
     let revision = read_migration_entry(entry).expect("the first entry of the store is the migration entry");
     let earlier = kvserver::save(&machine);
-    // Drop the machine early, because the data already exists twice.
+    // Drop the old machine early, because there are already two copies of the data in memory.
     drop(machine);
     // Before it proposed the migration entry, the leader checked that all members can migrate.
     StoreMachine::migrate(&earlier, revision).expect("the machine has the released format")
@@ -43,7 +44,7 @@ impl DiskMachine {
             return Ok(DiskMachine::Lab(kvserver::load(&snapshots.read(descriptor)?)));
         }
         let log = kv_service::load(from)?;
-        // If the log contained only internal entries of Raft, either service can continue it.
+        // If the log contained only Raft's internal entries, either service can continue from it.
         Ok(if log.is_new() { DiskMachine::New } else { DiskMachine::Store(Box::new(log)) })
     }
 
@@ -57,7 +58,7 @@ impl DiskMachine {
     }
 
     /// Assigns the log to the lab service if no command has been executed yet.
-    pub(crate) fn begin_lab(&mut self) {
+    pub(crate) fn default_to_lab(&mut self) {
         if let DiskMachine::New = self {
             *self = DiskMachine::Lab(Machine::default());
         }
@@ -68,7 +69,7 @@ impl DiskMachine {
         match self {
             DiskMachine::New => Box::default(),
             DiskMachine::Store(log) => log,
-            DiskMachine::Lab(machine) => store_of(migrate(machine, &migration_entry(FIRST_REVISION))),
+            DiskMachine::Lab(machine) => new_store_log(migrate(machine, &migration_entry(FIRST_REVISION))),
         }
     }
 
@@ -77,9 +78,9 @@ impl DiskMachine {
             DiskMachine::New if is_replica_entry(entry.bytes) => *self = DiskMachine::Store(Box::default()),
             DiskMachine::Lab(machine) if is_replica_entry(entry.bytes) => {
                 let machine = std::mem::take(machine);
-                *self = DiskMachine::Store(store_of(migrate(machine, entry.bytes)));
+                *self = DiskMachine::Store(new_store_log(migrate(machine, entry.bytes)));
             }
-            _ => self.begin_lab(),
+            _ => self.default_to_lab(),
         }
         match self {
             DiskMachine::New => {}
@@ -88,7 +89,7 @@ impl DiskMachine {
         }
     }
 
-    pub(crate) fn text(&self) -> &dyn Text {
+    pub(crate) fn view(&self) -> &dyn DataView {
         match self {
             DiskMachine::New => &(),
             DiskMachine::Store(log) => &log.machine,
@@ -105,14 +106,14 @@ impl DiskMachine {
     }
 }
 
-fn store_of(machine: StoreMachine) -> Box<Log<StoreMachine>> {
+fn new_store_log(machine: StoreMachine) -> Box<Log<StoreMachine>> {
     Box::new(Log { machine, ..Log::default() })
 }
 
-/// Returns the machine as of index `upto`, from the data on disk.
-pub(crate) fn machine(saved: &Saved, upto: Index, snapshots: &Snapshots) -> io::Result<DiskMachine> {
+/// Rebuilds the state machine as of index `upto` from the data on disk.
+pub(crate) fn rebuild_machine(saved: &Saved, upto: Index, snapshots: &Snapshots) -> io::Result<DiskMachine> {
     let mut machine = match &saved.snap {
-        Some(snap) => DiskMachine::load(snapshots, &Descriptor::of(snap).map_err(io::Error::other)?)?,
+        Some(snap) => DiskMachine::load(snapshots, &Descriptor::from_snap(snap).map_err(io::Error::other)?)?,
         None => DiskMachine::New,
     };
     // After a crash, the log may still contain entries that the snapshot covers.

@@ -1,10 +1,10 @@
-//! Stores the disk identity of every other server, and its last accepted start: see `disk_history.rs`.
+//! Stores the disk identity and last accepted start of every peer; see `disk_history.rs`.
 //!
-//! The file `disks` has a line for each other server: its ID, the ID of its disk, the number of its starts from this
-//! disk, the random number of the last start, the address where it answered (`-` if unknown), and the index up to which
-//! its log was committed and durable. Earlier versions read and write only the first four fields.
+//! The file `disks` has one line per peer: its ID, its disk ID, how many times it has started from this disk, the
+//! random number of the last start, the address at which it was reached (`-` if unknown), and the index up to which its
+//! log was committed and durable. Earlier versions read and write only the first four fields.
 
-use crate::cluster_files::names;
+use crate::cluster_files::format_servers;
 use crate::disk_history::{
     Conflict, DiskHistory, DiskIdentity, KnownServer, Refusal, RefusalAction, StartStatus,
 };
@@ -26,13 +26,13 @@ pub(crate) struct Disks {
     file: PathBuf,
     /// This server's identity.
     pub(crate) own: ServerIdentity,
-    /// The past of this server's disk, as sent to others.
-    pub(crate) past: DiskHistory,
+    /// The history of this server's disk, as sent to peers.
+    pub(crate) history: DiskHistory,
     known: RefCell<BTreeMap<Server, KnownServer>>,
-    /// The servers whose version reports the past of their disk.
-    says_past: RefCell<BTreeSet<Server>>,
+    /// The servers that run a version that reports disk history.
+    reports_history: RefCell<BTreeSet<Server>>,
     /// The servers that have reported their durable log index since their last start.
-    reports: RefCell<BTreeSet<Server>>,
+    has_reported: RefCell<BTreeSet<Server>>,
     /// The version of the file's content, incremented with each change.
     version: Cell<u64>,
     /// The version that was last written.
@@ -62,20 +62,20 @@ impl Disks {
         Ok(Disks {
             file,
             own,
-            past,
+            history: past,
             known: RefCell::new(known),
-            says_past: RefCell::default(),
-            reports: RefCell::default(),
+            reports_history: RefCell::default(),
+            has_reported: RefCell::default(),
             version: Cell::new(0),
             written: Arc::default(),
             saved: Cell::new(Instant::now()),
         })
     }
 
-    /// Compares a server with the stored information about it. Returns that information if the server has restarted.
+    /// Compares a server with the stored record of it. Returns that record if the server has restarted.
     ///
     /// # Errors
-    /// Returns an error if the server must not take part in the cluster.
+    /// Returns an error if the server must not participate in the cluster.
     pub(crate) fn compare(
         &self,
         server: Server,
@@ -84,19 +84,19 @@ impl Disks {
     ) -> Result<Option<KnownServer>, Refusal> {
         if identity.members != self.own.members {
             let why = format!(
-                "the cluster of {server} has other initial members ({}) than the cluster of this server \
-                 ({}). Give all initial members the same list, and start later ones with `--cluster-join`",
-                names(&identity.members),
-                names(&self.own.members)
+                "the cluster of {server} has different initial members ({}) from this server's cluster ({}). Give \
+                 all initial members the same list, and start later ones with `--cluster-join`",
+                format_servers(&identity.members),
+                format_servers(&self.own.members)
             );
             return Err(Refusal::from(why));
         }
         if past.is_some() {
-            self.says_past.borrow_mut().insert(server);
+            self.reports_history.borrow_mut().insert(server);
         } else {
-            self.says_past.borrow_mut().remove(&server);
+            self.reports_history.borrow_mut().remove(&server);
         }
-        let Some(met) = self.met(server) else { return Ok(None) };
+        let Some(met) = self.get(server) else { return Ok(None) };
         match met.compare(identity.into(), past) {
             Ok(StartStatus::Same) => Ok(None),
             Ok(StartStatus::Restarted) => Ok(Some(met)),
@@ -106,7 +106,7 @@ impl Disks {
         }
     }
 
-    /// Accepts a start of a server, which answered at this address.
+    /// Accepts a start of `server`, which was reached at `address`.
     ///
     /// # Errors
     /// Returns an error, and changes nothing, if the file cannot be written.
@@ -124,11 +124,11 @@ impl Disks {
             return Ok(());
         }
         if before.as_ref().is_none_or(|before| before.identity != identity) {
-            self.reports.borrow_mut().remove(&server);
+            self.has_reported.borrow_mut().remove(&server);
         }
         self.known.borrow_mut().insert(server, met);
         let saved = match self.save() {
-            // The file is written later. Refusing the server would be worse than forgetting its start.
+            // The file will be written later. Refusing the server would be worse than forgetting its start.
             Err(why) if matches!(why.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
             saved => saved,
         };
@@ -141,35 +141,35 @@ impl Disks {
         })
     }
 
-    /// Records that a server's log is committed and durable up to this entry. The server reported this for its current
-    /// start, or confirmed it to this leader.
+    /// Records that a server's log is committed and durable up to `index`. The server either reported this for its
+    /// current start or acknowledged it to this leader.
     pub(crate) fn confirm(&self, server: Server, start: Option<DiskIdentity>, index: Index) {
         if let Some(met) = self.known.borrow_mut().get_mut(&server)
             && start.is_none_or(|start| start == met.identity)
         {
             met.confirmed = met.confirmed.max(index);
             if start.is_some() {
-                self.reports.borrow_mut().insert(server);
+                self.has_reported.borrow_mut().insert(server);
             }
         }
         if self.saved.get().elapsed() > SAVE_INTERVAL {
-            // On another thread, because a slow disk must not block the server.
-            tokio::task::spawn_blocking(self.writing());
+            // Write on another thread, because a slow disk must not block the server.
+            tokio::task::spawn_blocking(self.prepare_save());
         }
     }
 
-    /// Whether a server's version reports the past of its disk.
-    pub(crate) fn says_past(&self, server: Server) -> bool {
-        self.says_past.borrow().contains(&server)
+    /// Whether a server runs a version that reports disk history.
+    pub(crate) fn reports_history(&self, server: Server) -> bool {
+        self.reports_history.borrow().contains(&server)
     }
 
     /// Whether a server has reported its durable log index since its last start.
-    pub(crate) fn reports(&self, server: Server) -> bool {
-        self.reports.borrow().contains(&server)
+    pub(crate) fn has_reported(&self, server: Server) -> bool {
+        self.has_reported.borrow().contains(&server)
     }
 
     /// Returns what is known about a server.
-    pub(crate) fn met(&self, server: Server) -> Option<KnownServer> {
+    pub(crate) fn get(&self, server: Server) -> Option<KnownServer> {
         self.known.borrow().get(&server).cloned()
     }
 
@@ -180,13 +180,13 @@ impl Disks {
         others.chain([(me, DiskIdentity::from(&self.own))]).collect()
     }
 
-    /// Whether this server has met the other one with this disk.
-    pub(crate) fn has_met(&self, server: Server, disk: u64) -> bool {
+    /// Whether this server knows `server` and has recorded this disk ID for it.
+    pub(crate) fn knows_disk(&self, server: Server, disk: u64) -> bool {
         self.known.borrow().get(&server).is_some_and(|met| met.identity.disk == disk)
     }
 
-    /// Returns the start number of a server when it last connected.
-    pub(crate) fn start(&self, server: Server) -> Option<u32> {
+    /// Returns the start number that a server had when it last connected.
+    pub(crate) fn start_number(&self, server: Server) -> Option<u32> {
         self.known.borrow().get(&server).map(|met| met.identity.start)
     }
 
@@ -205,11 +205,11 @@ impl Disks {
 
     /// Rewrites the file. Called when another server starts, and before this one stops.
     pub(crate) fn save(&self) -> io::Result<()> {
-        self.writing()()
+        self.prepare_save()()
     }
 
     /// Returns a function that writes the current content, unless a later version has already been written.
-    fn writing(&self) -> impl FnOnce() -> io::Result<()> + Send + 'static {
+    fn prepare_save(&self) -> impl FnOnce() -> io::Result<()> + Send + 'static {
         self.saved.set(Instant::now());
         self.version.set(self.version.get() + 1);
         let (version, written, file) = (self.version.get(), self.written.clone(), self.file.clone());
@@ -235,9 +235,9 @@ impl Disks {
 fn explain(server: Server, conflict: Conflict) -> String {
     let what = match conflict {
         Conflict::OtherDisk => "its disk has been replaced or wiped".to_owned(),
-        Conflict::EarlierStart => "its data is older than in its last run".to_owned(),
-        Conflict::OtherPast => "another copy of its data has run since then".to_owned(),
-        Conflict::Forgotten { last, confirmed } => {
+        Conflict::EarlierStart => "its data is older than it was in its last run".to_owned(),
+        Conflict::Diverged => "another copy of its data has run since then".to_owned(),
+        Conflict::LostEntries { last, confirmed } => {
             format!("its log ends at entry {last}, but it had confirmed entry {confirmed}")
         }
     };

@@ -1,9 +1,9 @@
-//! Reports to the other servers how far this server's log is committed and durable, so that they can detect when its
-//! disk has been reset to an older state.
+//! Reports to peers how far this server's log is committed and durable, so that they can detect if its disk is rolled
+//! back.
 
 use crate::disk_history::DiskIdentity;
 use crate::peers::Peer;
-use crate::service::{NodeService, Parts};
+use crate::service::{Components, NodeService};
 use futures::future::join_all;
 use kvclient::remote::until;
 use labrpc::context;
@@ -12,10 +12,9 @@ use std::time::Duration;
 
 /// The timeout for a response from another server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The interval between reports. A disk that was reset to an older state is detected only if that state is older than
-/// this.
+/// The interval between reports. A disk rollback is detected only if it goes back further than this.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
-/// The time that a stopping server allows for its last report.
+/// How long a server waits for its final report during shutdown.
 const LAST_REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl NodeService {
@@ -27,9 +26,9 @@ impl NodeService {
 
     /// Reports to another server how far this log is committed and durable.
     async fn report_to(&self, server: Server, peer: &Peer) {
-        let Parts { disks, wal, host, settings, .. } = &*self.0;
+        let Components { disks, wal, host, settings, .. } = &*self.0;
         // Earlier versions would close the connection. And without `fsync`, it is unknown what the disk contains.
-        if settings.fsync && disks.says_past(server) {
+        if settings.fsync && disks.reports_history(server) {
             let own = DiskIdentity::from(&disks.own);
             let told = peer.control.confirmed(context(), settings.me, own, wal.durably_committed());
             // If this fails, the next report follows soon.
@@ -38,8 +37,8 @@ impl NodeService {
     }
 
     /// Reports the progress of the log whenever it has advanced.
-    pub(crate) async fn report_confirmed(self) {
-        let Parts { host, wal, .. } = &*self.0;
+    pub(crate) async fn report_progress(self) {
+        let Components { host, wal, .. } = &*self.0;
         let mut told = 0;
         loop {
             host.sleep_until(host.now() + REPORT_INTERVAL).await;
@@ -51,13 +50,13 @@ impl NodeService {
         }
     }
 
-    /// Sends a last report before this server stops, so that the other servers can detect any older state of its disk.
-    pub(crate) async fn report_last(&self) {
-        let Parts { host, wal, server, .. } = &*self.0;
+    /// Sends a final report before this server stops, so that peers can detect any rollback of its disk.
+    pub(crate) async fn send_final_report(&self) {
+        let Components { host, wal, server, .. } = &*self.0;
         let committed = server.raft().state().commit_index;
         wal.committed(committed);
         let told = async {
-            // The log's thread needs a moment.
+            // Give the log thread time to catch up.
             while wal.durably_committed() < committed {
                 host.sleep_until(host.now() + Duration::from_millis(1)).await;
             }

@@ -4,14 +4,14 @@
 //! A cluster keeps its initial service until it [migrates to the store](crate::migration).
 
 use crate::store_server::StoreServer;
-use crate::text::Text;
+use crate::text::DataView;
 use kvclient::protocol::{Refusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use kvserver::KvServer;
 use raft::Raft;
 use raft::core::{Index, Server};
 
-/// The service that this server runs. Clones are handles to the same one.
+/// The service that this server runs. Clones share the same service.
 #[derive(Clone)]
 pub(crate) enum Engine {
     Store(StoreServer),
@@ -26,8 +26,8 @@ impl Engine {
         }
     }
 
-    /// Whether a quorum confirms that this server is the leader.
-    pub(crate) async fn confirm(&self) -> bool {
+    /// Whether a quorum confirms that this server is still the leader.
+    pub(crate) async fn confirm_leadership(&self) -> bool {
         match self {
             Engine::Store(server) => server.replica.confirm().await.is_ok(),
             Engine::Lab(server) => server.raft().read().await.is_ok(),
@@ -35,10 +35,10 @@ impl Engine {
     }
 
     /// Calls `f` with the current data of this server.
-    pub(crate) fn with_data<T>(&self, f: impl FnOnce(&dyn Text) -> T) -> T {
+    pub(crate) fn with_data<T>(&self, f: impl FnOnce(&dyn DataView) -> T) -> T {
         match self {
-            Engine::Store(server) => server.replica.with_machine(|machine| f(machine.text())),
-            Engine::Lab(server) => server.look(|machine, _| f(machine)),
+            Engine::Store(server) => server.replica.with_machine(|machine| f(machine.view())),
+            Engine::Lab(server) => server.with_machine(|machine, _| f(machine)),
         }
     }
 
@@ -46,7 +46,7 @@ impl Engine {
     pub(crate) fn applied(&self) -> Index {
         match self {
             Engine::Store(server) => server.replica.with_log(|log| log.applied.0),
-            Engine::Lab(server) => server.look(|_, (applied, _)| applied),
+            Engine::Lab(server) => server.with_machine(|_, (applied, _)| applied),
         }
     }
 

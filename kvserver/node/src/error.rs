@@ -1,4 +1,4 @@
-//! Errors at the start of a server.
+//! Server startup errors.
 
 use std::io;
 
@@ -17,12 +17,12 @@ pub enum StartError {
     /// The server could not join its cluster; contains the complete message.
     #[error("{0}")]
     Join(String),
-    /// Another error; contains the complete message.
+    /// Any other error; contains the complete message.
     #[error("{0}")]
     Other(String),
 }
 
-/// Adds the failed action to an I/O error.
-pub(crate) fn trying(what: impl std::fmt::Display) -> impl FnOnce(io::Error) -> StartError {
+/// Returns a function that wraps an I/O error as "cannot `what`: cause".
+pub(crate) fn failed_to(what: impl std::fmt::Display) -> impl FnOnce(io::Error) -> StartError {
     move |why| StartError::Other(format!("cannot {what}: {why}"))
 }

@@ -5,7 +5,7 @@ use crate::service::NodeService;
 use crate::store_server::{NodeMachine, StoreServer};
 use futures::future::join_all;
 use kv_cluster::Tls;
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kv_etcd::{EtcdServer, Node};
 use kv_service::Replica;
 use labrpc::context;
@@ -17,7 +17,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The timeout for another server to report its address for etcd clients.
+/// How long to wait for a peer to report its etcd client address.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 impl Node for NodeService {
     type Machine = NodeMachine;
 
-    fn replica(&self) -> Result<&Replica<NodeMachine>, Refused> {
+    fn replica(&self) -> Result<&Replica<NodeMachine>, NodeError> {
         self.store().map(|StoreServer { replica, .. }| replica)
     }
 
@@ -42,19 +42,19 @@ impl Node for NodeService {
         let asked = self.0.peers.iter().map(async |(server, peer)| {
             // Servers that are down keep their last known address. Earlier versions have none.
             if let Ok(Ok(place)) = timeout(RESPONSE_TIMEOUT, peer.node.etcd_address(context())).await {
-                self.0.etcd_places.borrow_mut().insert(*server, place);
+                self.0.etcd_addresses.borrow_mut().insert(*server, place);
             }
         });
         join_all(asked).await;
         let own = (self.0.settings.me, self.0.settings.etcd.clone());
-        let known = self.0.etcd_places.borrow().clone();
+        let known = self.0.etcd_addresses.borrow().clone();
         let known = known.into_iter().chain([own]);
         let scheme = if self.0.tls.is_some() { "https" } else { "http" };
         known.filter_map(|(server, place)| Some((server, format!("{scheme}://{}", place?)))).collect()
     }
 }
 
-/// Serves etcd clients on this socket. The socket stays open when serving ends.
+/// Serves etcd clients on this socket. The socket stays open after serving stops.
 pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<Sockets> {
     let (tls, book) = (node.0.tls.clone(), &node.0.book);
     let server = EtcdServer::new(node.clone(), &book.cluster, node.0.settings.me);
@@ -67,13 +67,13 @@ pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<S
         Box::pin(async move {
             match tls {
                 None => server.serve(socket).await,
-                Some(tls) => server.serve(encrypted(&tls, socket).await?).await,
+                Some(tls) => server.serve(accept_tls(&tls, socket).await?).await,
             }
         })
     }))
 }
 
-async fn encrypted(
+async fn accept_tls(
     tls: &Tls,
     socket: tokio::net::TcpStream,
 ) -> io::Result<impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + 'static> {

@@ -2,9 +2,9 @@
 
 use crate::engine::Engine;
 use crate::members::MAX_LAG;
-use crate::service::{NodeService, Parts};
+use crate::service::{Components, NodeService};
 use futures::future::join_all;
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kvclient::remote::until;
 use labrpc::context;
 use raft::core::{ChangeError, Role, Server};
@@ -12,25 +12,25 @@ use std::time::Duration;
 
 /// The timeout for the successor's first heartbeat.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for a server's answer whether it has disk space.
+/// How long to wait for a server to report whether it has disk space.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl NodeService {
-    /// Transfers the leadership to this server, or to the one with the most complete log. Returns the new leader.
-    pub(crate) async fn hand_over(&self, to: Option<Server>) -> Result<Server, Refused> {
-        let Parts { settings, host, server, wal, .. } = &*self.0;
+    /// Transfers leadership to `to`, or by default to the server with the most complete log. Returns the new leader.
+    pub(crate) async fn hand_over(&self, to: Option<Server>) -> Result<Server, NodeError> {
+        let Components { settings, host, server, wal, .. } = &*self.0;
         let (me, raft) = (settings.me, server.raft());
         if let Some(to) = to.filter(|to| *to != me && !wal.space().low && raft.state().role == Role::Leader)
             && self.has_space(to).await == Some(false)
         {
-            return Err(Refused::Invalid(format!(
+            return Err(NodeError::Invalid(format!(
                 "the disk of {to} is nearly full, and a leader without free space refuses writes; free disk \
                  space there first"
             )));
         }
         raft.transfer(to).await.map_err(|why| match why {
-            ChangeError::NotLeader(_) => Refused::NoLeader,
-            why => Refused::Invalid(why.to_string()),
+            ChangeError::NotLeader(_) => NodeError::NoLeader,
+            why => NodeError::Invalid(why.to_string()),
         })?;
         if to == Some(me) {
             return Ok(me);
@@ -43,7 +43,7 @@ impl NodeService {
                 }
             }
         };
-        until(&**host, host.now() + ELECTION_TIMEOUT, elected).await.ok_or(Refused::NoLeader)
+        until(&**host, host.now() + ELECTION_TIMEOUT, elected).await.ok_or(NodeError::NoLeader)
     }
 
     /// Whether another server has disk space for writes; `None` if it does not answer.
@@ -53,10 +53,10 @@ impl NodeService {
         Some(!until(host, host.now() + RESPONSE_TIMEOUT, asked).await?.ok()?.disk.nearly_full)
     }
 
-    /// Transfers the leadership to a server that has disk space for writes and an almost complete log, if there is one.
-    /// Called when this leader's disk is nearly full.
+    /// Transfers leadership to a server that has disk space for writes and is nearly caught up, if there is one. Called
+    /// when this leader's disk is nearly full.
     pub(crate) async fn hand_over_for_space(&self) {
-        let Parts { settings, server, .. } = &*self.0;
+        let Components { settings, server, .. } = &*self.0;
         let (raft, members) = (server.raft(), server.raft().members());
         let (last, heard) = (raft.state().last_index, raft.heard());
         let lag = |server: &Server| last.saturating_sub(heard.get(server).map_or(0, |heard| heard.matched));
@@ -64,17 +64,17 @@ impl NodeService {
         let with_room =
             near.map(|voter| async { self.has_space(*voter).await.filter(|room| *room).map(|_| *voter) });
         let Some(to) = join_all(with_room).await.into_iter().flatten().min_by_key(lag) else { return };
-        tracing::warn!("the disk is nearly full; transferring the leadership to {to}");
+        tracing::warn!("the disk is nearly full; transferring leadership to {to}");
         if let Err(why) = raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {why}");
         }
     }
 }
 
-/// Transfers the leadership before this server stops, so that clients need not wait for an election. Takes at most an
-/// election timeout.
-pub(crate) async fn leave(server: &Engine) {
+/// Transfers leadership before this server stops, so that clients do not have to wait for an election. Takes at most
+/// one election timeout.
+pub(crate) async fn hand_over_before_stop(server: &Engine) {
     if server.raft().state().role == Role::Leader && server.raft().transfer(None).await.is_ok() {
-        tracing::info!("transferred the leadership");
+        tracing::info!("transferred leadership");
     }
 }

@@ -1,13 +1,13 @@
 //! Joins a running cluster: the server fetches the cluster's information, and asks to be added.
 
 use crate::address_book::{AddressBook, InitialCluster};
-use crate::control::{ClusterView, ControlRpcClient, about};
+use crate::control::{ClusterView, ControlRpcClient, query_server};
 use crate::engine::Engine;
 use crate::error::StartError;
 use crate::service_choice::Service;
 use crate::settings::Settings;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
-use kv_cluster::protocol::Refused;
+use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, Options, Tls};
 use labrpc::tcp::{self, Connection};
 use labrpc::{End, context};
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// The timeout for the cluster's first response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval between two requests.
+/// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
@@ -27,13 +27,13 @@ fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cl
 
 /// Asks a running cluster for its initial members and the addresses of its servers. `disk` is the ID of this server's
 /// disk.
-pub(crate) async fn ask(settings: &Settings, disk: u64) -> Result<InitialCluster, StartError> {
+pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result<InitialCluster, StartError> {
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let end = Instant::now() + RESPONSE_TIMEOUT;
     let failed =
         |why: String| StartError::Join(format!("cannot join the cluster `{}`: {why}", settings.cluster));
     loop {
-        let why = match first_answer(settings, &tls).await {
+        let why = match first_response(settings, &tls).await {
             Ok((ClusterView { disks, .. }, _))
                 if disks.get(&settings.me).is_some_and(|met| met.disk != disk) =>
             {
@@ -46,7 +46,7 @@ pub(crate) async fn ask(settings: &Settings, disk: u64) -> Result<InitialCluster
                 )));
             }
             Ok((ClusterView { created: true, initial_members, places, cluster, .. }, service)) => {
-                return Ok(InitialCluster { initial_members, places, cluster, service });
+                return Ok(InitialCluster { initial_members, addresses: places, cluster, service });
             }
             Ok(_) => "its servers are still waiting for each other and have not created it yet".to_owned(),
             Err(why) => why,
@@ -59,7 +59,7 @@ pub(crate) async fn ask(settings: &Settings, disk: u64) -> Result<InitialCluster
 }
 
 /// Returns the cluster information and the service of the first server that answers.
-async fn first_answer(settings: &Settings, tls: &Option<Tls>) -> Result<(ClusterView, Service), String> {
+async fn first_response(settings: &Settings, tls: &Option<Tls>) -> Result<(ClusterView, Service), String> {
     let name = Some(settings.cluster.clone());
     let hello =
         Hello { cluster: name, from: settings.me.into(), to: None, purpose: Purpose::Control, card: None };
@@ -74,7 +74,7 @@ async fn first_answer(settings: &Settings, tls: &Option<Tls>) -> Result<(Cluster
         let status = async || {
             other.ask(async |node| node.status(context()).await).await.map_err(|why| why.to_string())
         };
-        match about(control, status).await {
+        match query_server(control, status).await {
             Ok(told) => return Ok(told),
             Err(why) => last = format!("{address}: {why}"),
         }
@@ -86,9 +86,9 @@ async fn first_answer(settings: &Settings, tls: &Option<Tls>) -> Result<(Cluster
 pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine, book: &AddressBook) {
     let mut join = settings.join.clone();
     if join.is_empty() {
-        // This server knows them from an earlier start, or from other servers.
+        // This server knows the addresses from an earlier run or from other servers.
         join.extend(
-            book.places()
+            book.entries()
                 .into_iter()
                 .filter(|(other, _)| *other != settings.me)
                 .map(|(_, place)| place.address),
@@ -105,14 +105,14 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
             .await;
         let why = match asked {
             Ok(Ok(())) => return tracing::info!("joined the cluster as a voter"),
-            Ok(Err(why @ Refused::Invalid(_))) => {
+            Ok(Err(why @ NodeError::Invalid(_))) => {
                 // The reason may be temporary, such as a server that is down.
                 tracing::error!("the cluster has not added this server yet: {why}");
                 tokio::time::sleep(25 * RETRY_DELAY).await;
                 continue;
             }
-            Ok(Err(Refused::UnderWay)) => {
-                "receiving the cluster's data; becoming a voter afterwards".to_owned()
+            Ok(Err(NodeError::UnderWay)) => {
+                "receiving the cluster's data; this server will then become a voter".to_owned()
             }
             Ok(Err(why)) => why.to_string(),
             Err(why) => why.to_string(),

@@ -1,7 +1,7 @@
-//! Clusters for lessons, which deliberately lose confirmed data.
+//! Clusters for lessons, which deliberately lose acknowledged writes.
 //!
-//! The name of such a cluster starts with its unsafe mode. So everything that distinguishes clusters by name also
-//! separates it from all others: the files in the data directory, and the handshake.
+//! The name of such a cluster starts with its unsafe mode. Everything that distinguishes clusters by name (the files in
+//! the data directory and the handshake) therefore keeps it separate from normal clusters.
 //!
 //! Rejected: a separate setting and file for the mode, because servers of earlier versions would ignore both.
 
@@ -15,7 +15,7 @@ pub(crate) fn mode(cluster: &str) -> Option<UnsafeMode> {
 
 /// Checks that this program may run servers of a cluster with this name.
 pub(crate) fn check(cluster: &str) -> Result<(), StartError> {
-    let why = match (mode(cluster), UnsafeMode::is_taught()) {
+    let why = match (mode(cluster), UnsafeMode::is_allowed()) {
         (Some(_), true) | (None, false) => return Ok(()),
         (Some(_), false) => format!(
             "the cluster `{cluster}` is for lessons and deliberately loses data; run it with \

@@ -12,15 +12,15 @@
 //! ```
 //!
 //! Invariants
-//! - The students' code runs here as it does in the simulation. In the lab service, it alone implements forwarding,
-//!   sessions and reads.
+//! - The students' code runs here just as it does in the simulation. In the lab service, forwarding, sessions and reads
+//!   are implemented entirely by that code.
 //! - Long operations, such as writing, encoding or sending a snapshot, run on other threads.
 //! - A server that cannot write to its disk stops.
-//! - A server without data creates a cluster only if all others in its list have answered and have no data either.
-//! - A server with data votes only after the other servers have checked that it still has everything that it had
-//!   confirmed.
+//! - A server without data creates a cluster only if all the others in its member list have responded and have no data
+//!   either.
+//! - A server with data votes only after its peers have checked that it still has everything that it acknowledged.
 //!
-//! HTTP and the sources of the settings are outside this crate.
+//! HTTP and the loading of settings are outside this crate.
 
 mod acceptor;
 mod address_book;

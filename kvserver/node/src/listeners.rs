@@ -1,5 +1,5 @@
-//! The listeners for servers and programs. New ones can be added while the server runs, because its host name may
-//! resolve to a different address then.
+//! The listeners for peers and clients. More can be added at run time, because the server's host name may later resolve
+//! to a different address.
 
 use crate::acceptor::Acceptor;
 use crate::etcd;
@@ -11,16 +11,16 @@ use std::rc::Rc;
 use tokio::sync::mpsc;
 
 /// Sockets that are added while a server is running.
-pub(crate) struct LaterSockets {
+pub(crate) struct AddedSockets {
     pub(crate) new: mpsc::UnboundedReceiver<TcpListener>,
-    /// The sockets added so far. A server that restarts within the process uses them again.
-    pub(crate) taken: Vec<TcpListener>,
+    /// The sockets added so far. They are reused if the server restarts within the process.
+    pub(crate) received: Vec<TcpListener>,
 }
 
-impl LaterSockets {
-    pub(crate) fn channel() -> (mpsc::UnboundedSender<TcpListener>, LaterSockets) {
+impl AddedSockets {
+    pub(crate) fn channel() -> (mpsc::UnboundedSender<TcpListener>, AddedSockets) {
         let (to, new) = mpsc::unbounded_channel();
-        (to, LaterSockets { new, taken: Vec::new() })
+        (to, AddedSockets { new, received: Vec::new() })
     }
 }
 
@@ -44,7 +44,7 @@ impl Listeners {
         }));
     }
 
-    /// Accepts connections on this socket. The socket stays open when serving ends.
+    /// Accepts connections on this socket. The socket stays open after serving stops.
     pub(crate) fn serve_at(&mut self, socket: &TcpListener) {
         match socket.try_clone().and_then(Listener::take) {
             Ok(listener) => self.serve(listener),
@@ -52,7 +52,7 @@ impl Listeners {
         }
     }
 
-    /// Serves etcd clients on this socket. The socket stays open when serving ends.
+    /// Serves etcd clients on this socket. The socket stays open after serving stops.
     pub(crate) fn serve_etcd_at(&mut self, socket: &TcpListener, node: &NodeService) {
         match etcd::serve_at(socket, node) {
             Ok(server) => self.servers.push(server),
@@ -60,22 +60,22 @@ impl Listeners {
         }
     }
 
-    /// Serves on sockets that are added later, and stores them.
-    pub(crate) async fn take(
+    /// Serves on each socket that is added at run time, and keeps it for reuse.
+    pub(crate) async fn serve_added(
         &mut self,
-        sockets: &mut LaterSockets,
-        etcd: &mut LaterSockets,
+        sockets: &mut AddedSockets,
+        etcd: &mut AddedSockets,
         node: &NodeService,
     ) -> Infallible {
         loop {
             tokio::select! {
                 Some(socket) = sockets.new.recv() => {
                     self.serve_at(&socket);
-                    sockets.taken.push(socket);
+                    sockets.received.push(socket);
                 }
                 Some(socket) = etcd.new.recv() => {
                     self.serve_etcd_at(&socket, node);
-                    etcd.taken.push(socket);
+                    etcd.received.push(socket);
                 }
                 else => return std::future::pending().await,
             }

@@ -1,8 +1,8 @@
-//! Hooks that collect metrics of Raft, the state machine and client requests.
+//! Hooks that collect metrics for Raft, the state machine and client requests.
 
 use crate::disk_machine::DiskMachine;
 use kv_metrics::{Kind, Metrics};
-use kvclient::protocol::{KvCall, KvOutcome, MOST_BYTES, Request};
+use kvclient::protocol::{KvCall, KvOutcome, MAX_OPERATION_BYTES, Request};
 use kvserver::{Machine, MachineHooks};
 use raft::core::reserved::split_snapshot;
 use raft::core::{Change, Index, Snap};
@@ -15,34 +15,35 @@ use std::time::Instant;
 /// The next snapshot that Raft will deliver, and its machine.
 pub(crate) type NextSnapshot = Rc<RefCell<Option<(Snap, DiskMachine)>>>;
 
-/// Metrics and state of a server's thread.
+/// The metrics and state of the server thread.
 pub(crate) struct Meter {
     pub(crate) metrics: Arc<Metrics>,
     /// Whether this server is the leader.
-    pub(crate) leads: Cell<bool>,
+    pub(crate) is_leader: Cell<bool>,
     /// Whether the leader refuses writes because its disk is nearly full.
-    pub(crate) disk_problem: Cell<bool>,
-    /// When this server had last executed everything that the leader had reported as committed.
-    pub(crate) fresh: Cell<Option<Instant>>,
-    /// The last time at which this server had executed everything that the leader had reported as committed.
-    written: RefCell<VecDeque<(Index, Instant)>>,
+    pub(crate) leader_disk_full: Cell<bool>,
+    /// The last time this server had applied everything that the leader had reported as committed.
+    pub(crate) caught_up_at: Cell<Option<Instant>>,
+    /// The last index and the time of each of this leader's log writes that has not been applied yet. Used to measure
+    /// commit latency.
+    pending_writes: RefCell<VecDeque<(Index, Instant)>>,
 }
 
 impl Meter {
     pub(crate) fn new(metrics: Arc<Metrics>) -> Rc<Meter> {
         Rc::new(Meter {
             metrics,
-            leads: Cell::new(false),
-            disk_problem: Cell::new(false),
-            fresh: Cell::new(None),
-            written: RefCell::default(),
+            is_leader: Cell::new(false),
+            leader_disk_full: Cell::new(false),
+            caught_up_at: Cell::new(None),
+            pending_writes: RefCell::default(),
         })
     }
 
     /// Called when the log has changed.
-    pub(crate) fn wrote(&self, change: &Change) {
-        let mut written = self.written.borrow_mut();
-        if self.leads.get() {
+    pub(crate) fn record_write(&self, change: &Change) {
+        let mut written = self.pending_writes.borrow_mut();
+        if self.is_leader.get() {
             written.push_back((change.from + change.entries.len() as Index - 1, Instant::now()));
         } else {
             written.clear();
@@ -50,19 +51,19 @@ impl Meter {
     }
 
     /// Called when an entry of the store has been executed.
-    pub(crate) fn executed_entry(&self, index: Index, kind: Kind, began: Instant) {
+    pub(crate) fn record_execution(&self, index: Index, kind: Kind, began: Instant) {
         let ended = Instant::now();
-        self.metrics.executed(kind, ended - began);
-        self.executed(index, ended);
+        self.metrics.record_apply(kind, ended - began);
+        self.record_commit_latency(index, ended);
     }
 
-    fn executed(&self, index: Index, now: Instant) {
-        let mut written = self.written.borrow_mut();
+    fn record_commit_latency(&self, index: Index, now: Instant) {
+        let mut written = self.pending_writes.borrow_mut();
         while let Some((last, at)) = written.front().copied()
             && last <= index
         {
             written.pop_front();
-            self.metrics.committed(now - at);
+            self.metrics.record_commit(now - at);
         }
     }
 }
@@ -89,30 +90,30 @@ impl MachineHooks for NodeHooks {
 
     fn execute(&self, machine: &mut Machine, index: Index, request: &Request) -> KvOutcome {
         let began = Instant::now();
-        let outcome = match too_long(machine, request) {
+        let outcome = match replace_oversized_append(machine, request) {
             Some(instead) => machine.execute(request.op, &instead),
             None => machine.execute(request.op, &request.call),
         };
         let ended = Instant::now();
-        self.meter.metrics.executed(Kind::of(&request.call), ended - began);
-        self.meter.executed(index, ended);
+        self.meter.metrics.record_apply(Kind::from_call(&request.call), ended - began);
+        self.meter.record_commit_latency(index, ended);
         outcome
     }
 }
 
-/// The error for an append that [`too_long`] has replaced.
-pub(crate) const TOO_LONG: &str = "the value would exceed the limit of 1 MiB; append to another key";
+/// The error for an append that was replaced because the value would have become too long.
+pub(crate) const VALUE_TOO_LONG: &str = "the value would exceed the limit of 1 MiB; append to another key";
 
 /// Whether an append was refused because the value would have become too long.
 pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {
     matches!((call, outcome), (KvCall::Append { .. }, KvOutcome::Swapped { swapped: false }))
 }
 
-/// Replaces an append that would make a value too long for a request with a compare-and-swap that fails. So all servers
-/// do the same, and the machine remembers the result for retries.
-fn too_long(machine: &Machine, request: &Request) -> Option<KvCall> {
+/// If an append would make a value too large for a request, returns a failing compare-and-swap to execute instead. That
+/// way all servers behave the same, and the state machine remembers the result for retries.
+fn replace_oversized_append(machine: &Machine, request: &Request) -> Option<KvCall> {
     let KvCall::Append { key, value } = &request.call else { return None };
     let held = machine.keys().get(key)?;
-    let too_long = key.len() + held.len() + value.len() > MOST_BYTES;
+    let too_long = key.len() + held.len() + value.len() > MAX_OPERATION_BYTES;
     too_long.then(|| KvCall::Cas { key: key.clone(), from: format!("{held}?"), to: String::new() })
 }

@@ -1,8 +1,8 @@
-//! Counts the responses of a server, and refuses writes when there is no disk space for them.
+//! Counts a server's responses, and refuses writes when there is no disk space for them.
 
 use crate::engine::Engine;
 use crate::meter::Meter;
-use kv_metrics::{Answer, Kind};
+use kv_metrics::{Kind, RequestOutcome};
 use kvclient::protocol::{KvCall, KvOutcome, Refusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use raft::core::Server;
@@ -23,24 +23,26 @@ impl MeteredServer {
     /// Whether the leader's disk has no space for the request. Deletions are accepted, because they free space.
     fn lacks_space(&self, request: &Request) -> bool {
         let needs_room = !matches!(request.call, KvCall::Get { .. } | KvCall::Delete { .. });
-        let low = if self.meter.leads.get() { self.wal.space().low } else { self.meter.disk_problem.get() };
+        let low =
+            if self.meter.is_leader.get() { self.wal.space().low } else { self.meter.leader_disk_full.get() };
         needs_room && low
     }
 
-    /// Executes an operation of the store. Returns `None` if too many are in progress, or the leader's disk is full.
-    pub(crate) async fn measured(
+    /// Executes a store operation and records its metrics. Returns `None` if too many operations are in progress or the
+    /// leader's disk is full.
+    pub(crate) async fn run_metered(
         &self,
         request: &Request,
         operating: impl Future<Output = Option<Result<KvOutcome, kv_service::RequestError>>>,
     ) -> Option<Result<KvOutcome, kv_service::RequestError>> {
-        let (began, kind) = (Instant::now(), Kind::of(&request.call));
+        let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
         let done = if self.lacks_space(request) { None } else { operating.await };
         let answer = match &done {
-            Some(Ok(_)) => Answer::Done,
-            Some(Err(kv_service::RequestError::Unknown)) => Answer::Unknown,
-            _ => Answer::Refused,
+            Some(Ok(_)) => RequestOutcome::Done,
+            Some(Err(kv_service::RequestError::Unknown)) => RequestOutcome::Unknown,
+            _ => RequestOutcome::Refused,
         };
-        self.meter.metrics.answered(kind, answer, began.elapsed());
+        self.meter.metrics.record_request(kind, answer, began.elapsed());
         done
     }
 }
@@ -55,18 +57,18 @@ impl Deref for MeteredServer {
 
 impl Handlers for MeteredServer {
     async fn request(&self, request: Request) -> Response {
-        let (began, kind) = (Instant::now(), Kind::of(&request.call));
+        let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
         let response = if self.lacks_space(&request) {
             self.server.refuse(&request, None, Refusal::Busy)
         } else {
             self.server.request(request).await
         };
         let answer = match &response {
-            Response::Done(_) => Answer::Done,
-            Response::Refused { taken: false, .. } => Answer::Refused,
-            Response::Refused { taken: true, .. } => Answer::Unknown,
+            Response::Done(_) => RequestOutcome::Done,
+            Response::Refused { taken: false, .. } => RequestOutcome::Refused,
+            Response::Refused { taken: true, .. } => RequestOutcome::Unknown,
         };
-        self.meter.metrics.answered(kind, answer, began.elapsed());
+        self.meter.metrics.record_request(kind, answer, began.elapsed());
         response
     }
 

@@ -2,7 +2,7 @@
 
 use crate::background::LocalRequest;
 use crate::error::StartError;
-use crate::listeners::LaterSockets;
+use crate::listeners::AddedSockets;
 use crate::run::{Channels, run};
 use crate::settings::Settings;
 use kv_cluster::protocol::{NodeRpcClient, NodeRpcRequest, NodeRpcResponse};
@@ -18,11 +18,11 @@ use tarpc::client::stub::Stub;
 use tarpc::context::Context;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-/// A handle for requests from other threads. Clones lead to the same server.
+/// A handle for requests from other threads. Clones refer to the same server.
 #[derive(Clone, Debug)]
 pub struct Handle(mpsc::UnboundedSender<LocalRequest>);
 
-/// A client for the calls of [`NodeRpc`](kv_cluster::protocol::NodeRpc) to a server in this process.
+/// A client for [`NodeRpc`](kv_cluster::protocol::NodeRpc) calls to a server in this process.
 pub type NodeClient = NodeRpcClient<Handle>;
 
 impl Stub for Handle {
@@ -58,8 +58,8 @@ impl Node {
         // Validate the settings before anything is written.
         settings.check()?;
         let (to, questions) = mpsc::unbounded_channel();
-        let (more, sockets) = LaterSockets::channel();
-        let (etcd, etcd_sockets) = LaterSockets::channel();
+        let (more, sockets) = AddedSockets::channel();
+        let (etcd, etcd_sockets) = AddedSockets::channel();
         let (stop, stopped) = oneshot::channel();
         let (listens, started) = std::sync::mpsc::channel();
         let name = settings.me.to_string();
@@ -83,22 +83,22 @@ impl Node {
                 thread: Some(thread),
             }),
             Ok(Err(why)) => Err(why),
-            Err(_) => Err(StartError::Other(ended(thread.join()).err().unwrap_or_default())),
+            Err(_) => Err(StartError::Other(thread_result(thread.join()).err().unwrap_or_default())),
         }
     }
 
-    /// Returns a client for this server, for any thread.
+    /// Returns a client for this server that can be used from any thread.
     pub fn client(&self) -> NodeClient {
         NodeRpcClient::from(self.handle.clone())
     }
 
-    /// Returns a handle for requests to this server, for any thread.
+    /// Returns a handle for requests to this server that can be used from any thread.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
     /// Whether the server has stopped, normally or because of an error.
-    pub fn has_ended(&self) -> bool {
+    pub fn has_stopped(&self) -> bool {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
@@ -107,24 +107,23 @@ impl Node {
         self.metrics.clone()
     }
 
-    /// Returns the address on which it listens.
+    /// Returns the address that the server listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Returns a channel for additional sockets for servers and clients, for example when the host name resolves to a
-    /// new address.
+    /// Returns a channel for adding peer and client sockets, for example when the host name resolves to a new address.
     pub fn sockets(&self) -> mpsc::UnboundedSender<TcpListener> {
         self.more.clone()
     }
 
-    /// Returns a channel for sockets for etcd clients.
+    /// Returns a channel for adding etcd client sockets.
     pub fn etcd_sockets(&self) -> mpsc::UnboundedSender<TcpListener> {
         self.etcd.clone()
     }
 
     /// Asks the server to stop, without waiting for it.
-    pub fn tell_to_stop(&mut self) {
+    pub fn request_stop(&mut self) {
         if let Some(stop) = self.stop.take() {
             // Sending fails if the server has already stopped.
             let _ = stop.send(());
@@ -134,32 +133,32 @@ impl Node {
     /// Shuts the server down cleanly. Blocks until everything that it has accepted is durable.
     ///
     /// # Errors
-    /// Returns the message of the error if the server had failed before.
+    /// Returns the error message if the server had already failed.
     pub fn stop(mut self) -> Result<(), String> {
-        self.tell_to_stop();
+        self.request_stop();
         self.join()
     }
 
     /// Blocks until the server stops.
     ///
     /// # Errors
-    /// Returns the message of the error if the server failed.
+    /// Returns the error message if the server failed.
     pub fn wait(mut self) -> Result<(), String> {
         self.join()
     }
 
     fn join(&mut self) -> Result<(), String> {
-        self.thread.take().map_or(Ok(()), |thread| ended(thread.join()))
+        self.thread.take().map_or(Ok(()), |thread| thread_result(thread.join()))
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        self.tell_to_stop();
+        self.request_stop();
         let _ = self.join();
     }
 }
 
-fn ended(joined: thread::Result<Result<(), String>>) -> Result<(), String> {
+fn thread_result(joined: thread::Result<Result<(), String>>) -> Result<(), String> {
     joined.unwrap_or_else(|panic| Err(labrpc::panic_message(&*panic).to_owned()))
 }

@@ -1,18 +1,19 @@
 //! Detects copied data directories.
 //!
-//! Two servers with the same data lose confirmed writes, because each votes and confirms independently. A copied file
-//! has a different inode or birth time. So the file `origin` stores its own, and those of the log segment that was in
-//! use at the last start. They do not change when a disk is moved to another machine. The file also lists the server's
-//! starts. With these, other servers detect disks that were cloned below the file system and have diverged since.
+//! Two servers with the same data can lose acknowledged writes, because each votes and acknowledges independently. A
+//! copied file has a different inode or birth time, so the file `origin` stores its own inode and birth time, and those
+//! of the log segment that was in use at the last start. These do not change when a disk is moved to another machine.
+//! The file also lists the server's starts, which lets peers detect disks that were cloned at the block level and have
+//! since diverged.
 //!
 //! Invariants
 //! - A copy is refused before anything in it changes, and before a socket is opened.
 //! - Data directories of earlier versions, and file systems without stable inodes, are accepted.
 //!
 //! Decision: `adopt` accepts only copies made while the server was stopped. Rejected: accepting all copies; a copy made
-//! while the server was running lacks later confirmed writes.
+//! while the server was running lacks later acknowledged writes.
 
-use crate::error::{StartError, trying};
+use crate::error::{StartError, failed_to};
 use crate::files::{bad_line, read, write_with};
 use crate::settings::Settings;
 use std::io::{self, ErrorKind};
@@ -29,14 +30,14 @@ struct FileId {
     born: u128,
 }
 
-/// The past of a data directory.
+/// The history of a data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
     /// Files whose inodes must not have changed, if they still exist.
     files: Vec<(String, FileId)>,
-    /// The server's last starts with their random numbers.
+    /// The server's most recent starts with their random numbers.
     pub(crate) starts: Vec<(u32, u64)>,
-    /// The last start that ended with a clean shutdown. Everything that the server had confirmed by then is in this
+    /// The last start that ended in a clean shutdown. Everything that the server had acknowledged by then is in this
     /// directory.
     stopped: Option<u32>,
 }
@@ -50,11 +51,12 @@ fn path(folder: &Path) -> PathBuf {
 fn id(file: &Path) -> io::Result<Option<FileId>> {
     use std::os::unix::fs::MetadataExt;
     /// The file systems that store inode numbers and birth times on disk: btrfs, ext2 to ext4, f2fs, tmpfs, xfs, zfs.
-    const STABLE: [u64; 6] = [0x9123_683e, 0xef53, 0xf2f5_2010, 0x0102_1994, 0x5846_5342, 0x2fc1_2fc1];
+    const STABLE_FILE_SYSTEMS: [u64; 6] =
+        [0x9123_683e, 0xef53, 0xf2f5_2010, 0x0102_1994, 0x5846_5342, 0x2fc1_2fc1];
     let kind = rustix::fs::statfs(file)?.f_type;
     let metadata = file.metadata()?;
-    // The type of this field differs between processors in sign and size.
-    let is_stable = STABLE.contains(&(kind as u64 & 0xffff_ffff));
+    // The size and signedness of this field vary by architecture.
+    let is_stable = STABLE_FILE_SYSTEMS.contains(&(kind as u64 & 0xffff_ffff));
     let born = metadata.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
     Ok(born.filter(|_| is_stable).map(|born| FileId { inode: metadata.ino(), born: born.as_nanos() }))
 }
@@ -95,7 +97,7 @@ impl Origin {
         files.chain(starts).chain(self.stopped.map(|start| format!("stopped {start}\n"))).collect()
     }
 
-    /// Reads the file; empty if no server of this version has run in the directory.
+    /// Reads the file. The result is empty if no server of this version has run in the directory.
     fn read(folder: &Path) -> io::Result<Origin> {
         let text = read(&path(folder))?.unwrap_or_default();
         Origin::parse(&text).map_err(|line| bad_line(&path(folder), line))
@@ -129,8 +131,8 @@ impl Origin {
 /// Refuses a copied data directory.
 pub(crate) fn check(settings: &Settings) -> Result<(), StartError> {
     let (folder, me) = (&settings.data, settings.me);
-    let origin = Origin::read(folder).map_err(trying("read the origin of the data directory"))?;
-    if !origin.is_copied(folder).map_err(trying("check whether the data directory is a copy"))? {
+    let origin = Origin::read(folder).map_err(failed_to("read the origin of the data directory"))?;
+    if !origin.is_copied(folder).map_err(failed_to("check whether the data directory is a copy"))? {
         return Ok(());
     }
     Err(StartError::Other(format!(
@@ -143,7 +145,7 @@ pub(crate) fn check(settings: &Settings) -> Result<(), StartError> {
 
 /// Records a start (its number and random number), and the segment to which the log is written. Returns the earlier
 /// starts.
-pub(crate) fn begin(folder: &Path, start: (u32, u64), segment: &str) -> io::Result<Vec<(u32, u64)>> {
+pub(crate) fn record_start(folder: &Path, start: (u32, u64), segment: &str) -> io::Result<Vec<(u32, u64)>> {
     let mut origin = Origin::read(folder)?;
     origin.stopped = None;
     origin.files = id(&folder.join(segment))?.map(|id| (segment.to_owned(), id)).into_iter().collect();
@@ -155,22 +157,22 @@ pub(crate) fn begin(folder: &Path, start: (u32, u64), segment: &str) -> io::Resu
 }
 
 /// Records that the server has shut down cleanly.
-pub(crate) fn end(folder: &Path) -> io::Result<()> {
+pub(crate) fn record_clean_shutdown(folder: &Path) -> io::Result<()> {
     let mut origin = Origin::read(folder)?;
     origin.stopped = origin.starts.last().map(|(start, _)| *start);
     origin.write(folder)
 }
 
-/// Accepts a copied data directory as the replacement for its original, which must never run again.
+/// Accepts a copied data directory as the replacement for the original, which must never be used again.
 ///
 /// # Errors
 /// Returns an error if the directory has no data, is not a copy, or was copied while its server was running. In the
-/// last case, confirmed writes may be missing.
+/// last case, acknowledged writes may be missing.
 pub fn adopt(settings: &Settings) -> Result<(), StartError> {
     let (folder, me) = (&settings.data, settings.me);
     let shown = folder.display();
-    let mut origin = Origin::read(folder).map_err(trying("read the origin of the data directory"))?;
-    if !origin.is_copied(folder).map_err(trying("check whether the data directory is a copy"))? {
+    let mut origin = Origin::read(folder).map_err(failed_to("read the origin of the data directory"))?;
+    if !origin.is_copied(folder).map_err(failed_to("check whether the data directory is a copy"))? {
         return Err(StartError::Other(format!("{shown} is not a copy; start {me} with `kvserver run`")));
     }
     // An earlier version, which does not update this file, may have run since then.
@@ -185,10 +187,10 @@ pub fn adopt(settings: &Settings) -> Result<(), StartError> {
     }
     let files = std::mem::take(&mut origin.files);
     for (name, _) in files.into_iter().filter(|(name, _)| name != "origin") {
-        let now = id(&folder.join(&name)).map_err(trying("read the log file"))?;
+        let now = id(&folder.join(&name)).map_err(failed_to("read the log file"))?;
         origin.files.extend(now.map(|now| (name, now)));
     }
-    origin.write(folder).map_err(trying("write to the data directory"))?;
-    crate::recover::leave_to_owner(folder)
-        .map_err(trying("give the new file to the owner of the data directory"))
+    origin.write(folder).map_err(failed_to("write to the data directory"))?;
+    crate::recover::chown_to_dir_owner(folder)
+        .map_err(failed_to("change the new file's owner to match the data directory"))
 }

@@ -1,7 +1,7 @@
-//! Requests between servers in addition to Raft: the files of snapshots, and gossip about server addresses.
+//! Non-Raft requests between servers: snapshot file transfers, and gossip about server addresses.
 //!
-//! Raft's own message only names a snapshot. The file is fetched separately, one chunk after another, so that it does
-//! not delay other messages.
+//! The Raft message only identifies a snapshot. The file is fetched separately, chunk by chunk, so that it does not
+//! delay other messages.
 
 use crate::address_book::{AddressBook, Gossip};
 use raft::Raft;
@@ -13,10 +13,10 @@ use tokio::sync::watch;
 /// The maximum size of a chunk in bytes.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
-/// The calls.
+/// The RPCs that servers send to each other outside Raft.
 #[tarpc::service]
 pub(crate) trait PeerRpc {
-    /// Returns a chunk of a snapshot's file. The error is a message for people.
+    /// Returns a chunk of a snapshot file. The error is a human-readable message.
     async fn piece(of: Descriptor, offset: u64) -> Result<Vec<u8>, String>;
     /// Reports that the caller needs a snapshot for which this server has no file yet.
     async fn make();
@@ -24,12 +24,12 @@ pub(crate) trait PeerRpc {
     async fn gossip(told: Gossip) -> Gossip;
 }
 
-/// Answers these requests.
+/// Implements [`PeerRpc`].
 #[derive(Clone)]
 pub(crate) struct PeerService {
     pub(crate) snapshots: Snapshots,
     /// Set to request a snapshot immediately.
-    pub(crate) wanted: watch::Sender<bool>,
+    pub(crate) snapshot_requested: watch::Sender<bool>,
     pub(crate) book: Rc<AddressBook>,
     pub(crate) raft: Raft,
 }
@@ -45,12 +45,12 @@ impl PeerRpc for PeerService {
     }
 
     async fn make(self, _: Context) {
-        self.wanted.send_replace(true);
+        self.snapshot_requested.send_replace(true);
     }
 
     async fn gossip(self, _: Context, told: Gossip) -> Gossip {
-        self.book.met.set(true);
-        learn(&self.book, told);
+        self.book.contacted.set(true);
+        merge_gossip(&self.book, told);
         self.book.update_removed(&self.raft);
         gossip(&self.book, &self.raft)
     }
@@ -58,12 +58,12 @@ impl PeerRpc for PeerService {
 
 /// Returns what this server knows about the cluster.
 pub(crate) fn gossip(book: &AddressBook, raft: &Raft) -> Gossip {
-    Gossip { places: book.places(), members: raft.members().all(), index: raft.state().commit_index }
+    Gossip { places: book.entries(), members: raft.members().all(), index: raft.state().commit_index }
 }
 
 /// Merges what another server knows.
-pub(crate) fn learn(book: &AddressBook, told: Gossip) {
-    if let Err(why) = book.learn(told) {
+pub(crate) fn merge_gossip(book: &AddressBook, told: Gossip) {
+    if let Err(why) = book.merge_gossip(told) {
         tracing::warn!("cannot store the servers' addresses: {why}");
     }
 }
@@ -71,16 +71,17 @@ pub(crate) fn learn(book: &AddressBook, told: Gossip) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::address_book::Place;
+    use crate::address_book::ServerAddresses;
     use raft::core::{Membership, Server};
 
-    /// The messages sent by the programs of commit 780dd1a. These are in use, so this text must never change.
+    /// The messages as encoded by the build at commit 780dd1a. That format is deployed, so this constant must never
+    /// change.
     const RELEASED: &str = "000102030401010206000005 01 0201020101610101680101020203 00000107 00010177 01 0201020101610101680101020203";
 
     #[test]
-    fn servers_of_two_versions_understand_each_other() {
+    fn wire_format_matches_the_released_version() {
         let gossip = || {
-            let place = Place { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
+            let place = ServerAddresses { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
             Gossip { places: [(Server(1), place)].into(), members: [Server(2)].into(), index: 3 }
         };
         let members = Some(Box::new(Membership::of([Server(6)])));

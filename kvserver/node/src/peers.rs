@@ -2,13 +2,13 @@
 
 use crate::address_book::Stage;
 use crate::admission::Admission;
-use crate::control::{ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, about};
+use crate::control::{ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, query_server};
 use crate::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
 use crate::resolve::resolve;
 use crate::service_choice::Service;
 use crate::settings::Settings;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
-use kv_cluster::{NodeClient, reason};
+use kv_cluster::{NodeClient, describe_rpc_error};
 use kv_service::{ReplicaEnd, StoreEnd};
 use kvclient::protocol::KvEnd;
 use kvserver::PeerEnds;
@@ -25,7 +25,7 @@ use std::time::Duration;
 use tarpc::RequestName;
 use tokio::net::TcpStream;
 
-/// The clients for another server, except those for Raft and the key/value protocol.
+/// The RPC clients for a peer, other than those for Raft and the key/value protocol.
 pub(crate) struct Peer {
     /// Requests that any program may send.
     pub(crate) node: NodeClient,
@@ -36,30 +36,33 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Returns what this server knows about its cluster, and which service it runs. Servers of earlier versions create
-    /// their cluster without waiting for the others, so theirs counts as created.
-    pub(crate) async fn about(&self) -> Result<(ClusterView, Service), String> {
-        about(|| self.control.clone(), async || self.node.status(context()).await.map_err(|why| reason(&why)))
-            .await
+    /// Returns what the peer knows about its cluster, and which service it runs. Servers of earlier versions create
+    /// their cluster without waiting for the others, so their cluster always counts as created.
+    pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), String> {
+        query_server(
+            || self.control.clone(),
+            async || self.node.status(context()).await.map_err(|why| describe_rpc_error(&why)),
+        )
+        .await
     }
 }
 
-/// The reason why a returning server refuses requests.
+/// The reason that a restarted server gives for refusing requests.
 pub(crate) const JUST_STARTED: &str =
     "this server has just started and is checking with the other servers that its data is up to date";
 
-/// The reasons why this server and others refuse each other's connections.
+/// For each peer, the reason why connections to or from it are refused.
 pub(crate) type Refusals = Rc<RefCell<BTreeMap<Server, String>>>;
 
-/// Connects to a server at its current address. Stores why the connection is refused, and logs each reason once.
+/// Connects to a server at its current address. Records why a connection was refused, and logs each reason once.
 struct PeerConnector {
     hello: Hello,
     to: Server,
     admission: Rc<Admission>,
     /// The last address that was tried.
-    way: RefCell<String>,
+    last_address: RefCell<String>,
     /// The number of attempts. If there are several possible addresses, they are tried in turn.
-    tried: Cell<usize>,
+    attempts: Cell<usize>,
     refusals: Refusals,
 }
 
@@ -70,7 +73,7 @@ impl Connector for PeerConnector {
             Stage::New if !matches!(purpose, Purpose::Control | Purpose::Node) => {
                 Some("the cluster has not been created yet")
             }
-            Stage::Joining if !book.met.get() => Some("the cluster has not added this server yet"),
+            Stage::Joining if !book.contacted.get() => Some("the cluster has not added this server yet"),
             // A handshake for any other purpose would make the others record this start.
             Stage::Checking if purpose != Purpose::Control => Some(JUST_STARTED),
             Stage::Returning if matches!(purpose, Purpose::Raft | Purpose::StoreRaft) => Some(JUST_STARTED),
@@ -83,9 +86,9 @@ impl Connector for PeerConnector {
             return Box::pin(async move { Err(io::Error::new(ErrorKind::NotConnected, why)) });
         }
         let addresses = book.addresses_of(self.to);
-        let tried = self.tried.replace(self.tried.get().wrapping_add(1));
+        let tried = self.attempts.replace(self.attempts.get().wrapping_add(1));
         let way = addresses.get(tried % addresses.len().max(1)).cloned();
-        self.way.replace(way.clone().unwrap_or_default());
+        self.last_address.replace(way.clone().unwrap_or_default());
         Box::pin(async move {
             let unknown = || io::Error::new(ErrorKind::NotFound, "the address is unknown");
             TcpStream::connect(&*resolve(way.ok_or_else(unknown)?).await?).await
@@ -94,7 +97,7 @@ impl Connector for PeerConnector {
 
     fn pass(&self, socket: TcpStream) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let (hello, to, refusals) = (self.hello.clone(), self.to, self.refusals.clone());
-        let (admission, way) = (self.admission.clone(), self.way.borrow().clone());
+        let (admission, way) = (self.admission.clone(), self.last_address.borrow().clone());
         if hello.purpose == Purpose::Control {
             // The caller of a control request evaluates the response itself.
             return Handshake::new(hello, admission.tls.clone()).pass(socket);
@@ -121,7 +124,7 @@ fn is_refusal(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::PermissionDenied | ErrorKind::ConnectionAborted | ErrorKind::InvalidData)
 }
 
-/// The connections of the store to all other servers.
+/// The store's connections to all other servers.
 pub(crate) struct StoreEnds {
     pub(crate) raft: Vec<(Server, RaftEnd)>,
     pub(crate) replicas: BTreeMap<Server, ReplicaEnd>,
@@ -129,7 +132,7 @@ pub(crate) struct StoreEnds {
     pub(crate) kv: Vec<(Server, KvEnd)>,
 }
 
-/// Creates connections in the name of one server.
+/// Creates connections on behalf of one server.
 pub(crate) struct Caller<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) recorder: &'a Recorder,
@@ -169,7 +172,7 @@ impl Caller<'_> {
         self.others().map(peer).collect()
     }
 
-    /// Returns all possible server IDs. The members may change, and an unused connection costs nothing.
+    /// Returns all possible peer IDs. The membership can change, and an unused connection costs nothing.
     fn others(&self) -> impl Iterator<Item = Server> {
         let me = self.settings.me;
         (1..=u8::MAX).map(Server).filter(move |server| *server != me)
@@ -189,10 +192,10 @@ impl Caller<'_> {
         let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card };
         let options = tcp::Options { call_timeout: Duration::from_secs(10), ..tcp::Options::default() };
         let (way, tried, refusals) = (RefCell::default(), Cell::new(0), self.refusals.clone());
-        let connector = PeerConnector { hello, to, admission, way, tried, refusals };
+        let connector = PeerConnector { hello, to, admission, last_address: way, attempts: tried, refusals };
         let connection = Connection::through(to, options, Rc::new(connector));
         let recorder = self.recorder.clone();
-        let last = Rc::new(move || if recorder.keeps() { recorder.last() } else { None });
+        let last = Rc::new(move || if recorder.is_enabled() { recorder.last() } else { None });
         End::over_tcp(from, last, connection)
     }
 }

@@ -1,11 +1,11 @@
-//! Selects where reads for programs are answered: on this server, on the leader, or from the disk.
+//! Decides where a client's read is served: on this server, on the leader, or from disk.
 
 use crate::disk_machine::DiskMachine;
 use crate::engine::Engine;
 use crate::peers::Peer;
-use crate::service::{CONFIRMATION_TIMEOUT, NodeService, Parts};
-use crate::text::Text;
-use kv_cluster::protocol::{Consistency, HowRead, Refused};
+use crate::service::{CONFIRMATION_TIMEOUT, Components, NodeService};
+use crate::text::DataView;
+use kv_cluster::protocol::{Consistency, NodeError, ReadInfo};
 use kvclient::remote::until;
 use labrpc::incoming;
 use raft::core::{Index, Server};
@@ -14,25 +14,25 @@ use std::rc::Rc;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
-/// The delay between two attempts to find a leader.
+/// The delay between attempts to find a leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Where a read is answered.
 enum ReadTarget {
-    Here(HowRead),
+    Here(ReadInfo),
     At(Server),
 }
 
 impl NodeService {
-    /// Returns the maximum age of the leader's state in milliseconds. A majority still followed the leader when it was
-    /// last heard from.
-    fn leaders_age(&self) -> u64 {
-        let Parts { settings, host, server, .. } = &*self.0;
+    /// Returns an upper bound on the staleness of this leader's state, in milliseconds: the time since it last heard
+    /// from a majority.
+    fn leader_staleness_ms(&self) -> u64 {
+        let Components { settings, host, server, .. } = &*self.0;
         let (members, now) = (server.raft().members(), host.now());
         let mut heard: Vec<_> =
             server.raft().heard().iter().map(|(server, heard)| (heard.at, *server)).collect();
         heard.sort_unstable_by(|one, other| other.cmp(one));
-        // From the most recent contact backwards, until these servers and this one are a majority.
+        // Walk back from the most recent contact until those servers and this one form a majority.
         let (mut followed, mut at) = (BTreeSet::from([settings.me]), now);
         let mut earlier = heard.into_iter();
         while !members.is_quorum(&followed) {
@@ -44,21 +44,21 @@ impl NodeService {
     }
 
     /// Reads on this server or on the leader, and tries again if the leader changes.
-    pub(crate) async fn read_where<T: PartialEq>(
+    pub(crate) async fn route_read<T: PartialEq>(
         &self,
         consistency: Consistency,
-        here: impl Fn(&dyn Text, HowRead) -> T,
-        there: impl AsyncFn(&Peer) -> Result<Result<T, Refused>, RpcError>,
-    ) -> Result<T, Refused> {
+        here: impl Fn(&dyn DataView, ReadInfo) -> T,
+        there: impl AsyncFn(&Peer) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, NodeError> {
         if self.is_removed() {
-            return Err(Refused::Removed);
+            return Err(NodeError::Removed);
         }
-        let Parts { host, server, .. } = &*self.0;
-        if let Some(known) = self.last_copy(consistency).await? {
-            return Ok(here(known.0.text(), HowRead { consistency, index: known.1, age_ms: None }));
+        let Components { host, server, .. } = &*self.0;
+        if let Some(known) = self.disk_fallback(consistency).await? {
+            return Ok(here(known.0.view(), ReadInfo { consistency, index: known.1, age_ms: None }));
         }
         let end = host.now() + CONFIRMATION_TIMEOUT;
-        // A server that forwarded a request tries again itself.
+        // If another server forwarded the request, that server does the retrying.
         let passed_on = incoming().is_some_and(|incoming| incoming.from.server().is_some());
         loop {
             match self.read_target(consistency).await {
@@ -71,71 +71,78 @@ impl NodeService {
                     };
                     let asked = there(self.peer(leader)?);
                     let answer = tokio::select! {
-                        answer = asked => answer.unwrap_or(Err(Refused::NoLeader)),
-                        () = moved => Err(Refused::NoLeader),
+                        answer = asked => answer.unwrap_or(Err(NodeError::NoLeader)),
+                        () = moved => Err(NodeError::NoLeader),
                     };
-                    if answer != Err(Refused::NoLeader) {
+                    if answer != Err(NodeError::NoLeader) {
                         return answer;
                     }
                 }
                 _ => {}
             }
             if passed_on || host.now() >= end {
-                return Err(Refused::NoLeader);
+                return Err(NodeError::NoLeader);
             }
             let _ = until(&**host, host.now() + RETRY_DELAY, server.raft().moved()).await;
         }
     }
 
-    /// Returns the data on disk if this may be the last server. In that case, only the disk has the end of the log.
-    pub(crate) async fn last_copy(
+    /// Returns the data on disk if this may be the last surviving server. In that case, only the disk has the tail of
+    /// the log.
+    pub(crate) async fn disk_fallback(
         &self,
         consistency: Consistency,
-    ) -> Result<Option<Rc<(DiskMachine, Index)>>, Refused> {
-        let Parts { server, wal, disk_copy, .. } = &*self.0;
+    ) -> Result<Option<Rc<(DiskMachine, Index)>>, NodeError> {
+        let Components { server, wal, disk_copy, .. } = &*self.0;
         let raft = server.raft();
         if consistency != Consistency::Stale || raft.state().leader_id.is_some() || raft.has_joined() {
             return Ok(None);
         }
         let known = disk_copy.get(wal).await;
-        known.map(Some).map_err(|why| Refused::Invalid(format!("cannot read the disk: {why}")))
+        known.map(Some).map_err(|why| NodeError::Invalid(format!("cannot read the disk: {why}")))
     }
 
     /// Waits until a read with this consistency is possible, and returns where it is answered.
-    async fn read_target(&self, consistency: Consistency) -> Result<ReadTarget, Refused> {
-        let Parts { settings, host, server, .. } = &*self.0;
+    async fn read_target(&self, consistency: Consistency) -> Result<ReadTarget, NodeError> {
+        let Components { settings, host, server, .. } = &*self.0;
         let raft = server.raft();
         let leader = raft.state().leader_id;
-        let how = |age_ms| ReadTarget::Here(HowRead { consistency, index: self.applied(), age_ms });
+        let how = |age_ms| ReadTarget::Here(ReadInfo { consistency, index: self.applied(), age_ms });
         if consistency == Consistency::Stale {
             let age = match leader {
-                Some(leader) if leader == settings.me => Some(self.leaders_age()),
-                _ => self.0.server.meter.fresh.get().map(|at| at.elapsed().as_millis() as u64),
+                Some(leader) if leader == settings.me => Some(self.leader_staleness_ms()),
+                _ => self.0.server.meter.caught_up_at.get().map(|at| at.elapsed().as_millis() as u64),
             };
             return Ok(how(age));
         }
         match leader {
             Some(leader) if leader != settings.me => match &server.server {
-                // The server only gets the leader's position in the log, and answers the read itself.
+                // The server fetches only the leader's read index, and serves the read itself.
                 Engine::Store(store) => {
                     let caught_up = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                    caught_up.map(|()| how(Some(0))).map_err(|_| Refused::NoLeader)
+                    caught_up.map(|()| how(Some(0))).map_err(|_| NodeError::NoLeader)
                 }
                 Engine::Lab(_) => Ok(ReadTarget::At(leader)),
             },
-            // A new leader learns what its predecessors have committed only when it is confirmed for the first time.
-            Some(_) if consistency == Consistency::Leader && self.0.confirmed.get() == raft.state().term => {
-                Ok(how(Some(self.leaders_age())))
-            }
-            Some(_) => match until(&**host, host.now() + CONFIRMATION_TIMEOUT, server.server.confirm()).await
+            // A new leader knows what its predecessors committed only after a majority has first confirmed its
+            // leadership.
+            Some(_)
+                if consistency == Consistency::Leader && self.0.confirmed_term.get() == raft.state().term =>
             {
-                Some(true) => {
-                    self.0.confirmed.set(raft.state().term);
-                    Ok(how(Some(0)))
+                Ok(how(Some(self.leader_staleness_ms())))
+            }
+            Some(_) => {
+                match until(&**host, host.now() + CONFIRMATION_TIMEOUT, server.server.confirm_leadership())
+                    .await
+                {
+                    Some(true) => {
+                        self.0.confirmed_term.set(raft.state().term);
+                        Ok(how(Some(0)))
+                    }
+                    _ => Err(NodeError::NoLeader),
                 }
-                _ => Err(Refused::NoLeader),
-            },
-            None => Err(Refused::NoLeader),
+            }
+            None => Err(NodeError::NoLeader),
         }
     }
 }

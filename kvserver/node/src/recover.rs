@@ -1,17 +1,17 @@
 //! Creates a new cluster from one server's data directory, when a majority of the servers is permanently lost.
 //!
-//! The server keeps everything in its log, including entries that it did not know to be confirmed, because the other
-//! servers may have confirmed them. Entries that were confirmed without this server are lost, and it is impossible to
-//! determine which.
+//! The server keeps everything in its log, including entries that it did not know were committed, because the other
+//! servers may have committed them. Entries that were committed without this server are lost, and there is no way to
+//! tell which ones.
 //!
 //! Invariants
-//! - Servers of the previous cluster are refused from then on, because the new one has a different name among its
-//!   servers.
-//! - A crash during the recovery loses nothing. Running it again completes it.
+//! - Servers of the previous cluster are refused from then on, because the new cluster uses a different name
+//!   internally.
+//! - A crash during recovery loses nothing. Running the recovery again completes it.
 
-use crate::cluster_files::{Mark, clear, read_marked_cluster, write_cluster};
-use crate::disk_machine::{DiskMachine, machine};
-use crate::error::{StartError, trying};
+use crate::cluster_files::{Marker, clear, read_marked_cluster, write_cluster};
+use crate::disk_machine::{DiskMachine, rebuild_machine};
+use crate::error::{StartError, failed_to};
 use crate::service_choice::Service;
 use crate::settings::Settings;
 use kv_store::Revision;
@@ -32,28 +32,27 @@ pub struct RecoveryReport {
     /// The number of keys.
     pub keys: u64,
     /// The last log entry that was preserved.
-    pub last: Index,
-    /// The last entry that the server knew to be confirmed.
-    pub confirmed: Index,
+    pub last_index: Index,
+    /// The last entry that the server knew to be committed.
+    pub commit_index: Index,
     /// The voters of the previous cluster.
-    pub before: Vec<Server>,
+    pub previous_voters: Vec<Server>,
 }
 
 /// Opens the data directory of a stopped server. Also returns the initial members of its cluster, and the service.
 fn open(settings: &Settings) -> Result<(Wal, (Vec<Server>, Service)), StartError> {
     let data = &settings.data;
-    let first = read_marked_cluster(data, Some(Mark::Recovering))
-        .map_err(trying("read the cluster information in the data directory"))?;
+    let first = read_marked_cluster(data, Some(Marker::Recovering))
+        .map_err(failed_to("read the cluster information in the data directory"))?;
     let Some(first) = first else {
-        let why =
-            format!("{} does not contain data of a cluster; there is nothing to recover", data.display());
+        let why = format!("{} contains no cluster data; there is nothing to recover", data.display());
         return Err(StartError::Other(why));
     };
-    Ok((Wal::open(data, &settings.identity()?, settings.log())?, first))
+    Ok((Wal::open(data, &settings.identity()?, settings.wal_options())?, first))
 }
 
-/// Returns the term and the index of a server's last log entry. Among the servers of a majority, the one with the
-/// highest last entry (by term, then by index) has everything that was confirmed.
+/// Returns the term and index of a server's last log entry. In any majority, the server with the highest last entry (by
+/// term, then by index) has every committed entry.
 ///
 /// # Errors
 /// Returns an error in the same cases as [`recover`].
@@ -61,20 +60,21 @@ pub fn last_entry(settings: &Settings) -> Result<(Term, Index), StartError> {
     let (mut wal, _) = open(settings)?;
     let log = wal.load().log;
     drop(wal);
-    leave_to_owner(&settings.data).map_err(trying("give the files to the owner of the data directory"))?;
+    chown_to_dir_owner(&settings.data)
+        .map_err(failed_to("change the files' owner to match the data directory"))?;
     Ok((log.last_term(), log.last_index()))
 }
 
-/// Creates a cluster that consists of only this server. The server must not be running.
+/// Creates a cluster with this server as its only member. The server must not be running.
 ///
 /// # Errors
 /// Returns an error if no server has run in the directory, a server is running there, or the disk fails.
 pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
     let data = &settings.data;
     let (mut wal, (first, service)) = open(settings)?;
-    let (saved, confirmed) = (wal.load(), wal.committed_before());
+    let (saved, confirmed) = (wal.load(), wal.committed_at_open());
     let (snapshots, last) = (wal.snapshots(), saved.log.last_index());
-    let mut machine = machine(&saved, last, &snapshots).map_err(trying("read the snapshot"))?;
+    let mut machine = rebuild_machine(&saved, last, &snapshots).map_err(failed_to("read the snapshot"))?;
     let told = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
     let members = saved.log.members_at(last).map(|(_, members)| members.clone()).or(told);
     let before = members.unwrap_or_else(|| Membership::of(first)).voters().iter().copied().collect();
@@ -82,26 +82,26 @@ pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
     match service {
         // The server may have been down during the migration to the store.
         Service::Store => machine = DiskMachine::Store(machine.into_store()),
-        Service::Lab => machine.begin_lab(),
+        Service::Lab => machine.default_to_lab(),
     }
-    let keys = machine.text().count();
+    let keys = machine.view().count();
     let (place, name) =
         ((last + 1, saved.hard.term + 1), format!("{}, recovered from {}", settings.cluster, settings.me));
-    begin_alone(settings, wal, place, Mark::Recovering, machine, &name)?;
-    leave_to_owner(data).map_err(trying("give the new files to the owner of the data directory"))?;
-    Ok(RecoveryReport { keys, last, confirmed, before })
+    create_single_server_cluster(settings, wal, place, Marker::Recovering, machine, &name)?;
+    chown_to_dir_owner(data).map_err(failed_to("change the new files' owner to match the data directory"))?;
+    Ok(RecoveryReport { keys, last_index: last, commit_index: confirmed, previous_voters: before })
 }
 
-/// Creates a cluster that consists of only this server and starts with this machine. The cluster's name among its
-/// servers is `name` followed by the time. `index` and `term` are the log position of its snapshot, after the last
-/// entry.
+/// Creates a cluster with this server as its only member and `machine` as its initial state. The cluster's internal
+/// name is `name` followed by the time. `index` and `term` are the log position of its snapshot, which is after the
+/// last entry.
 ///
-/// The revisions of a store continue above all those that the previous cluster can have used.
-pub(crate) fn begin_alone(
+/// A store's revisions resume above any that the previous cluster could have used.
+pub(crate) fn create_single_server_cluster(
     settings: &Settings,
     mut wal: Wal,
     (index, term): (Index, Term),
-    mark: Mark,
+    mark: Marker,
     mut machine: DiskMachine,
     name: &str,
 ) -> Result<(), StartError> {
@@ -109,46 +109,47 @@ pub(crate) fn begin_alone(
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let service = match &mut machine {
         DiskMachine::Store(log) => {
-            // No cluster writes a million times per second for long. So these are higher than all revisions of any
-            // cluster that was created from this data, even if it is done twice.
+            // No cluster sustains a million writes per second, so this exceeds every revision of any cluster created
+            // from this data, even if that happens twice.
             let microseconds = Revision::try_from(since_1970.as_micros()).unwrap_or_default();
             match mark {
-                Mark::Restoring => log.machine.store.start_from_backup(microseconds),
-                // The other servers may have confirmed different entries.
-                Mark::Recovering => log.machine.store.start_without_history(microseconds),
+                Marker::Restoring => log.machine.store.start_from_backup(microseconds),
+                // The other servers may have committed different entries.
+                Marker::Recovering => log.machine.store.start_without_history(microseconds),
             }
             Service::Store
         }
         DiskMachine::Lab(_) | DiskMachine::New => Service::Lab,
     };
-    // Until the mark is removed, no server may run with this data.
-    mark.set(data).map_err(trying("write to the data directory"))?;
-    // The name comes first: from then on, servers of the previous cluster are refused.
+    // Until the marker is removed, no server may run with this data.
+    mark.set(data).map_err(failed_to("write to the data directory"))?;
+    // Store the name first: from then on, servers of the previous cluster are refused.
     let name = format!("{name} ({:x})", since_1970.as_nanos());
     let written = write_cluster(data, &[me], service, Some(&name)).and_then(|()| clear(data));
-    written.map_err(trying("store the new cluster's information"))?;
+    written.map_err(failed_to("store the new cluster's information"))?;
 
-    store(&mut wal, vec![Write::Hard(Hard { term, vote: None })])?;
+    write_and_sync(&mut wal, vec![Write::Hard(Hard { term, vote: None })])?;
     let snapshot = wal.snapshots().write(index, term, |out| machine.save(out));
-    let mut snapshot = snapshot.map_err(trying("write the snapshot"))?;
+    let mut snapshot = snapshot.map_err(failed_to("write the snapshot"))?;
     snapshot.members = Some(Box::new(Membership::of([me])));
-    // The log has no entry at this index, so it restarts after the snapshot. Earlier entries must not remain, because
-    // they would seem to be a complete log if the snapshot were damaged.
-    store(&mut wal, vec![Write::Snapshot(snapshot.to_snap()), Write::Compact { upto: index }])?;
+    // The log has no entry at this index, so it restarts after the snapshot. Earlier entries must be removed, because
+    // they would look like a complete log if the snapshot were damaged.
+    write_and_sync(&mut wal, vec![Write::Snapshot(snapshot.to_snap()), Write::Compact { upto: index }])?;
     wal.committed(index);
-    mark.remove(data).map_err(trying("mark the data directory as complete"))
+    mark.remove(data).map_err(failed_to("mark the data directory as complete"))
 }
 
-fn store(wal: &mut Wal, writes: Vec<Write>) -> Result<(), StartError> {
+fn write_and_sync(wal: &mut Wal, writes: Vec<Write>) -> Result<(), StartError> {
     for write in writes {
         wal.write(write);
     }
-    real::run(wal.sync()).and_then(|synced| synced).map_err(trying("write the log"))
+    real::run(wal.sync()).and_then(|synced| synced).map_err(failed_to("write the log"))
 }
 
-/// Files created as root would not be writable for the server's own user.
+/// Changes the owner of the files to that of the data directory. Otherwise, files created as root would not be writable
+/// by the server's user.
 #[cfg(unix)]
-pub(crate) fn leave_to_owner(data: &Path) -> io::Result<()> {
+pub(crate) fn chown_to_dir_owner(data: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, chown};
     let owner = data.metadata()?;
     for file in fs::read_dir(data)? {
@@ -160,7 +161,7 @@ pub(crate) fn leave_to_owner(data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a directory with all missing parents, and gives them to the owner of the first existing one.
+/// Creates a directory and any missing parents, with the same owner as the nearest existing ancestor.
 #[cfg(unix)]
 pub(crate) fn make_folder(data: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, chown};
@@ -184,6 +185,6 @@ pub(crate) fn make_folder(data: &Path) -> io::Result<()> {
 }
 
 #[cfg(not(unix))]
-pub(crate) fn leave_to_owner(_: &Path) -> io::Result<()> {
+pub(crate) fn chown_to_dir_owner(_: &Path) -> io::Result<()> {
     Ok(())
 }

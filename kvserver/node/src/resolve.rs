@@ -13,8 +13,8 @@ pub(crate) async fn resolve(place: String) -> io::Result<Vec<SocketAddr>> {
     }
 }
 
-/// Runs a blocking system call on a separate thread. A runtime would wait for its own threads when it shuts down, which
-/// must not delay the server's stop.
+/// Runs a blocking system call on a dedicated thread. The runtime waits for its own blocking threads at shutdown, which
+/// would delay stopping the server.
 async fn run_blocking<T: Send + 'static>(
     ask: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -1,4 +1,4 @@
-//! Logs changes of the leader, and counts elections.
+//! Logs leader changes and counts elections.
 
 use crate::address_book::AddressBook;
 use crate::engine::Engine;
@@ -13,7 +13,7 @@ pub(crate) async fn log_roles(server: Engine, meter: Rc<Meter>, book: Rc<Address
         let moved = server.raft().moved();
         let state = server.raft().state();
         let now = (state.term, state.role == Role::Leader, state.leader_id);
-        meter.leads.set(now.1);
+        meter.is_leader.set(now.1);
         book.update_removed(server.raft());
         if state.role == Role::Candidate && candidate < state.term {
             candidate = state.term;

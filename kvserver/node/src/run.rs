@@ -1,20 +1,20 @@
-//! The main function of a server's thread, from opening the data directory to the stop.
+//! The main function of the server thread, from opening the data directory to shutdown.
 
 use crate::acceptor::{Acceptor, Services, handler};
 use crate::address_book::{AddressBook, InitialCluster, NextStart};
 use crate::admission::Admission;
-use crate::background::{LocalRequest, answer_requests, start_tasks};
+use crate::background::{LocalRequest, serve_local_requests, start_tasks};
 use crate::backups::Backups;
 use crate::changes::Changes;
-use crate::cluster_files::{expect_snapshot, read_cluster};
+use crate::cluster_files::{read_cluster, require_snapshot};
 use crate::control::ControlRpc;
 use crate::disk_copy::DiskCopy;
 use crate::disk_history::DiskHistory;
 use crate::disk_machine::DiskMachine;
 use crate::disks::Disks;
 use crate::engine::Engine;
-use crate::error::{StartError, trying};
-use crate::listeners::{LaterSockets, Listeners};
+use crate::error::{StartError, failed_to};
+use crate::listeners::{AddedSockets, Listeners};
 use crate::meter::{Meter, NextSnapshot, NodeHooks};
 use crate::metered::MeteredServer;
 use crate::migration::{has_migrated, record_migration};
@@ -22,8 +22,8 @@ use crate::operations::ClientIds;
 use crate::peer_rpc::{PeerRpc, PeerService};
 use crate::peers::{Caller, Refusals};
 use crate::permits::Permits;
-use crate::replay::{NodeStore, prepare};
-use crate::service::{NodeService, Parts};
+use crate::replay::{NodeStore, replay_committed};
+use crate::service::{Components, NodeService};
 use crate::service_choice::Service;
 use crate::settings::Settings;
 use crate::snapshots::{RaftInterceptor, Snapshotter, has_no_file};
@@ -61,47 +61,47 @@ struct DiskState {
     book: AddressBook,
     store: NodeStore,
     /// The snapshot from which Raft starts, and its machine; `None` if there is no snapshot yet.
-    first: Option<(Snap, DiskMachine)>,
+    snapshot: Option<(Snap, DiskMachine)>,
     service: Service,
     /// The index of the last log entry.
-    last: Index,
+    last_index: Index,
 }
 
 /// The channels from other threads to a server's thread.
 pub(crate) struct Channels {
     pub(crate) questions: Rc<Mutex<mpsc::UnboundedReceiver<LocalRequest>>>,
     /// Additional sockets for servers and clients.
-    pub(crate) sockets: LaterSockets,
+    pub(crate) sockets: AddedSockets,
     /// Sockets for etcd clients.
-    pub(crate) etcd: LaterSockets,
+    pub(crate) etcd: AddedSockets,
     pub(crate) stopped: oneshot::Receiver<()>,
 }
 
-type Started = Sender<Result<SocketAddr, StartError>>;
+type StartupSender = Sender<Result<SocketAddr, StartError>>;
 
-/// Runs a server until it fails or is stopped. `started` receives the address on which it listens, or the reason why it
-/// did not start.
+/// Runs a server until it fails or is stopped. `started` receives the listen address, or the reason why the server
+/// failed to start.
 pub(crate) fn run(
     mut settings: Settings,
     metrics: Arc<Metrics>,
     mut channels: Channels,
-    started: &Started,
+    started: &StartupSender,
 ) -> Result<(), String> {
     let mut follows = None;
     let mut run = || {
         restore::complete(&settings)?;
-        let has_backup = || stored_backup(&settings.data).map_err(trying("read the data directory"));
+        let has_backup = || stored_backup(&settings.data).map_err(failed_to("read the data directory"));
         if has_backup()?.is_some() {
             // The data was restored from a backup after the server had been configured to join another cluster.
             settings.join.clear();
         }
         loop {
             match run_once(&settings, metrics.clone(), &mut channels, started, follows) {
-                Ok(Next::Again(Some(NextStart::Service(service)))) => follows = Some(service),
-                Ok(Next::Again(Some(NextStart::Restore))) => restore::create_cluster(&settings)?,
-                Ok(Next::Again(Some(NextStart::Join(addresses)))) => settings.join = addresses,
-                Ok(Next::Again(None)) => {}
-                Ok(Next::End) => return Ok(()),
+                Ok(AfterShutdown::Restart(Some(NextStart::Service(service)))) => follows = Some(service),
+                Ok(AfterShutdown::Restart(Some(NextStart::Restore))) => restore::create_cluster(&settings)?,
+                Ok(AfterShutdown::Restart(Some(NextStart::Join(addresses)))) => settings.join = addresses,
+                Ok(AfterShutdown::Restart(None)) => {}
+                Ok(AfterShutdown::End) => return Ok(()),
                 // The server that created a cluster from the same backup is no longer available.
                 Err(StartError::Join(why))
                     if stored_backup(&settings.data).is_ok_and(|kept| kept.is_some()) =>
@@ -123,27 +123,27 @@ pub(crate) fn run(
 }
 
 /// What to do after the server has shut down cleanly.
-enum Next {
+enum AfterShutdown {
     End,
     /// Restart from the disk, possibly in a different way.
-    Again(Option<NextStart>),
+    Restart(Option<NextStart>),
 }
 
 fn run_once(
     settings: &Settings,
     metrics: Arc<Metrics>,
     channels: &mut Channels,
-    started: &Started,
+    started: &StartupSender,
     follows: Option<Service>,
-) -> Result<Next, StartError> {
+) -> Result<AfterShutdown, StartError> {
     let disk = open(settings, metrics, follows)?;
-    let trace_file = trace(settings, &disk)?;
+    let trace_file = open_trace(settings, &disk)?;
     let serve = serve(settings.clone(), disk, channels, started);
     let Some(trace_file) = trace_file else {
-        return real::run(serve).map_err(trying("start the server's thread"))?;
+        return real::run(serve).map_err(failed_to("start the server's thread"))?;
     };
-    let served = trace_file.listen(|| real::run(serve)).map_err(trying("start the server's thread"))?;
-    trace_file.finish().map_err(trying("write the trace"))?;
+    let served = trace_file.listen(|| real::run(serve)).map_err(failed_to("start the server's thread"))?;
+    trace_file.finish().map_err(failed_to("write the trace"))?;
     served
 }
 
@@ -153,23 +153,23 @@ fn open(
     follows: Option<Service>,
 ) -> Result<DiskState, StartError> {
     origin::check(settings)?;
-    let mut wal = Wal::open(&settings.data, &settings.identity()?, settings.log())?;
+    let mut wal = Wal::open(&settings.data, &settings.identity()?, settings.wal_options())?;
     let saved = wal.load();
     let is_unused = saved == Saved::default();
     // A stored term alone does not determine the service.
     let last = saved.log.last_index();
     let has_entries = saved.snap.is_some() || last > 0;
     if has_entries {
-        // A server with data of its cluster no longer needs the backup.
-        remove_backup(&settings.data).map_err(trying("delete the restored backup"))?;
+        // A server that has cluster data no longer needs the backup.
+        remove_backup(&settings.data).map_err(failed_to("delete the restored backup"))?;
     }
     if has_entries && saved.snap.is_none() {
-        expect_snapshot(&settings.data, settings.me).map_err(trying("start"))?;
+        require_snapshot(&settings.data, settings.me).map_err(failed_to("start"))?;
     }
-    let remembered =
-        read_cluster(&settings.data).map_err(trying("read the cluster information in the data directory"))?;
-    // The server may have been started with the complete list before the cluster had added it. Then its data directory
-    // is still empty.
+    let remembered = read_cluster(&settings.data)
+        .map_err(failed_to("read the cluster information in the data directory"))?;
+    // The server may have been started with the full member list before the cluster added it. In that case its data
+    // directory is still empty.
     let begins = |(initial_members, _): &(Vec<Server>, Service)| {
         is_unused
             && !settings.join.is_empty()
@@ -180,13 +180,16 @@ fn open(
         None
     } else if !settings.join.is_empty() {
         let disk = wal.snapshots().disk();
-        Some(real::run(join::ask(settings, disk)).map_err(trying("start the server's thread"))??)
+        Some(
+            real::run(join::fetch_cluster_info(settings, disk))
+                .map_err(failed_to("start the server's thread"))??,
+        )
     } else if settings.members.len() == 1 {
         // No other server exists that could have data.
         let (places, cluster) = (settings.members.clone(), settings.cluster.clone());
         // Earlier versions did not store the initial members.
         let service = if has_entries { Service::Lab } else { settings.service.unwrap_or_default() };
-        Some(InitialCluster { initial_members: vec![settings.me], places, cluster, service })
+        Some(InitialCluster { initial_members: vec![settings.me], addresses: places, cluster, service })
     } else {
         None
     };
@@ -195,23 +198,23 @@ fn open(
     let mut service =
         Service::choose(settings.service, known.or(has_entries.then_some(Service::Lab)), follows);
     if service == Service::Lab
-        && (follows == Some(Service::Store) || has_migrated(&saved.log, wal.committed_before()))
+        && (follows == Some(Service::Store) || has_migrated(&saved.log, wal.committed_at_open()))
     {
         service = Service::Store;
         let remembered = remembered.filter(|_| initial.is_none());
-        record_migration(settings, remembered).map_err(trying("record the migration to the store"))?;
+        record_migration(settings, remembered).map_err(failed_to("record the migration to the store"))?;
     }
     service.check(settings.service)?;
     let book = AddressBook::open(settings, wal.incarnation(), initial, is_unused, service);
-    let book = book.map_err(trying("store the servers' addresses"))?;
-    // The judge of a trace needs a file for every snapshot.
+    let book = book.map_err(failed_to("store the servers' addresses"))?;
+    // To check a trace, the judge needs a file for every snapshot.
     let trailing = if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
-    let (store, first) =
-        prepare(wal.clone(), saved, trailing, Meter::new(metrics)).map_err(trying("read the snapshot"))?;
-    Ok(DiskState { wal, book, store, first, service, last })
+    let (store, first) = replay_committed(wal.clone(), saved, trailing, Meter::new(metrics))
+        .map_err(failed_to("read the snapshot"))?;
+    Ok(DiskState { wal, book, store, snapshot: first, service, last_index: last })
 }
 
-fn trace(settings: &Settings, disk: &DiskState) -> Result<Option<JsonLines<File>>, StartError> {
+fn open_trace(settings: &Settings, disk: &DiskState) -> Result<Option<JsonLines<File>>, StartError> {
     let Some(prefix) = &settings.trace else { return Ok(None) };
     let mut name = prefix.as_os_str().to_owned();
     name.push(format!("-{}.jsonl", disk.wal.incarnation()));
@@ -224,66 +227,66 @@ fn trace(settings: &Settings, disk: &DiskState) -> Result<Option<JsonLines<File>
         scripted: Vec::new(),
         durability: Durability::Real,
     };
-    let file = File::create_new(&name).map_err(trying(format!("create the trace {}", name.display())))?;
-    JsonLines::new(file, &header).map(Some).map_err(trying("write the trace"))
+    let file = File::create_new(&name).map_err(failed_to(format!("create the trace {}", name.display())))?;
+    JsonLines::new(file, &header).map(Some).map_err(failed_to("write the trace"))
 }
 
 async fn serve(
     settings: Settings,
     disk: DiskState,
     channels: &mut Channels,
-    started: &Started,
-) -> Result<Next, StartError> {
+    started: &StartupSender,
+) -> Result<AfterShutdown, StartError> {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let options = HostOptions { elapsed, seed: None };
     let (me, incarnation) = (settings.me.into(), disk.wal.incarnation());
     let host = RealHost::without_disk(me, incarnation, options, settings.trace.is_some());
-    let host = host.map_err(trying("generate a random number"))?;
+    let host = host.map_err(failed_to("generate a random number"))?;
     let listener = Listener::bind(settings.listen.as_str()).await;
-    let listener = listener.map_err(trying(format!("listen on {}", settings.listen)))?;
+    let listener = listener.map_err(failed_to(format!("listen on {}", settings.listen)))?;
     let address = listener.local_addr();
     let (node, acceptor) = build(Rc::new(settings), disk, host.clone())?;
     let mut listeners = Listeners::open(listener, acceptor);
-    channels.sockets.taken.iter().for_each(|socket| listeners.serve_at(socket));
-    channels.etcd.taken.iter().for_each(|socket| listeners.serve_etcd_at(socket, &node));
+    channels.sockets.received.iter().for_each(|socket| listeners.serve_at(socket));
+    channels.etcd.received.iter().for_each(|socket| listeners.serve_etcd_at(socket, &node));
     host.spawn(Box::pin(node.clone().gossip()));
-    host.spawn(Box::pin(answer_requests(node.clone(), channels.questions.clone())));
-    // Sending fails if the caller no longer waits.
+    host.spawn(Box::pin(serve_local_requests(node.clone(), channels.questions.clone())));
+    // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(address));
 
-    let mut next = Next::End;
+    let mut next = AfterShutdown::End;
     let failed = tokio::select! {
         message = host.ended() => Some(message.unwrap_or_default()),
         // An error means that the handle was dropped, which also stops the server.
         _ = &mut channels.stopped => {
-            handover::leave(&node.0.server).await;
-            node.report_last().await;
+            handover::hand_over_before_stop(&node.0.server).await;
+            node.send_final_report().await;
             None
         }
-        () = node.0.book.again.notified() => {
-            next = Next::Again(node.0.book.next_start.take());
+        () = node.0.book.restart.notified() => {
+            next = AfterShutdown::Restart(node.0.book.next_start.take());
             None
         }
-        never = listeners.take(&mut channels.sockets, &mut channels.etcd, &node) => match never {},
+        never = listeners.serve_added(&mut channels.sockets, &mut channels.etcd, &node) => match never {},
     };
-    // Store the commit index for the next start, which may happen without any other server.
+    // Persist the commit index for the next start, when no other server may be available.
     node.0.wal.committed(node.0.server.raft().state().commit_index);
     host.end();
     listeners.stop().await;
     if let Some(why) = failed {
         return Err(StartError::Other(why));
     }
-    let noted = node.0.disks.save().and_then(|()| origin::end(&node.0.settings.data));
+    let noted = node.0.disks.save().and_then(|()| origin::record_clean_shutdown(&node.0.settings.data));
     if let Err(why) = noted {
         tracing::warn!("cannot record the clean shutdown: {why}");
     }
     Ok(next)
 }
 
-/// Starts Raft, the service, and everything around them.
+/// Starts Raft, the service and their supporting components.
 fn build(
     settings: Rc<Settings>,
-    DiskState { wal, book, store, first, service, last }: DiskState,
+    DiskState { wal, book, store, snapshot: first, service, last_index: last }: DiskState,
     host: Rc<dyn Host>,
 ) -> Result<(NodeService, Rc<Acceptor>), StartError> {
     let identity = ServerIdentity {
@@ -293,8 +296,9 @@ fn build(
         members: book.initial_members.clone(),
     };
     let start = (identity.start, identity.drawn);
-    let starts = origin::begin(&settings.data, start, wal.first_segment());
-    let past = DiskHistory { takes_part: false, starts: starts.map_err(trying("record the start"))?, last };
+    let starts = origin::record_start(&settings.data, start, wal.first_segment());
+    let past =
+        DiskHistory { takes_part: false, starts: starts.map_err(failed_to("record the start"))?, last };
     let disks = Disks::open(&settings.data, identity, past);
     let disks = Rc::new(disks.map_err(|why| StartError::Other(why.to_string()))?);
     let (book, refusals) = (Rc::new(book), Refusals::default());
@@ -305,23 +309,23 @@ fn build(
         Caller { settings: &settings, recorder: host.recorder(), admission: &admission, refusals: &refusals };
     let bare = first.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
     let ready: NextSnapshot = Rc::new(RefCell::new(first));
-    let (meter, mark) = (store.meter.clone(), store.mark.clone());
-    let server = engine(&caller, service, host.clone(), store, ready.clone(), &wal)?;
+    let (meter, mark) = (store.meter.clone(), store.migration_index.clone());
+    let server = start_engine(&caller, service, host.clone(), store, ready.clone(), &wal)?;
     // Cannot fail: nothing else sets it.
     let _ = admission.raft.set(server.raft().clone());
     let peers = Rc::new(caller.peers());
     let wanted = watch::Sender::new(false);
 
     let recorder = host.recorder().clone();
-    let last: Rc<dyn Fn() -> _> = Rc::new(move || if recorder.keeps() { recorder.last() } else { None });
+    let last: Rc<dyn Fn() -> _> = Rc::new(move || if recorder.is_enabled() { recorder.last() } else { None });
     let metered = MeteredServer { server: server.clone(), meter: meter.clone(), wal: wal.clone() };
     let raft = RaftInterceptor::new(metered.clone(), host.clone(), peers.clone(), wal.clone(), ready);
-    let node = NodeService(Rc::new(Parts {
+    let node = NodeService(Rc::new(Components {
         settings: settings.clone(),
         host: host.clone(),
         server: metered.clone(),
         service,
-        mark,
+        migration_index: mark,
         peers,
         refusals,
         tls: tls.clone(),
@@ -335,14 +339,14 @@ fn build(
         wal: wal.clone(),
         client_ids: ClientIds::new(me, &*host),
         known_commands: RefCell::default(),
-        etcd_places: RefCell::default(),
-        confirmed: Cell::new(0),
+        etcd_addresses: RefCell::default(),
+        confirmed_term: Cell::new(0),
         wanted: wanted.clone(),
         started: host.now(),
     }));
     let peer_service = PeerService {
         snapshots: wal.snapshots(),
-        wanted: wanted.clone(),
+        snapshot_requested: wanted.clone(),
         book: book.clone(),
         raft: server.raft().clone(),
     };
@@ -371,14 +375,23 @@ fn build(
             store: store.map(|store| handler(me, &last, StoreRpc::serve(store.leases.clone()))),
         },
     });
-    let snapshotter = Snapshotter { host: host.clone(), server, wal, settings, wanted, meter, book, bare };
+    let snapshotter = Snapshotter {
+        host: host.clone(),
+        server,
+        wal,
+        settings,
+        requested: wanted,
+        meter,
+        book,
+        fileless_snapshot: bare,
+    };
     host.spawn(Box::pin(snapshotter.run()));
     start_tasks(&node);
     Ok((node, acceptor))
 }
 
-/// Starts Raft with the service of this cluster.
-fn engine(
+/// Starts Raft with this cluster's service.
+fn start_engine(
     caller: &Caller<'_>,
     service: Service,
     host: Rc<dyn Host>,
@@ -387,7 +400,8 @@ fn engine(
     wal: &Wal,
 ) -> Result<Engine, StartError> {
     let settings = caller.settings;
-    let (me, config) = (settings.me, settings.raft(caller.admission.book.initial_members.iter().copied()));
+    let (me, config) =
+        (settings.me, settings.raft_config(caller.admission.book.initial_members.iter().copied()));
     let (meter, store) = (store.meter.clone(), Box::new(store));
     Ok(match service {
         Service::Lab => {

@@ -16,11 +16,11 @@ use crate::permits::Permits;
 use crate::service_choice::Service;
 use crate::settings::Settings;
 use crate::store_server::StoreServer;
-use crate::text::{Text, page, pairs};
+use crate::text::{DataView, page, pairs};
 use kv_cluster::Tls;
 use kv_cluster::protocol::{
-    BackupPart, Check, Consistency, Disk, Done, Events, Held, Lease, Member, NodeRpc, NodeStatus, Page,
-    Pairs, Refused, Told,
+    BackupPart, Check, Consistency, Disk, Events, Lease, Member, NodeError, NodeRpc, NodeStatus,
+    OperationResult, Page, Pairs, ReadValue, StoreResult,
 };
 use kv_service::Watcher;
 use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Read, Revision};
@@ -38,19 +38,19 @@ use tokio::sync::watch;
 
 /// How long a read waits for a leader confirmed by a majority.
 pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
-/// The maximum time that a watcher waits for a response. Connections have longer timeouts.
+/// The maximum time that a watch request waits for a response. Connection timeouts are longer than this.
 const MAX_WATCH_TIME: Duration = Duration::from_secs(5);
 /// The timeout for a requested snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The parts of a server that requests need.
-pub(crate) struct Parts {
+/// The server components that request handlers need.
+pub(crate) struct Components {
     pub(crate) settings: Rc<Settings>,
     pub(crate) host: Rc<dyn Host>,
     pub(crate) server: MeteredServer,
     pub(crate) service: Service,
     /// The log index of the migration entry; 0 if there is none.
-    pub(crate) mark: Rc<Cell<Index>>,
+    pub(crate) migration_index: Rc<Cell<Index>>,
     pub(crate) peers: Rc<BTreeMap<Server, Peer>>,
     pub(crate) refusals: Refusals,
     pub(crate) tls: Option<Tls>,
@@ -64,18 +64,18 @@ pub(crate) struct Parts {
     pub(crate) wal: Wal,
     pub(crate) client_ids: ClientIds,
     pub(crate) wanted: watch::Sender<bool>,
-    /// The last known addresses of the other servers for etcd clients.
-    pub(crate) etcd_places: RefCell<BTreeMap<Server, Option<String>>>,
+    /// The last known etcd client addresses of the other servers.
+    pub(crate) etcd_addresses: RefCell<BTreeMap<Server, Option<String>>>,
     pub(crate) known_commands: RefCell<BTreeMap<Server, u32>>,
     /// The last term in which a majority confirmed this server as the leader.
-    pub(crate) confirmed: Cell<Term>,
+    pub(crate) confirmed_term: Cell<Term>,
     /// The start time on the host's clock.
     pub(crate) started: Duration,
 }
 
 /// Implements [`NodeRpc`].
 #[derive(Clone)]
-pub(crate) struct NodeService(pub(crate) Rc<Parts>);
+pub(crate) struct NodeService(pub(crate) Rc<Components>);
 
 impl NodeService {
     pub(crate) fn applied(&self) -> Index {
@@ -88,30 +88,30 @@ impl NodeService {
     }
 
     /// Returns the milliseconds since a server was last heard from.
-    pub(crate) fn heard_ms(&self, server: Server) -> Option<u64> {
+    pub(crate) fn last_contact_ms(&self, server: Server) -> Option<u64> {
         let heard = self.0.server.raft().heard().get(&server).copied()?;
         Some(self.0.host.now().saturating_sub(heard.at).as_millis() as u64)
     }
 
-    /// Regularly checks whether the leader has disk space, so that requests need not wait for the answer.
+    /// Periodically checks whether the leader has disk space, so that requests do not have to wait for that check.
     pub(crate) async fn watch_space(self) {
         loop {
             let lacks = self.leader_lacks_space().await;
-            self.0.server.meter.disk_problem.set(lacks);
+            self.0.server.meter.leader_disk_full.set(lacks);
             if lacks && self.0.server.raft().state().role == Role::Leader {
                 self.hand_over_for_space().await;
             }
             if self.0.server.raft().has_joined() {
-                self.0.disk_copy.forget();
+                self.0.disk_copy.clear();
             }
-            self.0.backups.forget();
+            self.0.backups.remove_abandoned();
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
 
     /// Whether the leader refuses writes because its disk is nearly full.
     async fn leader_lacks_space(&self) -> bool {
-        let Parts { settings, server, wal, .. } = &*self.0;
+        let Components { settings, server, wal, .. } = &*self.0;
         match server.raft().state().leader_id {
             Some(leader) if leader == settings.me => wal.space().low,
             Some(leader) => match self.peer(leader) {
@@ -123,13 +123,13 @@ impl NodeService {
     }
 
     /// Returns the store if this cluster runs it.
-    pub(crate) fn store(&self) -> Result<&StoreServer, Refused> {
+    pub(crate) fn store(&self) -> Result<&StoreServer, NodeError> {
         if self.is_removed() {
-            return Err(Refused::Removed);
+            return Err(NodeError::Removed);
         }
         match &self.0.server.server {
             Engine::Store(store) => Ok(store),
-            Engine::Lab(_) => Err(Refused::Invalid(
+            Engine::Lab(_) => Err(NodeError::Invalid(
                 "this cluster runs the lab service, which has no revisions. To migrate to the store, run \
                  `kv cluster finalize-upgrade`"
                     .to_owned(),
@@ -137,14 +137,14 @@ impl NodeService {
         }
     }
 
-    pub(crate) fn peer(&self, server: Server) -> Result<&Peer, Refused> {
-        self.0.peers.get(&server).ok_or(Refused::NoLeader)
+    pub(crate) fn peer(&self, server: Server) -> Result<&Peer, NodeError> {
+        self.0.peers.get(&server).ok_or(NodeError::NoLeader)
     }
 }
 
-/// Omits the previous pairs if the events would exceed the size of a message. A single deletion may have removed
-/// thousands of long values.
-fn without_large_history(mut events: Vec<Event>) -> Vec<Event> {
+/// Omits the previous key/value pairs if the events would exceed the message size limit. A single deletion may have
+/// removed thousands of large values.
+fn omit_previous_if_too_large(mut events: Vec<Event>) -> Vec<Event> {
     const MAX_BYTES: usize = 8 << 20;
     if events.iter().map(Event::value_bytes).sum::<usize>() > MAX_BYTES {
         for event in &mut events {
@@ -156,23 +156,23 @@ fn without_large_history(mut events: Vec<Event>) -> Vec<Event> {
 }
 
 impl NodeRpc for NodeService {
-    async fn operate(self, _: Context, call: KvCall) -> Result<Done, Refused> {
+    async fn operate(self, _: Context, call: KvCall) -> Result<OperationResult, NodeError> {
         if self.is_removed() {
-            return Err(Refused::Removed);
+            return Err(NodeError::Removed);
         }
-        let Parts { host, server, client_ids, .. } = &*self.0;
+        let Components { host, server, client_ids, .. } = &*self.0;
         let done = operate(server, host, client_ids, call).await;
-        if done == Err(Refused::Busy) && self.leader_lacks_space().await {
-            Err(Refused::NoSpace)
+        if done == Err(NodeError::Busy) && self.leader_lacks_space().await {
+            Err(NodeError::NoSpace)
         } else {
             done
         }
     }
 
-    async fn read(self, _: Context, key: String, consistency: Consistency) -> Result<Held, Refused> {
-        let here = |machine: &dyn Text, how| Held { value: machine.value(&key), how };
+    async fn read(self, _: Context, key: String, consistency: Consistency) -> Result<ReadValue, NodeError> {
+        let here = |machine: &dyn DataView, how| ReadValue { value: machine.value(&key), how };
         let there = async |peer: &Peer| peer.node.read(context(), key.clone(), consistency).await;
-        self.read_where(consistency, here, there).await
+        self.route_read(consistency, here, there).await
     }
 
     async fn list(
@@ -182,12 +182,12 @@ impl NodeRpc for NodeService {
         after: Option<String>,
         most: u32,
         consistency: Consistency,
-    ) -> Result<Page, Refused> {
-        let here = |machine: &dyn Text, how| page(machine, &prefix, after.as_deref(), most, how);
+    ) -> Result<Page, NodeError> {
+        let here = |machine: &dyn DataView, how| page(machine, &prefix, after.as_deref(), most, how);
         let there = async |peer: &Peer| {
             peer.node.list(context(), prefix.clone(), after.clone(), most, consistency).await
         };
-        self.read_where(consistency, here, there).await
+        self.route_read(consistency, here, there).await
     }
 
     async fn pairs(
@@ -197,21 +197,21 @@ impl NodeRpc for NodeService {
         after: Option<Bytes>,
         limit: u32,
         consistency: Consistency,
-    ) -> Result<Pairs, Refused> {
-        let here = |machine: &dyn Text, how| pairs(machine, &prefix, after.as_deref(), limit, how);
-        // With the lab service, the leader reads. That service contains only text, and its leader may run an earlier
-        // version.
+    ) -> Result<Pairs, NodeError> {
+        let here = |machine: &dyn DataView, how| pairs(machine, &prefix, after.as_deref(), limit, how);
+        // With the lab service, the leader serves the read. That service stores only text, and its leader may be
+        // running an earlier version.
         let there = async |peer: &Peer| {
             let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
             let listed =
                 peer.node.list(context(), text(&prefix), after.as_ref().map(text), limit, consistency);
             Ok(listed.await?.map(Pairs::from))
         };
-        self.read_where(consistency, here, there).await
+        self.route_read(consistency, here, there).await
     }
 
     async fn status(self, _: Context) -> NodeStatus {
-        let Parts { settings, host, server, wal, started, refusals, book, .. } = &*self.0;
+        let Components { settings, host, server, wal, started, refusals, book, .. } = &*self.0;
         let raft = server.raft();
         let (state, heard, space) = (raft.state(), raft.heard(), wal.space());
         let leads = state.role == Role::Leader;
@@ -219,13 +219,13 @@ impl NodeRpc for NodeService {
         let member = |server: Server| {
             let me = server == settings.me;
             let matched = if me { Some(state.last_index) } else { heard.get(&server).map(|it| it.matched) };
-            let place = book.place(server);
+            let place = book.entry(server);
             Member {
                 server,
                 address: place.as_ref().map(|place| place.address.clone()).unwrap_or_default(),
                 http: place.and_then(|place| place.http),
                 votes: members.is_voter(server),
-                heard_ms: if me { Some(0) } else { self.heard_ms(server) },
+                heard_ms: if me { Some(0) } else { self.last_contact_ms(server) },
                 matched: matched.filter(|_| leads || me),
                 refused: refusals.borrow().get(&server).cloned(),
             }
@@ -261,16 +261,16 @@ impl NodeRpc for NodeService {
     }
 
     async fn give_back(self, _: Context, lease: Lease) {
-        self.0.client_ids.take_back(lease);
+        self.0.client_ids.reclaim(lease);
     }
 
-    async fn transfer(self, _: Context, to: Option<Server>) -> Result<Server, Refused> {
-        let Parts { settings, server, .. } = &*self.0;
+    async fn transfer(self, _: Context, to: Option<Server>) -> Result<Server, NodeError> {
+        let Components { settings, server, .. } = &*self.0;
         let passed_on = incoming().is_some_and(|incoming| incoming.from.server().is_some());
         match server.raft().state().leader_id {
             Some(leader) if leader != settings.me && !passed_on => {
                 let asked = self.peer(leader)?.node.transfer(context(), to).await;
-                asked.unwrap_or(Err(Refused::NoLeader))
+                asked.unwrap_or(Err(NodeError::NoLeader))
             }
             _ => self.hand_over(to).await,
         }
@@ -282,11 +282,11 @@ impl NodeRpc for NodeService {
         server: Server,
         address: Option<String>,
         instead_of: Option<Server>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), NodeError> {
         self.add_member(server, address, instead_of).await
     }
 
-    async fn leave(self, _: Context, server: Server) -> Result<(), Refused> {
+    async fn leave(self, _: Context, server: Server) -> Result<(), NodeError> {
         self.remove_member(server).await
     }
 
@@ -294,31 +294,31 @@ impl NodeRpc for NodeService {
         self.list_checks()
     }
 
-    async fn may_stop(self, _: Context, server: Server) -> Result<Option<String>, Refused> {
+    async fn may_stop(self, _: Context, server: Server) -> Result<Option<String>, NodeError> {
         self.permit_stop(server).await
     }
 
-    async fn bootstrap(self, _: Context, without: Vec<Server>) -> Result<(), Refused> {
+    async fn bootstrap(self, _: Context, without: Vec<Server>) -> Result<(), NodeError> {
         create_without(&*self.0.host, &self.0.book, without.into_iter().collect()).await
     }
 
-    async fn leases(self, _: Context) -> Result<Vec<(LeaseId, i64)>, Refused> {
+    async fn leases(self, _: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
         let store = self.store()?;
         store
             .replica
             .catch_up(self.0.host.now() + CONFIRMATION_TIMEOUT)
             .await
-            .map_err(|_| Refused::NoLeader)?;
+            .map_err(|_| NodeError::NoLeader)?;
         Ok(store.replica.with_machine(|machine| machine.store.store.leases().collect()))
     }
 
-    async fn finalize_upgrade(self, _: Context) -> Result<bool, Refused> {
+    async fn finalize_upgrade(self, _: Context) -> Result<bool, NodeError> {
         self.finalize().await
     }
 
-    async fn find(self, _: Context, read: Read, consistency: Consistency) -> Told<Answer> {
+    async fn find(self, _: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
         let store = self.store()?;
-        if let Some(known) = self.last_copy(consistency).await?
+        if let Some(known) = self.disk_fallback(consistency).await?
             && let DiskMachine::Store(log) = &known.0
         {
             return Ok(log.machine.store.read(&read));
@@ -329,47 +329,53 @@ impl NodeRpc for NodeService {
                 .replica
                 .catch_up(self.0.host.now() + CONFIRMATION_TIMEOUT)
                 .await
-                .map_err(|_| Refused::NoLeader)?;
+                .map_err(|_| NodeError::NoLeader)?;
         }
         Ok(store.replica.with_machine(|machine| machine.store.store.read(&read)))
     }
 
-    async fn execute(self, _: Context, command: Command) -> Told<Answer> {
+    async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
         self.check_supported(&command).await?;
         self.store()?.command(command).await
     }
 
-    async fn events(self, _: Context, keys: Keys, from: Option<Revision>, within_ms: u64) -> Told<Events> {
-        let Parts { host, .. } = &*self.0;
+    async fn events(
+        self,
+        _: Context,
+        keys: Keys,
+        from: Option<Revision>,
+        within_ms: u64,
+    ) -> StoreResult<Events> {
+        let Components { host, .. } = &*self.0;
         let store = self.store()?;
         let from = match from {
             Some(from) => from,
             None => {
-                // Waits for the last write in the cluster, not only for those that this server knows.
+                // Wait for the latest write in the cluster, not just those that this server knows about.
                 let caught_up = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                caught_up.map_err(|_| Refused::NoLeader)?;
+                caught_up.map_err(|_| NodeError::NoLeader)?;
                 store.replica.with_machine(|machine| machine.store.store.revision()) + 1
             }
         };
         let mut watcher = Watcher::new(keys, from);
         let end = host.now() + Duration::from_millis(within_ms).min(MAX_WATCH_TIME);
         let events = until(&**host, end, watcher.events(&store.replica)).await.unwrap_or(Ok(Vec::new()));
-        let events = events.map(without_large_history);
+        let events = events.map(omit_previous_if_too_large);
         Ok(events.map(|events| Events { events, next: watcher.next_revision(&store.replica) }))
     }
 
-    async fn renew(self, _: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, Refused> {
+    async fn renew(self, _: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
         let end = self.0.host.now() + CONFIRMATION_TIMEOUT;
-        self.store()?.leases.renew(leases, end).await.map_err(|_| Refused::NoLeader)
+        self.store()?.leases.renew(leases, end).await.map_err(|_| NodeError::NoLeader)
     }
 
-    async fn backup(self, _: Context, next: Option<(u64, u64)>) -> Result<Option<BackupPart>, Refused> {
+    async fn backup(self, _: Context, next: Option<(u64, u64)>) -> Result<Option<BackupPart>, NodeError> {
         let store = self.store()?;
         let (number, had) = match next {
             Some(next) => next,
             None => {
                 let end = self.0.host.now() + CONFIRMATION_TIMEOUT;
-                store.replica.catch_up(end).await.map_err(|_| Refused::NoLeader)?;
+                store.replica.catch_up(end).await.map_err(|_| NodeError::NoLeader)?;
                 let number = self.0.host.draw(1..=u64::MAX);
                 self.0.backups.begin(store, number)?;
                 (number, 0)
@@ -378,9 +384,9 @@ impl NodeRpc for NodeService {
         self.0.backups.next(store, number, had)
     }
 
-    async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, Refused> {
+    async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError> {
         let end = self.0.host.now() + CONFIRMATION_TIMEOUT;
-        self.store()?.leases.remaining(lease, end).await.map_err(|_| Refused::NoLeader)
+        self.store()?.leases.remaining(lease, end).await.map_err(|_| NodeError::NoLeader)
     }
 
     async fn known_commands(self, _: Context) -> u32 {
@@ -391,8 +397,8 @@ impl NodeRpc for NodeService {
         self.0.settings.etcd.clone()
     }
 
-    async fn snapshot(self, _: Context) -> Result<Index, Refused> {
-        let Parts { host, server, wanted, .. } = &*self.0;
+    async fn snapshot(self, _: Context) -> Result<Index, NodeError> {
+        let Components { host, server, wanted, .. } = &*self.0;
         let upto = server.raft().state().commit_index;
         let taken = async {
             while server.raft().snapshot_index() < upto {
@@ -402,7 +408,7 @@ impl NodeRpc for NodeService {
         };
         match until(&**host, host.now() + SNAPSHOT_TIMEOUT, taken).await {
             Some(()) => Ok(server.raft().snapshot_index()),
-            None => Err(Refused::Busy),
+            None => Err(NodeError::Busy),
         }
     }
 }

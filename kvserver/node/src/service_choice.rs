@@ -1,11 +1,11 @@
-//! The service of a cluster.
+//! Selects which service a cluster runs.
 
 use crate::error::StartError;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The service of a cluster.
+/// The service that a cluster runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Service {
     /// The store with revisions, transactions, leases and watches. Of the students' code, it uses only Raft.
@@ -16,8 +16,8 @@ pub enum Service {
 }
 
 impl Service {
-    /// Selects the service that a server runs. A known cluster keeps its own. For a new one, this is the service in the
-    /// settings, or that of the other servers.
+    /// Selects the service that a server runs. An existing cluster keeps its service. A new cluster uses the one in the
+    /// settings, or the one that the other servers run.
     pub(crate) fn choose(
         wanted: Option<Service>,
         known: Option<Service>,

@@ -11,29 +11,30 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The settings of one server. `cluster`, `members` and the times must be the same on all servers of a cluster.
+/// The settings of one server. `cluster`, `members` and the timing settings must be the same on all servers of a
+/// cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The name of the cluster. Servers of other clusters are refused.
     pub cluster: String,
     /// The ID of this server.
     pub me: Server,
-    /// The initial members of the cluster, with the address (`host:port`) of each for servers and clients. After the
-    /// cluster's creation, only this server's own entry is binding; other servers are tried at the addresses that they
-    /// have announced, and then at these.
+    /// The initial members of the cluster, each with its address (`host:port`) for peers and clients. Once the cluster
+    /// has been created, only this server's own entry is authoritative; other servers are tried first at the addresses
+    /// that they have announced, and then at these.
     pub members: BTreeMap<Server, String>,
-    /// The addresses of servers of a running cluster. At its first start, this server asks them to add it.
+    /// The addresses of servers in a running cluster. On its first start, this server asks them to add it.
     pub join: Vec<String>,
     /// The server to remove when this one is added.
     pub replaces: Option<Server>,
-    /// The intended number of servers. If the cluster has more, and one stays absent, that one is removed. `None`
-    /// disables automatic removal.
+    /// The intended number of servers. If the cluster has more than this and one stays down, that server is removed.
+    /// `None` disables automatic removal.
     pub size: Option<usize>,
     /// The address on which this server listens for servers and clients: `address:port`.
     pub listen: String,
     /// The HTTP address announced to other servers; `None` without HTTP.
     pub http: Option<String>,
-    /// The address for etcd clients announced to other servers; `None` without such a listener.
+    /// The etcd client address announced to other servers; `None` if there is no etcd listener.
     pub etcd: Option<String>,
     /// The service for a new cluster; `None` selects the store. An existing cluster keeps its service.
     pub service: Option<Service>,
@@ -41,18 +42,17 @@ pub struct Settings {
     pub data: PathBuf,
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// A follower starts an election after one to two times this duration without a message from the leader.
+    /// A follower starts an election if it has not heard from the leader for between one and two times this duration.
     pub election_timeout: Duration,
     /// The maximum number of entries in a message.
     pub max_entries: usize,
-    /// A snapshot is due when the log exceeds this size and the size of the last snapshot.
+    /// A snapshot is due when the log exceeds both this size and the size of the last snapshot.
     pub snapshot_bytes: u64,
     /// The number of entries that remain in the log after a snapshot, for followers that lag slightly behind.
     pub trailing_entries: u64,
-    /// Whether writes wait for the disk. If not, a power failure can lose confirmed writes.
+    /// Whether writes are synced to disk. If not, a power failure can lose acknowledged writes.
     pub fsync: bool,
-    /// The free disk space below which writes are refused. The default is the space for two log segments and a
-    /// snapshot.
+    /// The free disk space below which writes are refused. The default is enough for two log segments and a snapshot.
     pub reserve_bytes: Option<u64>,
     /// The server's certificate and key, and the cluster's CA. If set, all connections are encrypted, and only clients
     /// with a certificate are accepted.
@@ -90,14 +90,14 @@ impl Settings {
 }
 
 impl Settings {
-    /// Validates the settings, as far as this is possible without the data directory and the ports. Returns the TLS
+    /// Validates the settings as far as possible without touching the data directory or the ports. Returns the TLS
     /// configuration.
     ///
     /// # Errors
-    /// Returns an error if the times are inconsistent, or a certificate cannot be used.
+    /// Returns an error if the timing settings are inconsistent or a certificate cannot be used.
     pub fn check(&self) -> Result<Option<Tls>, StartError> {
         lesson::check(&self.cluster)?;
-        self.raft(self.members.keys().copied()).check().map_err(raft::StartError::from)?;
+        self.raft_config(self.members.keys().copied()).check().map_err(raft::StartError::from)?;
         // The first call probes the student's code, which must happen before other threads start.
         raft::can_read();
         let tls = self.tls.clone().map(Tls::open).transpose()?;
@@ -111,18 +111,18 @@ impl Settings {
         Ok(Identity { cluster: self.cluster.clone(), server: self.me })
     }
 
-    /// Returns how long a leader continues without responses from a majority.
-    pub(crate) fn quorum_check(&self) -> Duration {
+    /// Returns how long a leader stays in office without hearing from a majority.
+    pub(crate) fn quorum_timeout(&self) -> Duration {
         2 * self.election_timeout
     }
 
     /// Returns Raft's configuration for a cluster with these initial members.
-    pub(crate) fn raft(&self, initial_members: impl IntoIterator<Item = Server>) -> Config {
+    pub(crate) fn raft_config(&self, initial_members: impl IntoIterator<Item = Server>) -> Config {
         let ms = |time: Duration| time.as_millis() as u64;
         Config {
             election_timeout: ms(self.election_timeout)..=2 * ms(self.election_timeout),
             heartbeat: ms(self.heartbeat),
-            quorum_check: ms(self.quorum_check()),
+            quorum_check: ms(self.quorum_timeout()),
             max_entries: self.max_entries,
             members: raft::can_change_members(),
             unsafe_mode: lesson::mode(&self.cluster),
@@ -130,12 +130,12 @@ impl Settings {
         }
     }
 
-    /// Snapshots of the service itself are off, because this crate takes them.
+    /// The service's own snapshots are disabled, because this crate takes the snapshots.
     pub(crate) fn limits(&self) -> Limits {
         Limits { waiting: 10_000, log_bytes: None, ..Limits::default() }
     }
 
-    pub(crate) fn log(&self) -> raft_wal::Options {
+    pub(crate) fn wal_options(&self) -> raft_wal::Options {
         raft_wal::Options {
             fsync: self.fsync,
             reserve_bytes: self.reserve_bytes,

@@ -1,23 +1,23 @@
 //! When snapshots are taken, and how they are transferred between servers.
 //!
-//! A snapshot of the store is written while the store executes commands. For the lab service, another thread creates
-//! the snapshot from the data on disk: the last snapshot and the log after it. Raft is informed only after
+//! A snapshot of the store is written while the store keeps executing commands. For the lab service, another thread
+//! builds the snapshot from the data on disk: the last snapshot and the log after it. Raft is told about it only after
 //! `trailing_entries` more entries, so that slightly lagging followers still find the entries that they need in the
 //! log.
 //!
-//! Invariant: Raft is informed of a snapshot only when its file is on this server's disk.
+//! Invariant: Raft is told about a snapshot only once its file is on this server's disk.
 //!
 //! Decision: snapshots of the lab service are created from the disk. Rejected: cloning the machine, because a clone of
 //! 270,000 keys blocked the server's thread for 0.8 s on a busy machine.
 
 use crate::address_book::AddressBook;
-use crate::disk_machine::{DiskMachine, machine};
+use crate::disk_machine::{DiskMachine, rebuild_machine};
 use crate::engine::Engine;
 use crate::meter::{Meter, NextSnapshot};
 use crate::metered::MeteredServer;
 use crate::peer_rpc::CHUNK_BYTES;
 use crate::peers::Peer;
-use crate::replay::mark;
+use crate::replay::migration_entry_index;
 use crate::settings::Settings;
 use crate::store_server::{Epoch, StoreServer};
 use kv_cluster::protocol::Disk;
@@ -47,7 +47,7 @@ const MAX_QUEUED_PARTS: usize = 4;
 /// How long a new leader may take to commit its first entry.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum interval between snapshots that are taken to free disk space.
-const MIN_FREE_INTERVAL: Duration = Duration::from_secs(3);
+const MIN_RECLAIM_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval between checks whether a snapshot is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -58,39 +58,39 @@ pub(crate) struct Snapshotter {
     pub(crate) wal: Wal,
     pub(crate) settings: Rc<Settings>,
     /// Set to request a snapshot immediately.
-    pub(crate) wanted: watch::Sender<bool>,
+    pub(crate) requested: watch::Sender<bool>,
     pub(crate) meter: Rc<Meter>,
     pub(crate) book: Rc<AddressBook>,
     /// The snapshot from which Raft started, if it has no file.
-    pub(crate) bare: Option<Snap>,
+    pub(crate) fileless_snapshot: Option<Snap>,
 }
 
 impl Snapshotter {
     /// Takes a snapshot whenever one is due or requested. Never returns.
     pub(crate) async fn run(self) {
-        let Snapshotter { server, wal, wanted, .. } = &self;
+        let Snapshotter { server, wal, requested: wanted, .. } = &self;
         let mut asked = wanted.subscribe();
         let mut written: Option<Descriptor> = None;
         let (mut tried, mut failed) = (Instant::now(), String::new());
         loop {
-            // Cannot fail, because this task holds a sender as well.
+            // Cannot fail, because this task also holds a sender.
             let _ = tokio::time::timeout(CHECK_INTERVAL, asked.wait_for(|wanted| *wanted)).await;
             wal.committed(server.raft().state().commit_index);
-            if self.meter.leads.get() {
+            if self.meter.is_leader.get() {
                 let heard = server.raft().heard().into_iter();
                 for (peer, heard) in heard.filter(|(_, heard)| !heard.round_trip.is_zero()) {
-                    self.meter.metrics.round_trip(peer, heard.round_trip);
+                    self.meter.metrics.record_round_trip(peer, heard.round_trip);
                 }
             }
-            // When the disk is nearly full, the space of deleted data is only freed by the next snapshot.
+            // When the disk is nearly full, the space used by deleted data is not freed until the next snapshot.
             let is_low =
                 wal.space().low && server.raft().state().commit_index > server.raft().snapshot_index();
-            let frees = is_low && tried.elapsed() > MIN_FREE_INTERVAL;
+            let frees = is_low && tried.elapsed() > MIN_RECLAIM_INTERVAL;
             if frees {
                 tried = Instant::now();
             }
             let now = *wanted.borrow() || frees;
-            if let Some(descriptor) = written.take_if(|written| now || self.is_late(written.index)) {
+            if let Some(descriptor) = written.take_if(|written| now || self.can_compact(written.index)) {
                 Raft::snapshot(server.raft(), descriptor.index, descriptor.encode());
                 wanted.send_replace(false);
             } else if written.is_none() && (now || self.is_due()) {
@@ -113,12 +113,12 @@ impl Snapshotter {
         }
     }
 
-    /// Whether this leader cannot commit anything because a follower needs the snapshot from which the leader started,
-    /// which has no file. Raft accepts no second snapshot for the same index, and there is no later one.
+    /// Whether this leader cannot commit anything because a follower needs the snapshot that the leader started from,
+    /// which has no file. Raft does not accept a second snapshot at the same index, and there is no later index.
     async fn is_stuck(&self, taken: Index) -> bool {
         let is_stuck = || {
             let state = self.server.raft().state();
-            let begun = self.bare.as_ref().is_some_and(|bare| taken <= bare.index);
+            let begun = self.fileless_snapshot.as_ref().is_some_and(|bare| taken <= bare.index);
             begun && state.role == Role::Leader && state.commit_index <= taken
         };
         if is_stuck() {
@@ -128,10 +128,11 @@ impl Snapshotter {
         is_stuck()
     }
 
-    /// Restarts this server from the file of the snapshot from which it had started.
+    /// Restarts this server from a file that holds the snapshot it originally started from.
     async fn restart_from(&self, mut taken: Descriptor) {
         let mut wal = self.wal.clone();
-        taken.members = self.bare.as_ref().and_then(|bare| split_snapshot(&bare.data).0).map(Box::new);
+        taken.members =
+            self.fileless_snapshot.as_ref().and_then(|bare| split_snapshot(&bare.data).0).map(Box::new);
         let upto = taken.index;
         tracing::info!(upto, "restarting to provide a snapshot that another server needs");
         wal.write(Write::Snapshot(taken.to_snap()));
@@ -139,27 +140,28 @@ impl Snapshotter {
         if let Err(why) = wal.sync().await {
             tracing::error!("cannot store a snapshot: {why}");
         }
-        self.book.again.notify_one();
+        self.book.restart.notify_one();
         std::future::pending().await
     }
 
-    /// Whether the log is long enough. The limit depends on the server, so that not all take snapshots at the same
-    /// time.
+    /// Whether the log is long enough for a snapshot. The threshold varies by server, so that they do not all take
+    /// snapshots at once.
     fn is_due(&self) -> bool {
         let raft = self.server.raft();
         let most = self.settings.snapshot_bytes.max(raft.snapshot_bytes());
         raft.live_bytes() > most + most / 4 * u64::from(self.settings.me.0 % 4)
     }
 
-    /// Whether the log has grown so much since a snapshot that followers rarely need earlier entries.
-    fn is_late(&self, index: Index) -> bool {
+    /// Whether the log has grown so much since the snapshot at `index` that followers are unlikely to need earlier
+    /// entries.
+    fn can_compact(&self, index: Index) -> bool {
         let raft = self.server.raft();
         let long = raft.live_bytes() > 4 * self.settings.snapshot_bytes.max(raft.snapshot_bytes());
         raft.state().commit_index >= index.saturating_add(self.settings.trailing_entries) || long
     }
 
     /// Writes a snapshot file of the store while the store executes commands.
-    async fn take_of_store(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
+    async fn take_store_snapshot(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
         let (began, raft) = (Instant::now(), store.replica.raft());
         let (mut saving, applied) = store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
         let state = raft.state();
@@ -174,7 +176,7 @@ impl Snapshotter {
         let snapshots = self.wal.snapshots();
         let writing = spawn_blocking(move || write_parts(&snapshots, upto, &parts));
         while let Some(mut part) = store.replica.with_machine(|machine| saving.next(&machine.store))? {
-            // The disk may be slower. The server's thread must not block.
+            // The disk may not keep up, and the server thread must not block.
             while let Err(TrySendError::Full(back)) = to_disk.try_send(part) {
                 part = back;
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -183,7 +185,7 @@ impl Snapshotter {
         }
         drop(to_disk);
         let descriptor = writing.await.unwrap_or_else(|why| Err(io::Error::other(why)))?;
-        self.meter.metrics.snapshot_taken(began.elapsed());
+        self.meter.metrics.record_snapshot(began.elapsed());
         let Descriptor { index, length, .. } = descriptor;
         tracing::info!(index, bytes = length, took = ?began.elapsed(), "took a snapshot");
         Ok(Some(descriptor))
@@ -194,28 +196,28 @@ impl Snapshotter {
         if let Engine::Store(store) = &self.server
             && store.replica.with_machine(|machine| !matches!(machine.epoch, Epoch::Lab(_)))
         {
-            return self.take_of_store(store).await;
+            return self.take_store_snapshot(store).await;
         }
         let began = Instant::now();
         // All committed entries have been executed, and a leader's internal entries change nothing.
         let committed = self.server.raft().state().commit_index;
         let (disk, snapshots) = (self.wal.reader(), self.wal.snapshots());
         let recorder = self.host.recorder();
-        let (traced, is_lab) = (recorder.keeps(), matches!(self.server, Engine::Lab(_)));
+        let (traced, is_lab) = (recorder.is_enabled(), matches!(self.server, Engine::Lab(_)));
         let writing = spawn_blocking(move || {
             let saved = disk.read().map_err(io::Error::other)?;
             let mut index = committed.min(saved.log.last_index());
             // From the migration entry on, a snapshot would contain the store, which the lab service cannot read.
-            if is_lab && mark(&saved.log) > 0 {
-                index = index.min(mark(&saved.log) - 1);
+            if is_lab && migration_entry_index(&saved.log) > 0 {
+                index = index.min(migration_entry_index(&saved.log) - 1);
             }
             if index <= saved.log.base().0 {
                 return Ok(None);
             }
             let term = saved.log.term_at(index).unwrap_or(0);
-            let mut machine = machine(&saved, index, &snapshots)?;
+            let mut machine = rebuild_machine(&saved, index, &snapshots)?;
             if is_lab {
-                machine.begin_lab();
+                machine.default_to_lab();
             }
             drop(saved);
             let digest = if traced { machine.digest() } else { 0 };
@@ -226,7 +228,7 @@ impl Snapshotter {
         Ok(taken.map(|(descriptor, digest)| {
             let Descriptor { index, length, .. } = descriptor;
             recorder.record(Event::StateSaved { index, digest }, None, None);
-            self.meter.metrics.snapshot_taken(began.elapsed());
+            self.meter.metrics.record_snapshot(began.elapsed());
             tracing::info!(index, bytes = length, took = ?began.elapsed(), "took a snapshot");
             descriptor
         }))
@@ -276,7 +278,7 @@ impl RaftInterceptor {
         RaftInterceptor(Rc::new(Inner { raft, server, peers, wal, ready, fetching, host }))
     }
 
-    /// Starts to fetch the file of a snapshot from `leader`, unless a transfer is already in progress.
+    /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
     fn fetch(&self, leader: Server, data: &[u8]) {
         if self.0.fetching.replace(true) {
             return;
@@ -294,7 +296,7 @@ impl RaftInterceptor {
         let Inner { peers, wal, ready, .. } = &*self.0;
         let snapshots = wal.snapshots();
         let leader_files = &peers.get(&leader).ok_or("it is not a member")?.own;
-        let unreachable = |why| kv_cluster::reason(&why);
+        let unreachable = |why| kv_cluster::describe_rpc_error(&why);
         if has_no_file(data) {
             return leader_files.make(context()).await.map_err(unreachable);
         }
@@ -344,16 +346,16 @@ impl RaftRpc for RaftInterceptor {
     }
 
     async fn append_entries(self, cx: Context, args: AppendArgs) -> AppendReply {
-        if !args.entries.is_empty() && self.0.wal.space().free_bytes < Disk::LEAST_BYTES {
-            // A full disk would stop the log and with it the server. By refusing the entries, this server lets the
-            // others continue, and catches up when it has space. This happens only if something else fills the disk,
-            // because leaders refuse writes long before.
+        if !args.entries.is_empty() && self.0.wal.space().free_bytes < Disk::MIN_FREE_BYTES {
+            // A full disk would stop the log, and the server with it. By refusing the entries, this server lets the
+            // others continue, and catches up once it has space. This happens only if something else fills the disk,
+            // because leaders start refusing writes much earlier.
             refuse(ErrorKind::StorageFull, "the disk of this server is nearly full".to_owned()).await
         }
         let (came, commit) = (Instant::now(), args.commit);
         let reply = self.0.raft.clone().append_entries(cx, args).await;
         if reply.success && self.0.server.raft().state().commit_index >= commit {
-            self.0.server.meter.fresh.set(Some(came));
+            self.0.server.meter.caught_up_at.set(Some(came));
         }
         reply
     }
@@ -366,7 +368,7 @@ impl RaftRpc for RaftInterceptor {
             !has_no_file(&args.data) && self.0.ready.borrow().as_ref().is_some_and(|(snap, _)| is_this(snap));
         if needed && !here {
             self.fetch(args.leader, &args.data);
-            // Raft treats the message as lost, and the leader repeats it with its next heartbeat.
+            // Raft treats the message as lost, and the leader resends it with its next heartbeat.
             refuse(ErrorKind::WouldBlock, "the snapshot's file has not arrived yet".to_owned()).await
         }
         self.0.raft.clone().install_snapshot(cx, args).await

@@ -1,15 +1,15 @@
-//! The versioned store on this server's Raft, and its support for clients that do not use revisions.
+//! Runs the versioned store on this server's Raft, including support for clients that do not use revisions.
 
 use crate::disk_machine::{DiskMachine, migrate};
 use crate::meter::{Meter, NextSnapshot};
 use crate::peers::StoreEnds;
-use crate::text::Text;
+use crate::text::DataView;
 use futures::future::{Either, select};
-use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, Told};
+use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_metrics::Kind;
 use kv_service::{
-    Answered, Entry, Leases, Log, LogEntry, Machine, Replica, RequestError, StoreMachine, is_replica_entry,
-    lab_request,
+    Entry, EntryResult, Leases, Log, LogEntry, Machine, Replica, RequestError, StoreMachine,
+    is_replica_entry, lab_request,
 };
 use kv_store::{Answer, Command};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
@@ -40,7 +40,7 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
 /// The service that has executed the log so far.
 #[derive(Default)]
 pub(crate) enum Epoch {
-    /// None, because there was nothing to execute.
+    /// Neither, because there has been nothing to execute.
     #[default]
     New,
     /// The lab service. The store replaces it at the migration entry.
@@ -64,11 +64,11 @@ impl AsMut<StoreMachine> for NodeMachine {
 }
 
 impl Machine for NodeMachine {
-    type Answer = Answered;
+    type Answer = EntryResult;
 
-    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Answered {
+    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
         self.migrate(entry.bytes);
-        self.execute_entry(entry, Entry::read(command))
+        self.execute_entry(entry, Entry::decode(command))
     }
 
     fn skip(&mut self, entry: LogEntry<'_>) {
@@ -79,7 +79,7 @@ impl Machine for NodeMachine {
             self.execute_entry(entry, request);
             return;
         }
-        if self.recorder.keeps() {
+        if self.recorder.is_enabled() {
             let LogEntry { index, bytes, .. } = entry;
             self.recorder.record(Event::StoreExecuted { index, operation: xxh3_64(bytes) }, None, None);
         }
@@ -100,7 +100,7 @@ impl Machine for NodeMachine {
             Some((_, DiskMachine::New)) => return,
             None => panic!("no server has the snapshot at index {}", snap.index),
         };
-        log.once = restored.once;
+        log.executed = restored.executed;
         log.machine.epoch = Epoch::Store;
         log.machine.store.replace_with(restored.machine);
     }
@@ -121,41 +121,41 @@ impl NodeMachine {
         }
     }
 
-    /// Returns the keys and values as text.
-    pub(crate) fn text(&self) -> &dyn Text {
+    /// Returns read access to the keys and values.
+    pub(crate) fn view(&self) -> &dyn DataView {
         match &self.epoch {
             Epoch::Lab(machine) => machine,
             _ => &self.store,
         }
     }
 
-    fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> Answered {
+    fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
         let began = Instant::now();
         let kind = match &entry {
-            Entry::Call(call) | Entry::Numbered(_, call) => Kind::of(call),
+            Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Asked(_) | Entry::Ended { .. } => Kind::Store,
         };
         let traced = match &entry {
-            Entry::Numbered(op, call) if self.recorder.keeps() => Some((*op, Box::new(call.clone()))),
+            Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
             _ => None,
         };
         let answer = self.store.execute_entry(term, entry);
-        if self.recorder.keeps() {
+        if self.recorder.is_enabled() {
             let operation = xxh3_64(bytes);
             let event = match (traced, &answer) {
-                (Some((op, call)), Answered::Call(outcome)) => {
+                (Some((op, call)), EntryResult::Call(outcome)) => {
                     Event::Executed { index, operation, op, call, outcome: outcome.clone() }
                 }
                 _ => Event::StoreExecuted { index, operation },
             };
             self.recorder.record(event, None, None);
         }
-        self.meter.executed_entry(index, kind, began);
+        self.meter.record_execution(index, kind, began);
         answer
     }
 }
 
-/// The store as a service. Clones are handles to the same one.
+/// The store as a service. Clones share the same store.
 #[derive(Clone)]
 pub(crate) struct StoreServer {
     pub(crate) replica: Replica<NodeMachine>,
@@ -163,16 +163,16 @@ pub(crate) struct StoreServer {
     pub(crate) host: Rc<dyn Host>,
     pub(crate) waiting: Rc<Cell<usize>>,
     me: Server,
-    /// The connections to the other servers' key/value protocol.
+    /// The key/value protocol connections to the other servers.
     others: Rc<BTreeMap<Server, Remote>>,
 }
 
-/// Converts an error of the replica to the one that programs receive.
-pub(crate) fn refused(why: RequestError) -> protocol::Refused {
+/// Converts a replica error to the error that clients receive.
+pub(crate) fn to_client_error(why: RequestError) -> protocol::NodeError {
     match why {
-        RequestError::NoLeader => protocol::Refused::NoLeader,
-        RequestError::NoSpace => protocol::Refused::NoSpace,
-        RequestError::Unknown => protocol::Refused::Unknown,
+        RequestError::NoLeader => protocol::NodeError::NoLeader,
+        RequestError::NoSpace => protocol::NodeError::NoSpace,
+        RequestError::Unknown => protocol::NodeError::Unknown,
     }
 }
 
@@ -181,7 +181,7 @@ fn not_applied(why: Refusal) -> Response {
     Response::Refused { why, taken: false }
 }
 
-fn response(done: Result<KvOutcome, RequestError>) -> Response {
+fn to_response(done: Result<KvOutcome, RequestError>) -> Response {
     match done {
         Ok(outcome) => Response::Done(outcome),
         Err(RequestError::NoSpace) => not_applied(Refusal::Busy),
@@ -215,7 +215,7 @@ impl StoreServer {
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
-        replica.set_space_check(move |command| !wal.space().low || Entry::read(command).frees_space());
+        replica.set_space_check(move |command| !wal.space().low || Entry::decode(command).frees_space());
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
         let remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
         let others = Rc::new(kv.into_iter().map(remote).collect());
@@ -224,7 +224,7 @@ impl StoreServer {
         Ok(server)
     }
 
-    fn wait(&self) -> Option<WaitingSlot> {
+    fn reserve_slot(&self) -> Option<WaitingSlot> {
         let waiting = self.waiting.get();
         (waiting < MAX_WAITING).then(|| {
             self.waiting.set(waiting + 1);
@@ -238,7 +238,7 @@ impl StoreServer {
 
     /// Records the arrival of a request from a client or from another server. Returns its operation, and whether it is
     /// a get.
-    fn arrives(&self, request: &Request, forwarded_by: Option<Server>) -> (Op, bool) {
+    fn record_arrival(&self, request: &Request, forwarded_by: Option<Server>) -> (Op, bool) {
         let (op, is_get) = (request.op, request.call.is_get());
         self.record(match (is_get, forwarded_by) {
             (true, None) => Event::GetRecvd { op },
@@ -251,30 +251,30 @@ impl StoreServer {
 
     /// Refuses a request without processing it.
     pub(crate) fn refuse(&self, request: &Request, forwarded_by: Option<Server>, why: Refusal) -> Response {
-        let (op, is_get) = self.arrives(request, forwarded_by);
-        self.answers(op, is_get, not_applied(why))
+        let (op, is_get) = self.record_arrival(request, forwarded_by);
+        self.record_response(op, is_get, not_applied(why))
     }
 
     /// Handles a client's request, which the client may have sent to another server before.
     pub(crate) async fn request(&self, request: Request) -> Response {
-        let (op, is_get) = self.arrives(&request, None);
+        let (op, is_get) = self.record_arrival(&request, None);
         let response = self.serve(request).await;
-        self.answers(op, is_get, response)
+        self.record_response(op, is_get, response)
     }
 
     /// Handles a get that another server forwarded to this one as the leader.
     pub(crate) async fn forward(&self, from: Server, request: Request) -> Response {
-        let (op, is_get) = self.arrives(&request, Some(from));
+        let (op, is_get) = self.record_arrival(&request, Some(from));
         let response = if is_get && self.replica.raft().state().leader_id == Some(self.me) {
-            response(self.read(request.call.key(), self.host.now() + LEADER_TIMEOUT).await)
+            to_response(self.read(request.call.key(), self.host.now() + LEADER_TIMEOUT).await)
         } else {
             not_applied(Refusal::NotCoordinator)
         };
-        self.answers(op, is_get, response)
+        self.record_response(op, is_get, response)
     }
 
     /// Records a response.
-    fn answers(&self, op: Op, is_get: bool, response: Response) -> Response {
+    fn record_response(&self, op: Op, is_get: bool, response: Response) -> Response {
         let outcome = match &response {
             Response::Done(outcome) => outcome.clone(),
             Response::Refused { taken: true, .. } => KvOutcome::Unknown {},
@@ -285,24 +285,24 @@ impl StoreServer {
     }
 
     async fn serve(&self, request: Request) -> Response {
-        let Some(_waits) = self.wait() else {
+        let Some(_waits) = self.reserve_slot() else {
             return not_applied(Refusal::Busy);
         };
         let end = self.host.now() + LEADER_TIMEOUT;
         if request.call.is_get() {
             return self.get(request, end).await;
         }
-        response(self.execute(&Entry::Numbered(request.op, request.call), end).await)
+        to_response(self.execute(&Entry::Numbered(request.op, request.call), end).await)
     }
 
-    /// Forwards a get to the leader. This server could read as well, but a trace would not show then that the leader
-    /// was confirmed.
+    /// Forwards a get to the leader. This server could serve the read itself, but then the trace would not show that
+    /// leadership was confirmed.
     async fn get(&self, request: Request, end: Duration) -> Response {
         loop {
             let moved = self.replica.raft().moved();
             match self.replica.raft().state().leader_id {
                 Some(leader) if leader == self.me => {
-                    return response(self.read(request.call.key(), end).await);
+                    return to_response(self.read(request.call.key(), end).await);
                 }
                 Some(leader) => {
                     self.record(Event::GetFwd { op: request.op, to: leader });
@@ -323,13 +323,14 @@ impl StoreServer {
         }
     }
 
-    /// Executes an operation of a program without operation numbers. Returns `None` if too many requests are waiting.
+    /// Executes an operation for a client that does not number its operations. Returns `None` if too many requests are
+    /// waiting.
     pub(crate) async fn operate(
         &self,
         call: KvCall,
         patience: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
-        let _waits = self.wait()?;
+        let _waits = self.reserve_slot()?;
         let end = self.host.now() + patience;
         Some(if call.is_get() {
             self.read(call.key(), self.host.now() + LEADER_TIMEOUT).await
@@ -339,31 +340,31 @@ impl StoreServer {
     }
 
     /// Executes a command.
-    pub(crate) async fn command(&self, command: Command) -> Told<Answer> {
+    pub(crate) async fn command(&self, command: Command) -> StoreResult<Answer> {
         if let Command::Do(operation) = &command
             && let Err(why) = operation.check()
         {
             return Ok(Err(why));
         }
-        let _waits = self.wait().ok_or(protocol::Refused::Busy)?;
+        let _waits = self.reserve_slot().ok_or(protocol::NodeError::Busy)?;
         if let Command::Do(operation) = &command
             && operation.only_reads()
         {
-            self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(refused)?;
+            self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
             return Ok(self.replica.with_machine(|machine| machine.store.store.execute_read_only(operation)));
         }
         let entry = encode(&Entry::Asked(command));
         if entry.len() > MAX_REQUEST_BYTES {
-            return Err(protocol::Refused::TooLarge(format!(
-                "the request has {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
+            return Err(protocol::NodeError::TooLarge(format!(
+                "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
                 entry.len()
             )));
         }
         let now = self.host.now();
         match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
-            Ok(Answered::Store(answer)) => Ok(answer),
-            Ok(Answered::Call(_)) => unreachable!("a command returns `Answered::Store`"),
-            Err(why) => Err(refused(why)),
+            Ok(EntryResult::Store(answer)) => Ok(answer),
+            Ok(EntryResult::Call(_)) => unreachable!("a command returns `EntryResult::Store`"),
+            Err(why) => Err(to_client_error(why)),
         }
     }
 
@@ -375,13 +376,13 @@ impl StoreServer {
     async fn execute(&self, entry: &Entry, end: Duration) -> Result<KvOutcome, RequestError> {
         let not_applied = self.host.now() + LEADER_TIMEOUT;
         match self.replica.execute_until(&encode(entry), not_applied, end).await? {
-            Answered::Call(outcome) => Ok(outcome),
-            Answered::Store(_) => unreachable!("a call returns `Answered::Call`"),
+            EntryResult::Call(outcome) => Ok(outcome),
+            EntryResult::Store(_) => unreachable!("a call returns `EntryResult::Call`"),
         }
     }
 
-    /// Announces this server's start to the others, until each has received it or this server knows a leader. So the
-    /// leader brings it up to date immediately.
+    /// Announces this server's start to its peers until each has received the announcement or this server knows a
+    /// leader. This prompts the leader to bring it up to date immediately.
     async fn announce(self) {
         let members = self.replica.raft().members().all();
         let mut deaf: Vec<&Remote> =

@@ -1,17 +1,16 @@
-//! The backup that a server stores in its data directory until the cluster has been created from it.
+//! The backup that a server keeps in its data directory until the cluster has been created from it.
 
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// The prefix of the file name of a stored backup. It is followed by the digest of the content, in 16 hexadecimal
-/// digits.
+/// The file name prefix of a stored backup. It is followed by the content digest as 16 hexadecimal digits.
 pub(crate) const PREFIX: &str = "restored-backup-";
-/// The name of the file while it is being written. It remains if that is interrupted.
+/// The name of the file while it is being written. The file is left behind if the write is interrupted.
 pub(crate) const INCOMPLETE: &str = "restored-backup-incomplete";
 
 /// Separates the cluster name from the digest of the backup in the name of a restored cluster.
-pub(crate) const FROM: &str = ", restored from backup ";
+pub(crate) const NAME_SEPARATOR: &str = ", restored from backup ";
 
 /// Returns the digest and the path of the stored backup, if there is one.
 pub(crate) fn stored_backup(folder: &Path) -> io::Result<Option<(String, PathBuf)>> {
@@ -31,7 +30,7 @@ pub(crate) fn stored_backup(folder: &Path) -> io::Result<Option<(String, PathBuf
     Ok(None)
 }
 
-/// Deletes a stored backup, because its cluster has been created.
+/// Deletes a stored backup once its cluster has been created.
 pub(crate) fn remove_backup(folder: &Path) -> io::Result<()> {
     stored_backup(folder)?.map_or(Ok(()), |(_, file)| fs::remove_file(file))
 }

@@ -1,21 +1,21 @@
-//! The data of either service, for programs that read it: pairs of arbitrary bytes, or text for clients that do not use
+//! Read access to the data of either service: as pairs of arbitrary bytes, or as text for clients that do not use
 //! revisions.
 
-use kv_cluster::protocol::{HowRead, Page, Pairs};
+use kv_cluster::protocol::{Page, Pairs, ReadInfo};
 use kv_service::StoreMachine;
 use kv_store::{Keys, Pair, Revision};
 use kvserver::Machine;
 use std::ops::Bound;
 
 /// The maximum size of the keys and values in one page, not counting its last pair.
-const PAGE_BYTES: usize = 1 << 20;
+const MAX_PAGE_BYTES: usize = 1 << 20;
 
 /// Read access to the data of either service.
-pub(crate) trait Text {
+pub(crate) trait DataView {
     /// Returns the value of a key as text; empty if the key does not exist.
     fn value(&self, key: &str) -> String;
     /// Passes the pairs with this prefix after key `after` to `take`, in key order, until `take` returns false.
-    fn each(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool);
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool);
     /// Returns the number of keys.
     fn count(&self) -> u64;
     /// Returns the revision of the last write; 0 for a service without revisions.
@@ -24,25 +24,25 @@ pub(crate) trait Text {
     }
 }
 
-/// No data.
-impl Text for () {
+/// An empty data set.
+impl DataView for () {
     fn value(&self, _: &str) -> String {
         String::new()
     }
 
-    fn each(&self, _: &[u8], _: Option<&[u8]>, _: &mut dyn FnMut(Pair) -> bool) {}
+    fn scan(&self, _: &[u8], _: Option<&[u8]>, _: &mut dyn FnMut(Pair) -> bool) {}
 
     fn count(&self) -> u64 {
         0
     }
 }
 
-impl Text for Machine {
+impl DataView for Machine {
     fn value(&self, key: &str) -> String {
         self.keys().get(key).cloned().unwrap_or_default()
     }
 
-    fn each(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
         // All keys of this service are valid UTF-8.
         let (Ok(prefix), Ok(after)) =
             (std::str::from_utf8(prefix), after.map(std::str::from_utf8).transpose())
@@ -66,13 +66,13 @@ impl Text for Machine {
     }
 }
 
-impl Text for StoreMachine {
+impl DataView for StoreMachine {
     fn value(&self, key: &str) -> String {
         self.text(key)
     }
 
-    fn each(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
-        let all = if prefix.is_empty() { Keys::all() } else { Keys::beginning_with(prefix) };
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
+        let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
         let rest = match after {
             Some(after) if after >= prefix => all.after(after),
             _ => all,
@@ -89,20 +89,20 @@ impl Text for StoreMachine {
     }
 }
 
-/// Returns the next pairs that are `shown`: at most `limit`, and at most a page of bytes, but at least one. Also
-/// returns whether there are more.
-fn take(
-    machine: &dyn Text,
+/// Returns the next pairs for which `shown` holds: at most `limit` pairs and about one page of bytes. Also returns
+/// whether there are more.
+fn take_page(
+    machine: &dyn DataView,
     (prefix, after): (&[u8], Option<&[u8]>),
     limit: u32,
     shown: impl Fn(&Pair) -> bool,
 ) -> (Vec<Pair>, bool) {
     let (mut pairs, mut bytes, mut more) = (Vec::new(), 0, false);
-    machine.each(prefix, after, &mut |pair| {
+    machine.scan(prefix, after, &mut |pair| {
         if !shown(&pair) {
             return true;
         }
-        more = pairs.len() >= limit as usize || bytes >= PAGE_BYTES;
+        more = pairs.len() >= limit as usize || bytes >= MAX_PAGE_BYTES;
         if !more {
             bytes += pair.key.len() + pair.value.len();
             pairs.push(pair);
@@ -114,22 +114,28 @@ fn take(
 
 /// Returns the next pairs with this prefix after key `after`.
 pub(crate) fn pairs(
-    machine: &dyn Text,
+    machine: &dyn DataView,
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: u32,
-    how: HowRead,
+    how: ReadInfo,
 ) -> Pairs {
-    let (pairs, more) = take(machine, (prefix, after), limit, |_| true);
+    let (pairs, more) = take_page(machine, (prefix, after), limit, |_| true);
     Pairs { pairs, more, revision: machine.revision(), how }
 }
 
-/// The same for clients that do not use revisions. Omits pairs that are not text, because writing them back would
-/// change them, and empty values, because they mean a missing key to these clients.
-pub(crate) fn page(machine: &dyn Text, prefix: &str, after: Option<&str>, limit: u32, how: HowRead) -> Page {
+/// Like [`pairs`], but for clients that do not use revisions. Omits pairs that are not text, because writing them back
+/// would change them, and empty values, which these clients treat as missing keys.
+pub(crate) fn page(
+    machine: &dyn DataView,
+    prefix: &str,
+    after: Option<&str>,
+    limit: u32,
+    how: ReadInfo,
+) -> Page {
     let range = (prefix.as_bytes(), after.map(str::as_bytes));
     let (pairs, more) =
-        take(machine, range, limit, |pair| pair.text().is_some_and(|(_, value)| !value.is_empty()));
+        take_page(machine, range, limit, |pair| pair.text().is_some_and(|(_, value)| !value.is_empty()));
     let texts = pairs.iter().filter_map(Pair::text);
     Page { keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(), more, how }
 }

@@ -3,7 +3,7 @@
 mod three;
 
 use kv_cluster::certificates::{Holder, make};
-use kv_cluster::protocol::{Consistency, Refused};
+use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, Files, Options, Tls};
 use kv_node::{Node, Settings};
 use kvclient::Patience;
@@ -39,7 +39,7 @@ fn any_server_accepts_any_request_and_a_restart_loses_nothing() {
         }
     });
     let node = &three.nodes[&Server(1)];
-    // The last write was confirmed once two of the three servers had it.
+    // The last write was acknowledged once two of the three servers had it.
     let status = local(async {
         loop {
             let status = node.client().status(context()).await.expect("the server is running");
@@ -113,7 +113,7 @@ fn a_lagging_server_receives_a_snapshot() {
 }
 
 #[test]
-fn a_lagging_server_receives_entries_that_were_executed_at_the_start() {
+fn a_lagging_server_receives_entries_that_were_replayed_at_startup() {
     const KEYS: usize = 300;
     let mut three = Three::start();
     three.stop(3);
@@ -125,7 +125,7 @@ fn a_lagging_server_receives_entries_that_were_executed_at_the_start() {
     });
     let few = |settings: &mut Settings| settings.trailing_entries = 10;
     for server in 1..=2 {
-        // A server learns with some delay what is committed, possibly only at its next start.
+        // A server learns what is committed only after a delay, possibly not until its next start.
         let executed_at_start = |node: &Node| {
             local(async { node.client().status(context()).await })
                 .expect("the server is running")
@@ -169,7 +169,7 @@ fn a_server_with_a_nearly_full_disk_refuses_only_writes() {
             loop {
                 let done = cluster.ask(async |node| node.operate(context(), call.clone()).await).await;
                 match done.expect("the server answers") {
-                    Err(Refused::NoLeader) => tokio::time::sleep(Duration::from_millis(10)).await,
+                    Err(NodeError::NoLeader) => tokio::time::sleep(Duration::from_millis(10)).await,
                     done => return done.map(|done| done.outcome),
                 }
             }
@@ -177,7 +177,7 @@ fn a_server_with_a_nearly_full_disk_refuses_only_writes() {
     };
     local(async {
         let key = || "greeting".to_owned();
-        assert_eq!(operate(put("a", "b")).await, Err(Refused::NoSpace));
+        assert_eq!(operate(put("a", "b")).await, Err(NodeError::NoSpace));
         assert_eq!(
             operate(KvCall::Get { key: key() }).await,
             Ok(KvOutcome::Value { value: "hello".to_owned() })
@@ -201,12 +201,12 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn a_server_with_a_wiped_disk_is_refused() {
-    does_not_take_part_after(|folder| fs::remove_dir_all(folder).expect("the directory can be deleted"));
+    assert_excluded_after(|folder| fs::remove_dir_all(folder).expect("the directory can be deleted"));
 }
 
 #[test]
 fn a_server_with_an_older_copy_of_its_disk_is_refused() {
-    does_not_take_part_after(|folder| {
+    assert_excluded_after(|folder| {
         fs::remove_dir_all(folder).expect("the directory can be deleted");
         fs::rename(folder.with_extension("old"), folder).expect("the older copy exists");
         crate::copies::disguise_as_clone(folder);
@@ -223,9 +223,9 @@ fn a_data_directory_keeps_its_initial_members() {
     assert_eq!(status.members.iter().map(|member| member.server.0).collect::<Vec<_>>(), [1, 2, 3]);
 }
 
-/// Checks that server 2 does not take part after `damage` has changed its data directory. Before its last start, a copy
-/// of the directory was made.
-fn does_not_take_part_after(damage: impl FnOnce(&Path)) {
+/// Checks that server 2 does not participate after `damage` has changed its data directory. A copy of the directory is
+/// made before the server's last start.
+fn assert_excluded_after(damage: impl FnOnce(&Path)) {
     let mut three = Three::start();
     let folder = three.folder.path().join("2");
     three.stop(2);
@@ -235,7 +235,7 @@ fn does_not_take_part_after(damage: impl FnOnce(&Path)) {
         let mut client = three.cluster().client(Patience::default()).await.expect("the servers answer");
         client.put("greeting", "hello").await.expect("the write succeeds");
         let cluster = Cluster::new(vec![three.members[&Server(2)].clone()], Options::default());
-        // Wait until the other servers have met it.
+        // Wait until the other servers have recorded its start.
         while cluster.nodes()[0].1.status(context()).await.expect("the server answers").leader.is_none() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -314,7 +314,7 @@ fn a_server_without_a_majority_reports_that_there_is_no_leader() {
         }
         assert_eq!(
             node.operate(context(), put("a", "b")).await.expect("the server answers"),
-            Err(Refused::NoLeader)
+            Err(NodeError::NoLeader)
         );
         let stale =
             node.read(context(), "a".to_owned(), Consistency::Stale).await.expect("the server answers");

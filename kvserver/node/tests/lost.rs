@@ -1,8 +1,8 @@
-//! Lost disks: no confirmed write is silently lost, and the data of the last server can be recovered.
+//! Lost disks: no acknowledged write is silently lost, and the last surviving server's data can be recovered.
 
 pub(crate) mod three;
 
-use kv_cluster::protocol::{Consistency, NodeStatus, Refused};
+use kv_cluster::protocol::{Consistency, NodeError, NodeStatus};
 use kv_cluster::{Cluster, Options};
 use kv_node::{Node, Settings, last_entry, recover};
 use kv_store::{Keys, Read};
@@ -31,7 +31,7 @@ impl Three {
     }
 
     /// Reads a key from a server.
-    pub(crate) fn read(&self, server: u8, key: &str, how: Consistency) -> Result<String, Refused> {
+    pub(crate) fn read(&self, server: u8, key: &str, how: Consistency) -> Result<String, NodeError> {
         let node = self.nodes[&Server(server)].client();
         let held = local(async { node.read(context(), key.to_owned(), how).await });
         held.expect("the server is running").map(|held| held.value)
@@ -54,8 +54,8 @@ impl Three {
     }
 
     /// Waits until a server reports a problem that contains `words`.
-    pub(crate) fn wait_for(&self, server: u8, words: &str) {
-        // The timeout is as long as all others in these tests, because the machine may be busy.
+    pub(crate) fn wait_for_problem(&self, server: u8, words: &str) {
+        // The timeout is generous, like the others in these tests, because the machine may be busy.
         let end = Instant::now() + Duration::from_secs(60);
         while Instant::now() < end {
             if self.problems(server).contains(words) {
@@ -67,7 +67,7 @@ impl Three {
     }
 }
 
-fn alone(settings: &mut Settings) {
+fn make_sole_member(settings: &mut Settings) {
     settings.members.retain(|member, _| *member == settings.me);
 }
 
@@ -75,7 +75,7 @@ fn alone(settings: &mut Settings) {
 fn a_majority_without_data_does_not_create_a_new_cluster() {
     let mut three = Three::start();
     three.put("k");
-    // A follower learns with the next heartbeat that the write is confirmed.
+    // A follower learns from the next heartbeat that the write is committed.
     while three.read(1, "k", Consistency::Stale).as_deref() != Ok("x") {
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -83,12 +83,12 @@ fn a_majority_without_data_does_not_create_a_new_cluster() {
     three.wipe(&[2, 3]);
     // No other server is running that could warn them.
     (2..=3).for_each(|server| three.restart(server, |_| {}));
-    three.wait_for(2, "Missing: s1");
+    three.wait_for_problem(2, "Missing: s1");
     three.restart(1, |_| {});
-    three.wait_for(2, "s1 knows s2 with a different disk");
-    three.wait_for(3, "s1 knows s3 with a different disk");
+    three.wait_for_problem(2, "s1 knows s2 with a different disk");
+    three.wait_for_problem(3, "s1 knows s3 with a different disk");
     for server in 1..=3 {
-        assert_eq!(three.read(server, "k", Consistency::Strong), Err(Refused::NoLeader), "s{server}");
+        assert_eq!(three.read(server, "k", Consistency::Strong), Err(NodeError::NoLeader), "s{server}");
     }
     assert_eq!(three.read(1, "k", Consistency::Stale).as_deref(), Ok("x"));
 }
@@ -98,17 +98,17 @@ fn new_servers_join_an_existing_cluster_instead_of_creating_one() {
     let mut three = Three::start_new();
     (1..=3).for_each(|server| three.stop(server));
     three.wipe(&[1, 2, 3]);
-    three.restart(1, alone);
+    three.restart(1, make_sole_member);
     three.put("k");
     three.stop(1);
-    // Now the settings of all servers contain three servers.
+    // Now every server's settings list three servers.
     (1..=3).for_each(|server| three.restart(server, |_| {}));
-    three.wait_for(2, "`--cluster-join` and the address of s1");
+    three.wait_for_problem(2, "`--cluster-join` and the address of s1");
     assert_eq!(three.read(1, "k", Consistency::Strong).as_deref(), Ok("x"));
     let join = vec![three.members[&Server(1)].clone()];
     for server in 2..=3 {
         three.stop(server);
-        // Follows the advice in the message, with the existing data directory.
+        // Follow the advice in the message, keeping the existing data directory.
         three.restart(server, |settings| settings.join = join.clone());
     }
     while three.status(1).members.iter().filter(|member| member.votes).count() < 3 {
@@ -123,18 +123,18 @@ fn a_cluster_can_be_created_without_an_excluded_server() {
     (1..=3).for_each(|server| three.stop(server));
     three.wipe(&[1, 2, 3]);
     (2..=3).for_each(|server| three.restart(server, |_| {}));
-    three.wait_for(3, "Missing: s1");
+    three.wait_for_problem(3, "Missing: s1");
     let begin = |without: Vec<Server>| {
         let node = three.nodes[&Server(3)].client();
         local(async { node.bootstrap(context(), without).await }).expect("the server is running")
     };
-    assert!(matches!(begin(Vec::new()), Err(Refused::Invalid(why)) if why.contains("Missing: s1")));
+    assert!(matches!(begin(Vec::new()), Err(NodeError::Invalid(why)) if why.contains("Missing: s1")));
     assert!(
-        matches!(begin(vec![Server(1), Server(2)]), Err(Refused::Invalid(why)) if why.contains("needs at least 2"))
+        matches!(begin(vec![Server(1), Server(2)]), Err(NodeError::Invalid(why)) if why.contains("needs at least 2"))
     );
     assert_eq!(begin(vec![Server(1)]), Ok(()));
     three.put("k");
-    // It starts late, and no other server has met it.
+    // It starts late, so no other server has a record of it.
     three.restart(1, |_| {});
     while three.read(1, "k", Consistency::Stale).as_deref() != Ok("x") {
         std::thread::sleep(Duration::from_millis(10));
@@ -155,8 +155,8 @@ fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers() {
     let (term, last) = last_entry(&three.settings(1)).expect("the server is stopped");
     assert!(term >= 1 && last > 3);
     let recovered = recover(&three.settings(1)).expect("the server is stopped");
-    assert_eq!(recovered.last, last);
-    assert_eq!((recovered.keys, recovered.before.len()), (3, 3));
+    assert_eq!(recovered.last_index, last);
+    assert_eq!((recovered.keys, recovered.previous_voters.len()), (3, 3));
     three.restart(1, |_| {});
     three.put("new");
     // The others still have their disks, and are a majority of the previous cluster.
@@ -203,7 +203,7 @@ fn an_empty_directory_cannot_be_recovered() {
 }
 
 #[test]
-fn an_interrupted_recovery_must_be_completed_before_the_start() {
+fn an_interrupted_recovery_must_be_completed_before_starting() {
     let mut three = Three::start();
     three.put("k");
     let revision = |three: &Three| {
@@ -218,21 +218,21 @@ fn an_interrupted_recovery_must_be_completed_before_the_start() {
     let before = revision(&three);
     (1..=3).for_each(|server| three.stop(server));
     let mut settings = three.settings(1);
-    alone(&mut settings);
+    make_sole_member(&mut settings);
     let mark = settings.data.join("recovering");
     fs::write(&mark, "").expect("the file can be written");
     let why = Node::start(settings.clone()).err().expect("the recovery was interrupted").to_string();
     assert!(why.contains("run it again"), "{why}");
     recover(&settings).expect("the server is stopped");
     assert!(!mark.exists());
-    three.restart(1, alone);
-    // The lost servers may have confirmed later writes. Their revisions must never be used again, even if the recovery
-    // is repeated.
+    three.restart(1, make_sole_member);
+    // The lost servers may have committed later writes. Their revisions must never be reused, even if the recovery is
+    // repeated.
     let first = revision(&three);
     assert!(first > before + 1_000_000, "revision {first} follows {before}");
     three.stop(1);
     recover(&settings).expect("the server is stopped");
-    three.restart(1, alone);
+    three.restart(1, make_sole_member);
     assert!(revision(&three) > first + 1_000);
     assert_eq!(three.read(1, "k", Consistency::Strong).as_deref(), Ok("x"));
 }
@@ -257,14 +257,14 @@ fn a_recovered_cluster_does_not_start_without_its_snapshot() {
     (0..10).for_each(|_| three.put("k"));
     (1..=3).for_each(|server| three.stop(server));
     let mut settings = three.settings(1);
-    alone(&mut settings);
+    make_sole_member(&mut settings);
     recover(&settings).expect("the server is stopped");
     damage_snapshot(&settings.data);
     let why = Node::start(settings).err().expect("the snapshot is damaged").to_string();
     assert!(why.contains("the log is missing the entries from 1 to"), "{why}");
-    // Earlier versions left log entries that seem to make up for the missing snapshot.
+    // Earlier versions left behind log entries that appear to make up for the missing snapshot.
     let mut settings = three.settings(2);
-    alone(&mut settings);
+    make_sole_member(&mut settings);
     fs::write(settings.data.join("members"), "s2\nstore\n").expect("the file can be written");
     fs::write(settings.data.join("recovered"), "test, restored from s2\n").expect("the file can be written");
     let why = Node::start(settings).err().expect("the snapshot is missing").to_string();

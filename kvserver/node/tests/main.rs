@@ -1,5 +1,5 @@
-//! Tests with real servers in this process. They are one program, so that they can run in parallel: most of them wait
-//! for elections.
+//! Tests with real servers in this process. They form a single binary so that they can run in parallel: most of them
+//! spend their time waiting for elections.
 
 // Each module extends `Three` with its own helpers.
 #![allow(clippy::duplicate_mod)]

@@ -2,7 +2,7 @@
 
 mod three;
 
-use kv_cluster::protocol::{NodeStatus, Refused};
+use kv_cluster::protocol::{NodeError, NodeStatus};
 use kv_cluster::{Cluster, Options};
 use kv_node::{Node, Settings};
 use kv_process::free_addresses;
@@ -29,8 +29,8 @@ impl Three {
         self.nodes.insert(Server(server), Node::start(settings).expect("the server starts"));
     }
 
-    /// Waits until the leader's status fulfils a condition, and returns it.
-    fn wait(&self, what: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
+    /// Waits until the leader's status satisfies a condition, and returns that status.
+    fn wait_for_status(&self, what: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
         local(async {
             loop {
                 for node in self.nodes.values() {
@@ -44,9 +44,9 @@ impl Three {
         })
     }
 
-    /// Waits until exactly these servers are members and have a vote.
+    /// Waits until exactly these servers are voting members.
     fn wait_for_members(&self, servers: &[u8]) -> NodeStatus {
-        self.wait(|status| {
+        self.wait_for_status(|status| {
             let members = status.members.iter().map(|member| member.server.0);
             !status.changing && members.eq(servers.iter().copied())
         })
@@ -68,18 +68,18 @@ fn a_server_that_lost_its_disk_is_replaced_by_a_new_one() {
     fs::remove_dir_all(three.folder.path().join("3")).expect("the directory can be deleted");
     three.add(4, |settings| settings.replaces = Some(Server(3)));
     three.wait_for_members(&[1, 2, 4]);
-    // Two of three servers are a majority only if the new one has a vote.
+    // Two of the three servers form a majority only if the new one is a voter.
     three.stop(1);
     three.put("after");
     three.stop(2);
     three.stop(4);
     for server in [1, 2, 4] {
-        // The data directory contains the other members, whatever the settings say.
+        // The other members are read from the data directory, whatever the settings say.
         three.restart(server, |settings| settings.members.retain(|member, _| member.0 == server));
     }
     three.wait_for_members(&[1, 2, 4]);
     // A new leader needs a moment to execute the end of its log.
-    let status = three.wait(|status| status.keys == 2);
+    let status = three.wait_for_status(|status| status.keys == 2);
     assert_eq!(status.founders, [Server(1), Server(2), Server(3)]);
 }
 
@@ -93,7 +93,7 @@ fn snapshots_contain_the_members() {
     }
     three.add(4, small);
     three.wait_for_members(&[1, 2, 3, 4]);
-    let joined = three.wait(|_| true).last_index;
+    let joined = three.wait_for_status(|_| true).last_index;
     local(async {
         let mut client = three.cluster().client(Patience::default()).await.expect("the servers answer");
         for number in 0.. {
@@ -122,7 +122,7 @@ fn snapshots_contain_the_members() {
 #[test]
 fn a_removed_leader_steps_down_and_reports_its_removal() {
     let three = Three::start();
-    let leader = three.wait(|_| true).server;
+    let leader = three.wait_for_status(|_| true).server;
     let leave = async || {
         let asked = three.cluster().request(async |node| node.leave(context(), leader).await).await;
         asked.expect("a server answers")
@@ -130,7 +130,7 @@ fn a_removed_leader_steps_down_and_reports_its_removal() {
     let left = local(async {
         loop {
             match leave().await {
-                Err(Refused::UnderWay | Refused::NoLeader) => {}
+                Err(NodeError::UnderWay | NodeError::NoLeader) => {}
                 left => return left,
             }
         }
@@ -149,7 +149,9 @@ fn a_removed_leader_steps_down_and_reports_its_removal() {
         let cluster = Cluster::new(vec![three.members[&Server(others[0])].clone()], Options::default());
         cluster.ask(async |node| node.leave(context(), Server(9)).await).await.expect("the server answers")
     });
-    assert!(matches!(last, Err(Refused::Invalid(why)) if why.contains("s9 is not a server of this cluster")));
+    assert!(
+        matches!(last, Err(NodeError::Invalid(why)) if why.contains("s9 is not a server of this cluster"))
+    );
 }
 
 #[test]
@@ -160,7 +162,7 @@ fn a_server_that_moves_is_found_again() {
     three.members.insert(Server(2), free_address());
     // Only its own settings contain the new address.
     three.restart(2, |_| {});
-    three.stop(if three.wait(|_| true).server == Server(1) { 3 } else { 1 });
+    three.stop(if three.wait_for_status(|_| true).server == Server(1) { 3 } else { 1 });
     // Without the server that moved, there is no majority.
     three.put("after");
 }
@@ -169,7 +171,8 @@ fn a_server_that_moves_is_found_again() {
 fn a_server_is_removed_only_if_a_majority_keeps_working() {
     let mut three = Three::start();
     three.put("before");
-    let leader = three.wait(|status| status.members.iter().all(|member| member.heard_ms.is_some())).server;
+    let leader =
+        three.wait_for_status(|status| status.members.iter().all(|member| member.heard_ms.is_some())).server;
     let others: Vec<u8> = (1..=3).filter(|server| *server != leader.0).collect();
     let ask = |three: &Three| {
         let node = three.nodes[&leader].client();
@@ -187,7 +190,7 @@ fn a_server_is_removed_only_if_a_majority_keeps_working() {
 }
 
 #[test]
-fn two_servers_may_not_stop_at_the_same_time() {
+fn only_one_server_at_a_time_is_permitted_to_stop() {
     let mut three = Three::start();
     three.put("k");
     let ask = |three: &Three, server: u8| {
@@ -201,13 +204,13 @@ fn two_servers_may_not_stop_at_the_same_time() {
     assert_ne!(heard, (true, true));
     let (stops, other) = if heard.1 { (3, 2) } else { (2, 3) };
     assert!(heard.0 || heard.1 || local(ask(&three, stops)));
-    // The next leader knows the permission as well. It ends when the server has restarted.
-    let next = if three.wait(|_| true).server == Server(1) { other } else { 1 };
+    // The next leader also knows about the permit, which ends when the server restarts.
+    let next = if three.wait_for_status(|_| true).server == Server(1) { other } else { 1 };
     let hand_over = async |node: &kv_cluster::NodeClient| node.transfer(context(), Some(Server(next))).await;
     local(async {
         // On a busy machine there may be an election at this moment, and the client has to try again.
         while let Err(why) = three.cluster().request(hand_over).await.expect("a server answers") {
-            assert!(why == Refused::NoLeader || why.to_string().contains("retry in a moment"), "{why}");
+            assert!(why == NodeError::NoLeader || why.to_string().contains("retry in a moment"), "{why}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     });
@@ -230,7 +233,7 @@ fn a_wrong_address_of_a_new_server_is_discarded() {
         };
         three.cluster().request(ask).await.expect("a server answers")
     });
-    assert!(matches!(refused, Err(Refused::Invalid(why)) if why.contains(&wrong)));
+    assert!(matches!(refused, Err(NodeError::Invalid(why)) if why.contains(&wrong)));
     three.add(4, |_| {});
     three.wait_for_members(&[1, 2, 3, 4]);
     for server in 1..=3 {
@@ -241,9 +244,9 @@ fn a_wrong_address_of_a_new_server_is_discarded() {
 }
 
 #[test]
-fn a_leader_with_a_full_disk_transfers_the_leadership() {
+fn a_leader_with_a_full_disk_transfers_leadership() {
     let mut three = Three::start();
-    let leader = three.wait(|_| true).server;
+    let leader = three.wait_for_status(|_| true).server;
     three.stop(leader.0);
     three.restart(leader.0, |settings| settings.reserve_bytes = Some(u64::MAX));
     three.put("k");
@@ -251,8 +254,8 @@ fn a_leader_with_a_full_disk_transfers_the_leadership() {
         let asked = three.cluster().request(async |node| node.transfer(context(), Some(to)).await).await;
         asked.expect("a server answers")
     };
-    assert!(matches!(local(transfer(leader)), Err(Refused::Invalid(why)) if why.contains("nearly full")));
-    // If it had to take over because only it had all entries, it leads only for a moment.
+    assert!(matches!(local(transfer(leader)), Err(NodeError::Invalid(why)) if why.contains("nearly full")));
+    // If it has to become the leader because no other server has all the entries, it leads only briefly.
     for other in (1..=3).filter(|server| *server != leader.0) {
         let node = three.nodes.remove(&Server(other)).expect("the server is running");
         drop(node);
@@ -266,7 +269,7 @@ fn several_servers_can_join_at_the_same_time() {
     let mut three = Three::start();
     (4..=6).for_each(|server| three.add(server, |_| {}));
     three.wait_for_members(&[1, 2, 3, 4, 5, 6]);
-    // The outcome of an earlier change is no longer valid when the next leader has made another one.
+    // The outcome of an earlier change is stale once the next leader has made another change.
     let ask = |three: &Three, what: &str, server: u8| {
         let cluster = three.cluster();
         let asked = local(async {
@@ -287,7 +290,7 @@ fn several_servers_can_join_at_the_same_time() {
                     }
                 };
                 match asked.expect("a server answers") {
-                    Err(Refused::UnderWay | Refused::NoLeader) => {}
+                    Err(NodeError::UnderWay | NodeError::NoLeader) => {}
                     done => return done,
                 }
             }

@@ -1,8 +1,8 @@
-//! Migration of clusters of earlier versions to the store. Their servers run the lab service, as current servers do
-//! with such data.
+//! Migration to the store of clusters created by earlier versions. Their servers run the lab service, as current
+//! servers do with such data.
 
 use crate::services::three::{Three, local};
-use kv_cluster::protocol::{Consistency, Refused};
+use kv_cluster::protocol::{Consistency, NodeError};
 use kv_node::{Node, Service, Settings};
 use kv_store::{Answer, Command, Done, Keys, Operation, Put, Read};
 use kvclient::Patience;
@@ -14,8 +14,8 @@ use raft_wal::{Identity, Wal};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Starts servers with the data of an earlier version.
-fn earlier(change: impl Fn(&mut Settings)) -> Three {
+/// Starts servers with data from an earlier version.
+fn start_legacy_cluster(change: impl Fn(&mut Settings)) -> Three {
     let mut three = Three::start_new_with(|_, settings| settings.service = Some(Service::Lab));
     local(async {
         let mut client = three.cluster().client(Patience::default()).await.expect("the servers answer");
@@ -40,7 +40,7 @@ async fn finalize(node: &Node) {
 }
 
 /// Waits until every server runs the store, and checks that all stores are identical.
-async fn has_the_store(three: &Three) {
+async fn wait_until_migrated(three: &Three) {
     let put = Put { key: "new".into(), value: Some("".into()), lease: Some(0), previous: false };
     let node = &three.nodes[&Server(1)].client();
     while !matches!(node.execute(context(), Command::Do(Operation::Put(put.clone()))).await, Ok(Ok(Ok(_)))) {
@@ -59,7 +59,7 @@ async fn has_the_store(three: &Three) {
 }
 
 /// Returns a backup of a server.
-async fn backup(node: &Node) -> Result<Vec<u8>, Refused> {
+async fn backup(node: &Node) -> Result<Vec<u8>, NodeError> {
     let (mut all, mut next) = (Vec::new(), None);
     loop {
         let part = node.client().backup(context(), next).await.expect("the server is running")?;
@@ -85,7 +85,7 @@ async fn read(node: &Node, read: Read) -> Answer {
 
 #[test]
 fn a_cluster_migrates_to_the_store_while_it_is_in_use() {
-    let mut three = earlier(|_| {});
+    let mut three = start_legacy_cluster(|_| {});
     three.stop(3);
     let refused = local(async { three.nodes[&Server(1)].client().finalize_upgrade(context()).await });
     let why = refused.expect("the server is running").expect_err("one server is down").to_string();
@@ -127,8 +127,8 @@ fn a_cluster_migrates_to_the_store_while_it_is_in_use() {
         });
     });
     local(async {
-        has_the_store(&three).await;
-        let keys = Read { only_count: true, ..Read::of(Keys::beginning_with(b"key/")) };
+        wait_until_migrated(&three).await;
+        let keys = Read { only_count: true, ..Read::of(Keys::with_prefix(b"key/")) };
         for node in three.nodes.values() {
             let Done::Read(found) = read(node, keys.clone()).await.done else {
                 panic!("a read returns `Done::Read`")
@@ -141,11 +141,11 @@ fn a_cluster_migrates_to_the_store_while_it_is_in_use() {
         three.stop(server);
         three.restart(server, |_| {});
     }
-    local(has_the_store(&three));
+    local(wait_until_migrated(&three));
 }
 
 /// Adds the migration entry to the log of a stopped server, as if it had been about to send it to the others.
-fn mark(settings: &Settings) {
+fn append_migration_entry(settings: &Settings) {
     let identity = Identity { cluster: settings.cluster.clone(), server: settings.me };
     let mut wal = Wal::open(&settings.data, &identity, raft_wal::Options::default())
         .expect("the data directory is valid");
@@ -158,10 +158,10 @@ fn mark(settings: &Settings) {
 }
 
 #[test]
-fn a_server_that_was_down_during_the_migration_follows() {
+fn a_server_that_was_down_during_the_migration_migrates_later() {
     for (trailing, takes_snapshot) in [(10_240, false), (5, false), (5, true)] {
         let few = |settings: &mut Settings| settings.trailing_entries = trailing;
-        let mut three = earlier(few);
+        let mut three = start_legacy_cluster(few);
         three.stop(3);
         local(async {
             let mut client = three.cluster().client(Patience::default()).await.expect("the servers answer");
@@ -171,7 +171,7 @@ fn a_server_that_was_down_during_the_migration_follows() {
         });
         three.stop(2);
         three.stop(1);
-        mark(&three.settings(1));
+        append_migration_entry(&three.settings(1));
         three.restart(1, few);
         three.restart(2, few);
         local(async {
@@ -187,6 +187,6 @@ fn a_server_that_was_down_during_the_migration_follows() {
             }
         });
         three.restart(3, few);
-        local(has_the_store(&three));
+        local(wait_until_migrated(&three));
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of backups that are restored on the servers of a new cluster.
+//! Tests that restore backups on the servers of a new cluster.
 
 use crate::lost::three::{Three, local};
 use kv_cluster::protocol::Consistency;
@@ -27,9 +27,9 @@ impl Three {
         })
     }
 
-    /// Waits until this server follows a leader and all servers have a vote. A server that is restarting does not
-    /// answer.
-    fn wait_until_whole(&self, server: u8) {
+    /// Waits until this server follows a leader and all servers are voters. A server that is restarting does not
+    /// respond.
+    fn wait_until_all_are_voters(&self, server: u8) {
         let node = self.nodes[&Server(server)].client();
         local(async {
             loop {
@@ -46,7 +46,7 @@ impl Three {
 }
 
 /// Stops all servers, and starts new ones. Those in `servers` have the backup.
-fn restored_on(servers: &[u8]) -> Three {
+fn restore_on(servers: &[u8]) -> Three {
     let mut three = Three::start();
     three.put("old");
     let backup = three.backup();
@@ -56,18 +56,18 @@ fn restored_on(servers: &[u8]) -> Three {
         assert_eq!(restore(&three.settings(*server), &*backup).expect("the data directory is empty"), 1);
         let why =
             restore(&three.settings(*server), &*backup).expect_err("the directory has data").to_string();
-        assert!(why.contains("already contains data of a cluster"), "{why}");
+        assert!(why.contains("already contains cluster data"), "{why}");
     }
     (1..=3).for_each(|server| three.restart(server, |_| {}));
     // The client sends its request before the cluster exists.
     three.put("early");
-    (1..=3).for_each(|server| three.wait_until_whole(server));
+    (1..=3).for_each(|server| three.wait_until_all_are_voters(server));
     three
 }
 
 #[test]
-fn a_backup_that_is_restored_on_every_server_makes_one_cluster() {
-    let mut three = restored_on(&[1, 2, 3]);
+fn restoring_a_backup_on_every_server_creates_one_cluster() {
+    let mut three = restore_on(&[1, 2, 3]);
     three.put("new");
     for server in 1..=3 {
         for key in ["old", "new"] {
@@ -99,6 +99,6 @@ fn an_interrupted_restore_does_not_start_with_empty_data() {
 
 #[test]
 fn servers_without_the_backup_join_one_that_has_it() {
-    let three = restored_on(&[2]);
+    let three = restore_on(&[2]);
     assert_eq!(three.read(1, "old", Consistency::Strong).as_deref(), Ok("x"));
 }

@@ -10,7 +10,7 @@ use labrpc::context;
 use three::{Three, local};
 
 /// Writes a value, and reads it from each server.
-fn works(three: &Three, value: &str) {
+fn assert_write_and_read(three: &Three, value: &str) {
     local(async {
         let cluster = three.cluster();
         let mut client = cluster.client(Patience::default()).await.expect("the servers answer");
@@ -31,14 +31,14 @@ fn service(settings: &Settings) -> String {
 #[test]
 fn a_cluster_keeps_its_initial_service() {
     let mut three = Three::start();
-    works(&three, "1");
+    assert_write_and_read(&three, "1");
     assert_eq!(service(&three.settings(1)), "store");
     three.stop(1);
     let other = Settings { service: Some(Service::Lab), ..three.settings(1) };
     let why = Node::start(other).err().expect("the settings select a different service").to_string();
     assert!(why.contains("the cluster runs the service `store`"), "{why}");
     three.restart(1, |_| {});
-    works(&three, "2");
+    assert_write_and_read(&three, "2");
 }
 
 #[test]
@@ -46,13 +46,13 @@ fn a_new_cluster_runs_the_lab_service_if_one_of_its_servers_does() {
     let mut three = Three::start_new_with(|server, settings| {
         settings.service = (server == 2).then_some(Service::Lab);
     });
-    works(&three, "1");
+    assert_write_and_read(&three, "1");
     for server in 1..=3 {
         assert_eq!(service(&three.settings(server)), "lab");
         three.stop(server);
         three.restart(server, |_| {});
     }
-    works(&three, "2");
+    assert_write_and_read(&three, "2");
     // A server that joins later learns the service from the others.
     let address = kv_process::free_addresses(1).expect("a port is free")[0].to_string();
     let settings = Settings {
@@ -62,14 +62,14 @@ fn a_new_cluster_runs_the_lab_service_if_one_of_its_servers_does() {
         ..three.settings(4)
     };
     three.nodes.insert(Server(4), Node::start(settings.clone()).expect("the cluster adds the server"));
-    works(&three, "3");
+    assert_write_and_read(&three, "3");
     assert_eq!(service(&settings), "lab");
 }
 
 #[test]
 fn reads_need_no_write_after_all_servers_started_from_snapshots() {
     let mut three = Three::start();
-    works(&three, "1");
+    assert_write_and_read(&three, "1");
     // Each snapshot ends with the internal entry of a new leader, which changes nothing.
     for server in [1, 2, 3, 1, 2, 3] {
         local(async { three.nodes[&Server(server)].client().snapshot(context()).await })
@@ -94,7 +94,7 @@ fn two_of_three_servers_continue_when_one_needs_a_snapshot_without_a_file() {
             settings.service = Some(service);
         };
         let mut three = Three::start_new_with(|_, new| settings(new));
-        works(&three, "1");
+        assert_write_and_read(&three, "1");
         three.stop(3);
         local(async {
             let mut client = three.cluster().client(Patience::default()).await.expect("the servers answer");

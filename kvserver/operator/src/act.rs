@@ -1,29 +1,29 @@
 //! Executes a step. The state may have changed since it was observed: Kubernetes compares the versions of objects, and
 //! the servers check whether a request is possible.
 
-use crate::api::{Api, Failure};
+use crate::api::{Api, StepError};
 use crate::objects::Objects;
-use crate::observation::{BACKUPS, Observation, RECORD};
+use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kv_plan::{Record, Step};
 use raft_words::Server;
 
-pub(crate) async fn act(
+pub(crate) async fn execute_step(
     api: &Api,
     objects: &Objects<'_>,
     look: &Observation,
     step: &Step,
-) -> Result<(), Failure> {
+) -> Result<(), StepError> {
     let voters = look.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
     let voters: Vec<Server> = voters.collect();
     match step {
-        Step::Write(record) => write(api, objects, look, record).await,
-        Step::MakeVolume(server) => api.make(&objects.volume(*server)).await,
-        Step::MakePod(server, start) if is_still(api, objects, look).await? => {
-            api.make(&objects.server_pod(*server, *start, &voters)).await
+        Step::Write(record) => write_record(api, objects, look, record).await,
+        Step::CreateVolume(server) => api.create(&objects.volume(*server)).await,
+        Step::CreatePod(server, start) if is_record_unchanged(api, objects, look).await? => {
+            api.create(&objects.server_pod(*server, *start, &voters)).await
         }
         Step::DeletePod(server) => {
-            look.servers.let_stop(*server).await?;
+            look.servers.request_stop_permit(*server).await?;
             delete_pod(api, look, *server).await
         }
         Step::Interrupt(server) => delete_pod(api, look, *server).await,
@@ -32,44 +32,53 @@ pub(crate) async fn act(
             None => Ok(()),
         },
         Step::Transfer { to, .. } => Ok(look.servers.transfer(*to).await?),
-        Step::Join(server, replaces) if is_still(api, objects, look).await? => {
+        Step::Join(server, replaces) if is_record_unchanged(api, objects, look).await? => {
             Ok(look.servers.join(*server, objects.address(*server), *replaces).await?)
         }
         Step::Remove(server) => Ok(look.servers.leave(*server).await?),
         Step::Bootstrap(without) => Ok(look.servers.bootstrap(without).await?),
         Step::Backup => {
-            api.make(&objects.backups()).await?;
+            api.create(&objects.backup_volume()).await?;
             let next = look.backups.iter().position(Option::is_none).unwrap_or_default();
-            api.make(&objects.backup_pod(BACKUPS[next], &voters)).await
+            api.create(&objects.backup_pod(BACKUP_COMMANDS[next], &voters)).await
         }
         Step::Recover(server) => {
             let given = look.observed.record.as_ref().map_or(*server, |record| record.given);
-            api.make(&objects.recovery_pod(*server, given)).await
+            api.create(&objects.recovery_pod(*server, given)).await
         }
-        Step::MakePod(..) | Step::Join(..) | Step::Wait(_) | Step::Stop(_) | Step::Done => Ok(()),
+        Step::CreatePod(..) | Step::Join(..) | Step::Wait(_) | Step::Stop(_) | Step::Done => Ok(()),
     }
 }
 
-/// Returns whether the record is unchanged, so that a server is not restored after another operator has removed it.
-async fn is_still(api: &Api, objects: &Objects<'_>, look: &Observation) -> Result<bool, Failure> {
-    Ok(api.get::<ConfigMap>(&objects.record()).await? == look.record)
+/// Returns whether the record is unchanged. This prevents bringing back a server that another operator has removed.
+async fn is_record_unchanged(
+    api: &Api,
+    objects: &Objects<'_>,
+    look: &Observation,
+) -> Result<bool, StepError> {
+    Ok(api.get::<ConfigMap>(&objects.record_name()).await? == look.record)
 }
 
-async fn delete_pod(api: &Api, look: &Observation, server: Server) -> Result<(), Failure> {
+async fn delete_pod(api: &Api, look: &Observation, server: Server) -> Result<(), StepError> {
     match look.pods.get(&server) {
         Some(pod) => api.delete(pod, true).await,
         None => Ok(()),
     }
 }
 
-async fn write(api: &Api, objects: &Objects<'_>, look: &Observation, record: &Record) -> Result<(), Failure> {
-    let text = serde_json::to_string(record).map_err(|why| Failure::Later(why.to_string()))?;
+async fn write_record(
+    api: &Api,
+    objects: &Objects<'_>,
+    look: &Observation,
+    record: &Record,
+) -> Result<(), StepError> {
+    let text = serde_json::to_string(record).map_err(|why| StepError::Transient(why.to_string()))?;
     let mut map = look.record.clone().unwrap_or_else(|| {
         let mut map = ConfigMap::default();
-        map.metadata.name = Some(objects.record());
+        map.metadata.name = Some(objects.record_name());
         map
     });
-    map.data.get_or_insert_default().insert(RECORD.to_owned(), text);
+    map.data.get_or_insert_default().insert(RECORD_KEY.to_owned(), text);
     // If another operator creates the record first, it is kept and read in the next round.
-    if look.record.is_some() { api.replace(&map).await.map(drop) } else { api.make(&map).await }
+    if look.record.is_some() { api.replace(&map).await.map(drop) } else { api.create(&map).await }
 }

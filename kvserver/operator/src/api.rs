@@ -1,6 +1,6 @@
 //! Access to the Kubernetes API, limited to the operator's namespace.
 
-use crate::servers::Refusal;
+use crate::servers::ServerRequestError;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Resource, ResourceExt};
@@ -11,10 +11,10 @@ use std::io;
 
 /// Why a step failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum StepError {
     /// A temporary error. The step is retried.
     #[error("{0}")]
-    Later(String),
+    Transient(String),
     /// The step is currently impossible. It is retried, and the reason is reported.
     #[error("{0}")]
     Refused(String),
@@ -23,17 +23,17 @@ pub enum Failure {
     Kubernetes(#[from] kube::Error),
 }
 
-impl Failure {
-    pub(crate) fn files(why: io::Error) -> Failure {
-        Failure::Later(format!("cannot read or write certificates: {why}"))
+impl StepError {
+    pub(crate) fn from_certificate_io(why: io::Error) -> StepError {
+        StepError::Transient(format!("cannot read or write certificates: {why}"))
     }
 }
 
-impl From<Refusal> for Failure {
-    fn from(why: Refusal) -> Failure {
+impl From<ServerRequestError> for StepError {
+    fn from(why: ServerRequestError) -> StepError {
         match why {
-            Refusal::Later(why) => Failure::Later(why),
-            Refusal::Never(why) => Failure::Refused(why),
+            ServerRequestError::Transient(why) => StepError::Transient(why),
+            ServerRequestError::Rejected(why) => StepError::Refused(why),
         }
     }
 }
@@ -42,7 +42,7 @@ impl From<Refusal> for Failure {
 #[derive(Clone)]
 pub struct Api {
     client: Client,
-    /// The namespace.
+    /// The namespace that the operator manages.
     pub namespace: String,
 }
 
@@ -62,63 +62,67 @@ impl<K> Object for K where
 }
 
 /// Returns whether Kubernetes responded with this status code.
-pub(crate) fn is(why: &kube::Error, code: u16) -> bool {
+pub(crate) fn has_status(why: &kube::Error, code: u16) -> bool {
     matches!(why, kube::Error::Api(status) if status.code == code)
 }
 
 impl Api {
-    /// Creates a client for that namespace.
+    /// Creates a client for `namespace`.
     pub fn new(client: Client, namespace: String) -> Api {
         Api { client, namespace }
     }
 
-    fn of<K: Object>(&self) -> kube::Api<K> {
+    fn typed_api<K: Object>(&self) -> kube::Api<K> {
         kube::Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, Failure> {
-        Ok(self.of().get_opt(name).await?)
+    pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {
+        Ok(self.typed_api().get_opt(name).await?)
     }
 
-    pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, Failure> {
-        Ok(self.of().list(&ListParams::default().labels(selector)).await?.items)
+    pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, StepError> {
+        Ok(self.typed_api().list(&ListParams::default().labels(selector)).await?.items)
     }
 
     /// Creates an object, unless one with that name exists.
-    pub(crate) async fn make<K: Object>(&self, object: &K) -> Result<(), Failure> {
-        match self.of().create(&PostParams::default(), object).await {
-            Err(why) if !is(&why, 409) => Err(why.into()),
+    pub(crate) async fn create<K: Object>(&self, object: &K) -> Result<(), StepError> {
+        match self.typed_api().create(&PostParams::default(), object).await {
+            Err(why) if !has_status(&why, 409) => Err(why.into()),
             _ => Ok(()),
         }
     }
 
     /// Replaces an object, unless it has been changed since it was read.
-    pub(crate) async fn replace<K: Object>(&self, object: &K) -> Result<K, Failure> {
-        match self.of().replace(&object.name_any(), &PostParams::default(), object).await {
-            Err(why) if is(&why, 409) => {
-                Err(Failure::Later("the object was changed in the meantime".to_owned()))
+    pub(crate) async fn replace<K: Object>(&self, object: &K) -> Result<K, StepError> {
+        match self.typed_api().replace(&object.name_any(), &PostParams::default(), object).await {
+            Err(why) if has_status(&why, 409) => {
+                Err(StepError::Transient("the object was changed in the meantime".to_owned()))
             }
             written => Ok(written?),
         }
     }
 
     /// Deletes exactly this object. With `as_seen`, only if it is unchanged.
-    pub(crate) async fn delete<K: Object>(&self, object: &K, as_seen: bool) -> Result<(), Failure> {
+    pub(crate) async fn delete<K: Object>(&self, object: &K, as_seen: bool) -> Result<(), StepError> {
         let preconditions = Preconditions {
             uid: object.uid(),
             resource_version: object.resource_version().filter(|_| as_seen),
         };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
-        match self.of::<K>().delete(&object.name_any(), &params).await {
+        match self.typed_api::<K>().delete(&object.name_any(), &params).await {
             // The object is gone or has changed, which the next round will detect.
-            Err(why) if !is(&why, 404) && !is(&why, 409) => Err(why.into()),
+            Err(why) if !has_status(&why, 404) && !has_status(&why, 409) => Err(why.into()),
             _ => Ok(()),
         }
     }
 
-    pub(crate) async fn tell<K: Object>(&self, name: &str, status: &impl Serialize) -> Result<(), Failure> {
+    pub(crate) async fn patch_status<K: Object>(
+        &self,
+        name: &str,
+        status: &impl Serialize,
+    ) -> Result<(), StepError> {
         let patch = Patch::Merge(serde_json::json!({ "status": status }));
-        self.of::<K>().patch_status(name, &PatchParams::default(), &patch).await?;
+        self.typed_api::<K>().patch_status(name, &PatchParams::default(), &patch).await?;
         Ok(())
     }
 }

@@ -1,9 +1,9 @@
 //! Manages the certificates of a cluster: creates them for new servers and renews them every year.
 //!
-//! The key of the certificate authority is in a separate secret that no pod mounts. All other certificates are in one
-//! secret, of which each pod mounts only its own files. Both secrets are kept when the resource is deleted.
+//! The certificate authority's key is in a separate secret that no pod mounts. All other certificates are in one
+//! secret, from which each pod mounts only its own files. Both secrets are kept when the resource is deleted.
 
-use crate::api::{Api, Failure};
+use crate::api::{Api, StepError};
 use crate::objects::Objects;
 use crate::resource::GROUP;
 use k8s_openapi::ByteString;
@@ -18,7 +18,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
-type Contents = BTreeMap<String, ByteString>;
+type SecretData = BTreeMap<String, ByteString>;
 
 /// The operator's own certificate files.
 pub(crate) struct Certificates {
@@ -28,15 +28,15 @@ pub(crate) struct Certificates {
     pub(crate) tls: Tls,
 }
 
-/// Ensures that all these servers have a certificate from this year. `known` is the previous result.
+/// Ensures that each of these servers has a certificate issued this year. `known` is the previous result.
 pub(crate) async fn prepare(
     api: &Api,
     objects: &Objects<'_>,
     servers: impl Iterator<Item = Server>,
     known: Option<Certificates>,
-) -> Result<Certificates, Failure> {
+) -> Result<Certificates, StepError> {
     let (name, year) = (objects.name(), this_year());
-    let mut issued = get_or_make(api, &format!("{name}-certificates"), || Ok(Contents::new())).await?;
+    let mut issued = get_or_create(api, &format!("{name}-certificates"), || Ok(SecretData::new())).await?;
     let contents = issued.data.get_or_insert_default();
     let services =
         ["http", "etcd"].map(|one| [format!("{name}-{one}"), format!("{name}-{one}.{}.svc", api.namespace)]);
@@ -61,19 +61,19 @@ pub(crate) async fn prepare(
         return open(known, &issued);
     }
 
-    let folder = folder()?;
+    let folder = temp_dir()?;
     let path = folder.path();
     let new_authority = || make(path, &[], year).and_then(|_| read(path));
-    let authority = get_or_make(api, &format!("{name}-authority"), new_authority).await?;
+    let authority = get_or_create(api, &format!("{name}-authority"), new_authority).await?;
     let authority = authority.data.unwrap_or_default();
     write(path, &authority)?;
     write(path, contents)?;
     let owned = |holders: Vec<&Holder>| holders.into_iter().cloned().collect::<Vec<_>>();
     if is_old {
-        renew(path, &owned(old), year).map_err(Failure::files)?;
+        renew(path, &owned(old), year).map_err(StepError::from_certificate_io)?;
     }
-    make(path, &owned(new), year).map_err(Failure::files)?;
-    *contents = read(path).map_err(Failure::files)?;
+    make(path, &owned(new), year).map_err(StepError::from_certificate_io)?;
+    *contents = read(path).map_err(StepError::from_certificate_io)?;
     contents.remove("ca-key.pem");
     annotations.insert(made_in, year.to_string());
     // If another operator has changed the secret, this fails and is retried.
@@ -81,45 +81,49 @@ pub(crate) async fn prepare(
     open(None, &issued)
 }
 
-/// Returns a secret, and creates it if necessary.
-async fn get_or_make(
+/// Returns a secret, creating it if necessary.
+async fn get_or_create(
     api: &Api,
     name: &str,
-    contents: impl FnOnce() -> io::Result<Contents>,
-) -> Result<Secret, Failure> {
+    contents: impl FnOnce() -> io::Result<SecretData>,
+) -> Result<Secret, StepError> {
     if let Some(secret) = api.get(name).await? {
         return Ok(secret);
     }
-    let mut secret = Secret { data: Some(contents().map_err(Failure::files)?), ..Secret::default() };
+    let mut secret =
+        Secret { data: Some(contents().map_err(StepError::from_certificate_io)?), ..Secret::default() };
     secret.metadata.name = Some(name.to_owned());
-    api.make(&secret).await?;
-    api.get(name).await?.ok_or_else(|| Failure::Later(format!("the secret {name} was deleted again")))
+    api.create(&secret).await?;
+    api.get(name).await?.ok_or_else(|| StepError::Transient(format!("the secret {name} was deleted again")))
 }
 
-fn open(known: Option<Certificates>, issued: &Secret) -> Result<Certificates, Failure> {
+fn open(known: Option<Certificates>, issued: &Secret) -> Result<Certificates, StepError> {
     let version = issued.metadata.resource_version.clone();
     if let Some(known) = known.filter(|known| known.version == version) {
         return Ok(known);
     }
-    let folder = folder()?;
+    let folder = temp_dir()?;
     let mut own = issued.data.clone().unwrap_or_default();
     own.retain(|file, _| ["ca.pem", "kv.pem", "kv-key.pem"].contains(&file.as_str()));
     write(folder.path(), &own)?;
     let file = |name: &str| folder.path().join(name);
     let files = Files { authority: file("ca.pem"), certificate: file("kv.pem"), key: file("kv-key.pem") };
-    let tls = Tls::open(files).map_err(|why| Failure::Later(why.to_string()))?;
+    let tls = Tls::open(files).map_err(|why| StepError::Transient(why.to_string()))?;
     Ok(Certificates { _folder: folder, version, tls })
 }
 
-fn folder() -> Result<TempDir, Failure> {
-    tempfile::tempdir().map_err(Failure::files)
+fn temp_dir() -> Result<TempDir, StepError> {
+    tempfile::tempdir().map_err(StepError::from_certificate_io)
 }
 
-fn write(folder: &Path, contents: &Contents) -> Result<(), Failure> {
-    contents.iter().try_for_each(|(name, text)| fs::write(folder.join(name), &text.0)).map_err(Failure::files)
+fn write(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
+    contents
+        .iter()
+        .try_for_each(|(name, text)| fs::write(folder.join(name), &text.0))
+        .map_err(StepError::from_certificate_io)
 }
 
-fn read(folder: &Path) -> io::Result<Contents> {
+fn read(folder: &Path) -> io::Result<SecretData> {
     let files = fs::read_dir(folder)?.map(|file| {
         let file = file?;
         Ok((file.file_name().to_string_lossy().into_owned(), ByteString(fs::read(file.path())?)))
@@ -129,7 +133,7 @@ fn read(folder: &Path) -> io::Result<Contents> {
 
 fn this_year() -> i32 {
     /// Seconds in an average year.
-    const YEAR: u64 = 31_556_952;
+    const SECONDS_PER_YEAR: u64 = 31_556_952;
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    1970 + i32::try_from(since_1970 / YEAR).unwrap_or_default()
+    1970 + i32::try_from(since_1970 / SECONDS_PER_YEAR).unwrap_or_default()
 }

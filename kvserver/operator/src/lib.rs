@@ -1,7 +1,7 @@
 //! Runs clusters on Kubernetes: creates what a `RaftCluster` resource requests, step by step.
 //!
-//! `kv-plan` selects each step from the state that this crate observes, and this crate executes it. The operator stores
-//! no essential state itself, so it can be restarted or run twice at any time.
+//! `kv-plan` selects each step from the state that this crate observes, and this crate executes it. The operator itself
+//! holds no essential state, so it can be restarted at any time, and two instances can run at once.
 //!
 //! Decision: it polls instead of watching for changes in Kubernetes, because half of the state is known only to the
 //! servers. Rejected: additional watches, which would be a second source of the same information.
@@ -16,5 +16,5 @@ pub mod resource;
 mod run;
 mod servers;
 
-pub use api::{Api, Failure};
+pub use api::{Api, StepError};
 pub use run::run;

@@ -10,7 +10,7 @@ fn main() -> ExitCode {
     tracing_subscriber::fmt().with_target(false).with_ansi(false).init();
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => {}
-        [lessons] if lessons == "--lessons" => operator::resource::teach(),
+        [lessons] if lessons == "--lessons" => operator::resource::enable_lesson_mode(),
         other => {
             tracing::error!("unknown argument {}; the only option is --lessons", other.join(" "));
             return ExitCode::from(2);

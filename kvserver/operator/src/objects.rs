@@ -7,7 +7,7 @@ use crate::resource::{GROUP, RaftCluster, is_for_lessons};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Resource, ResourceExt};
-use kv_plan::Start;
+use kv_plan::StartMode;
 use raft_words::Server;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -15,28 +15,28 @@ use serde_json::{Value, json};
 /// The port for servers and clients.
 pub(crate) const PORT: u16 = 7001;
 /// The port for etcd clients, if enabled.
-const ETCD: u16 = 2379;
-/// The user of the image, which owns the volumes.
-const USER: i64 = 65_532;
-/// The directory in which a pod finds its certificates.
-const CERTIFICATES: &str = "/certificates";
+const ETCD_PORT: u16 = 2379;
+/// The user ID that the image runs as, which owns the volumes.
+const USER_ID: i64 = 65_532;
+/// The directory where a pod's certificates are mounted.
+const CERTIFICATES_DIR: &str = "/certificates";
 
-/// Returns the annotation that contains the template of a pod.
+/// Returns the key of the annotation that holds a pod's template.
 pub(crate) fn template_key() -> String {
     format!("{GROUP}/template")
 }
 
-/// Returns the label with the role of a pod: `server`, or `task` if it runs to completion.
+/// Returns the key of the label that holds a pod's role: `server`, or `task` if it runs to completion.
 pub(crate) fn role_key() -> String {
     format!("{GROUP}/role")
 }
 
-/// Returns the label with the server of a pod or volume.
+/// Returns the key of the label that says which server a pod or volume belongs to.
 pub(crate) fn server_key() -> String {
     format!("{GROUP}/server")
 }
 
-/// Returns the program of the servers.
+/// Returns the name of the server binary.
 fn program() -> &'static str {
     if is_for_lessons() { "kvserver-lesson" } else { "kvserver" }
 }
@@ -45,7 +45,7 @@ fn program() -> &'static str {
 pub(crate) struct Objects<'a>(pub(crate) &'a RaftCluster);
 
 /// Converts JSON to a Kubernetes object.
-fn typed<T: DeserializeOwned>(json: Value) -> T {
+fn from_json<T: DeserializeOwned>(json: Value) -> T {
     serde_json::from_value(json).expect("the JSON matches the Kubernetes schema")
 }
 
@@ -55,17 +55,17 @@ impl Objects<'_> {
     }
 
     /// Returns the cluster name for the servers. For a lesson, it contains the mode.
-    pub(crate) fn cluster(&self) -> String {
+    pub(crate) fn cluster_name(&self) -> String {
         if is_for_lessons() { format!("{}-{}", self.0.spec.mode, self.name()) } else { self.name() }
     }
 
     /// Returns the name of a server's pod and volume.
-    pub(crate) fn of_server(&self, server: Server) -> String {
+    pub(crate) fn server_name(&self, server: Server) -> String {
         format!("{}-{server}", self.name())
     }
 
-    /// Returns the name of the config map with the record.
-    pub(crate) fn record(&self) -> String {
+    /// Returns the name of the config map that holds the record.
+    pub(crate) fn record_name(&self) -> String {
         format!("{}-record", self.name())
     }
 
@@ -85,8 +85,8 @@ impl Objects<'_> {
         template.to_string()
     }
 
-    /// Returns the name of the pod for a task before a program change.
-    pub(crate) fn task(&self, what: &str) -> String {
+    /// Returns the name of the pod for a task that runs before an image change.
+    pub(crate) fn task_name(&self, what: &str) -> String {
         format!("{}-{what}-{:08x}", self.name(), crc32fast::hash(self.template().as_bytes()))
     }
 
@@ -103,16 +103,16 @@ impl Objects<'_> {
     }
 
     pub(crate) fn volume(&self, server: Server) -> PersistentVolumeClaim {
-        self.claim(self.of_server(server), Some(server))
+        self.claim(self.server_name(server), Some(server))
     }
 
-    pub(crate) fn backups(&self) -> PersistentVolumeClaim {
+    pub(crate) fn backup_volume(&self) -> PersistentVolumeClaim {
         self.claim(format!("{}-backups", self.name()), None)
     }
 
     fn claim(&self, name: String, server: Option<Server>) -> PersistentVolumeClaim {
         let storage = &self.0.spec.storage;
-        typed(json!({
+        from_json(json!({
             "metadata": { "name": name, "labels": self.labels(server) },
             "spec": {
                 "accessModes": ["ReadWriteOnce"],
@@ -133,9 +133,9 @@ impl Objects<'_> {
                     "ports": [{ "name": "cluster", "port": PORT }, { "name": "http", "port": 8080 }],
                 },
             });
-            let Value::Object(more) = more else { return typed(service) };
+            let Value::Object(more) = more else { return from_json(service) };
             more.into_iter().for_each(|(key, value)| service["spec"][key] = value);
-            typed(service)
+            from_json(service)
         };
         let mut services = vec![
             // The servers contact each other before they are ready.
@@ -143,15 +143,15 @@ impl Objects<'_> {
             service(format!("{}-http", self.name()), json!({})),
         ];
         if self.0.spec.etcd {
-            let ports = json!([{ "name": "etcd", "port": ETCD }]);
+            let ports = json!([{ "name": "etcd", "port": ETCD_PORT }]);
             services.push(service(format!("{}-etcd", self.name()), json!({ "ports": ports })));
         }
         services
     }
 
     /// Returns the disruption budget, which allows only one server at a time to be evicted.
-    pub(crate) fn budget(&self) -> PodDisruptionBudget {
-        typed(json!({
+    pub(crate) fn disruption_budget(&self) -> PodDisruptionBudget {
+        from_json(json!({
             "metadata": { "name": self.name(), "labels": self.labels(None), "ownerReferences": self.owner() },
             "spec": {
                 "maxUnavailable": 1,
@@ -166,30 +166,30 @@ impl Objects<'_> {
     }
 
     /// Returns the pod of a server, which contacts the others through `members`.
-    pub(crate) fn server_pod(&self, server: Server, start: Start, members: &[Server]) -> Pod {
+    pub(crate) fn server_pod(&self, server: Server, start: StartMode, members: &[Server]) -> Pod {
         let list = |servers: &mut dyn Iterator<Item = Server>| {
             servers.map(|server| format!("{server}={}", self.address(server))).collect::<Vec<_>>().join(",")
         };
         let mut settings = vec![
             ("KVSERVER_ID", server.to_string()),
-            ("KVSERVER_CLUSTER_NAME", self.cluster()),
+            ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
             ("KVSERVER_CLUSTER_LISTEN", format!("0.0.0.0:{PORT}")),
             ("KVSERVER_API_LISTEN", "0.0.0.0:8080".to_owned()),
             ("KVSERVER_HEALTH_LISTEN", "0.0.0.0:8090".to_owned()),
-            ("KVSERVER_SECURITY_AUTHORITY", format!("{CERTIFICATES}/ca.pem")),
-            ("KVSERVER_SECURITY_CERTIFICATE", format!("{CERTIFICATES}/server.pem")),
-            ("KVSERVER_SECURITY_KEY", format!("{CERTIFICATES}/server-key.pem")),
+            ("KVSERVER_SECURITY_AUTHORITY", format!("{CERTIFICATES_DIR}/ca.pem")),
+            ("KVSERVER_SECURITY_CERTIFICATE", format!("{CERTIFICATES_DIR}/server.pem")),
+            ("KVSERVER_SECURITY_KEY", format!("{CERTIFICATES_DIR}/server-key.pem")),
             // For running `kv` in the pod.
             ("KV_SERVERS", self.address(server)),
         ];
         if self.0.spec.etcd {
-            settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD}")));
+            settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
         match start {
-            Start::Founds(last) => {
+            StartMode::Bootstrap(last) => {
                 settings.push(("KVSERVER_CLUSTER_NODES", list(&mut (1..=last.0).map(Server))))
             }
-            Start::Joins(replaces) => {
+            StartMode::Join(replaces) => {
                 settings.push(("KVSERVER_CLUSTER_NODES", list(&mut [server].into_iter())));
                 let others = members.iter().filter(|member| **member != server);
                 let others: Vec<_> = others.map(|member| self.address(*member)).collect();
@@ -197,7 +197,7 @@ impl Objects<'_> {
                 settings.extend(replaces.map(|gone| ("KVSERVER_CLUSTER_REPLACE", gone.to_string())));
             }
         }
-        let mut pod = self.pod(self.of_server(server), Some(server), program(), json!(["run"]), settings);
+        let mut pod = self.pod(self.server_name(server), Some(server), program(), json!(["run"]), settings);
         pod["metadata"]["annotations"] = json!({ template_key(): self.template() });
         pod["metadata"]["labels"][role_key()] = "server".into();
         let spec = &mut pod["spec"];
@@ -224,13 +224,13 @@ impl Objects<'_> {
             json!({ "httpGet": { "path": "/livez", "port": "health" }, "timeoutSeconds": 5 });
         container["readinessProbe"] =
             json!({ "httpGet": { "path": "/readyz", "port": "health" }, "periodSeconds": 2 });
-        typed(pod)
+        from_json(pod)
     }
 
-    /// Returns the pod that takes a backup. Clusters of the first version do not support backups, so their keys are
-    /// exported.
+    /// Returns the pod that takes a backup. Clusters that run the first release do not support backups, so their keys
+    /// are exported instead.
     pub(crate) fn backup_pod(&self, what: &str, servers: &[Server]) -> Pod {
-        let name = self.task(what);
+        let name = self.task_name(what);
         let file = format!("/data/{name}");
         let servers: Vec<_> = servers.iter().map(|server| self.address(*server)).collect();
         let settings = vec![("KV_SERVERS", servers.join(","))];
@@ -238,12 +238,12 @@ impl Objects<'_> {
         pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] =
             format!("{}-backups", self.name()).into();
         pod["metadata"]["labels"][role_key()] = "task".into();
-        typed(pod)
+        from_json(pod)
     }
 
     /// Returns the name of the recovery pod for a server's volume. It contains the last assigned ID, so that each
     /// recovery has a different name.
-    pub(crate) fn recovery(&self, server: Server, given: Server) -> String {
+    pub(crate) fn recovery_name(&self, server: Server, given: Server) -> String {
         format!("{}-recover-{server}-{given}", self.name())
     }
 
@@ -251,11 +251,11 @@ impl Objects<'_> {
     pub(crate) fn recovery_pod(&self, server: Server, given: Server) -> Pod {
         let settings = vec![
             ("KVSERVER_ID", server.to_string()),
-            ("KVSERVER_CLUSTER_NAME", self.cluster()),
+            ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
             ("KVSERVER_CLUSTER_NODES", format!("{server}={}", self.address(server))),
         ];
         let mut pod = self.pod(
-            self.recovery(server, given),
+            self.recovery_name(server, given),
             Some(server),
             program(),
             json!(["recover", "--yes"]),
@@ -263,10 +263,10 @@ impl Objects<'_> {
         );
         pod["metadata"]["labels"] = self.labels(None);
         pod["metadata"]["labels"][role_key()] = "task".into();
-        typed(pod)
+        from_json(pod)
     }
 
-    /// Returns a pod with the properties that all pods share.
+    /// Returns a pod with the properties common to all pods.
     fn pod(
         &self,
         name: String,
@@ -276,9 +276,9 @@ impl Objects<'_> {
         settings: Vec<(&str, String)>,
     ) -> Value {
         let spec = &self.0.spec;
-        let claim = server.map(|server| self.of_server(server));
+        let claim = server.map(|server| self.server_name(server));
         let env = settings.into_iter().map(|(name, value)| json!({ "name": name, "value": value }));
-        let env = env.chain([json!({ "name": "KV_TLS", "value": CERTIFICATES })]);
+        let env = env.chain([json!({ "name": "KV_TLS", "value": CERTIFICATES_DIR })]);
         // Each server mounts only its own key and the one for `kv`.
         let mut files =
             ["ca.pem", "kv.pem", "kv-key.pem"].map(|file| json!({ "key": file, "path": file })).to_vec();
@@ -293,7 +293,7 @@ impl Objects<'_> {
                 "automountServiceAccountToken": false,
                 "enableServiceLinks": false,
                 "terminationGracePeriodSeconds": 20,
-                "securityContext": { "runAsUser": USER, "runAsGroup": USER, "runAsNonRoot": true, "fsGroup": USER },
+                "securityContext": { "runAsUser": USER_ID, "runAsGroup": USER_ID, "runAsNonRoot": true, "fsGroup": USER_ID },
                 "containers": [{
                     "name": program,
                     "image": spec.image,
@@ -310,7 +310,7 @@ impl Objects<'_> {
                     },
                     "volumeMounts": [
                         { "name": "data", "mountPath": "/data" },
-                        { "name": "certificates", "mountPath": CERTIFICATES },
+                        { "name": "certificates", "mountPath": CERTIFICATES_DIR },
                     ],
                 }],
                 "volumes": [

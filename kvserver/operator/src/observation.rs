@@ -1,6 +1,6 @@
 //! Observes a cluster: first through Kubernetes, then through its servers.
 
-use crate::api::{Api, Failure};
+use crate::api::{Api, StepError};
 use crate::certificates::{self, Certificates};
 use crate::objects::{Objects, PORT, role_key, server_key, template_key};
 use crate::servers::Servers;
@@ -20,38 +20,39 @@ pub(crate) struct Observation {
     pub(crate) volumes: BTreeMap<Server, PersistentVolumeClaim>,
     pub(crate) pods: BTreeMap<Server, Pod>,
     pub(crate) servers: Servers,
-    /// The pods for the backup before a program change, in the order in which they are tried.
+    /// The pods for the backup before an image change, in the order in which they are tried.
     pub(crate) backups: [Option<Pod>; 2],
     /// The pod that creates a new cluster from one volume.
     pub(crate) recovery: Option<Pod>,
     /// Finished task pods that are no longer needed.
-    pub(crate) over: Vec<Pod>,
+    pub(crate) finished_tasks: Vec<Pod>,
 }
 
 /// The key of the record in its config map.
-pub(crate) const RECORD: &str = "record";
-/// The ways to take a backup. Clusters of the first version do not support `backup`, so their keys are exported.
-pub(crate) const BACKUPS: [&str; 2] = ["backup", "export"];
+pub(crate) const RECORD_KEY: &str = "record";
+/// The commands that can take a backup. Clusters that run the first release do not support `backup`, so their keys are
+/// exported instead.
+pub(crate) const BACKUP_COMMANDS: [&str; 2] = ["backup", "export"];
 
 impl Observation {
-    pub(crate) async fn take(
+    pub(crate) async fn collect(
         api: &Api,
         objects: &Objects<'_>,
         known: &mut Option<Certificates>,
-    ) -> Result<Observation, Failure> {
-        let map: Option<ConfigMap> = api.get(&objects.record()).await?;
-        let text = map.as_ref().and_then(|map| map.data.as_ref()?.get(RECORD));
+    ) -> Result<Observation, StepError> {
+        let map: Option<ConfigMap> = api.get(&objects.record_name()).await?;
+        let text = map.as_ref().and_then(|map| map.data.as_ref()?.get(RECORD_KEY));
         let record: Option<Record> =
             text.map(|text| serde_json::from_str(text)).transpose().map_err(|why| {
-                Failure::Refused(format!("cannot parse the config map {}: {why}", objects.record()))
+                StepError::Refused(format!("cannot parse the config map {}: {why}", objects.record_name()))
             })?;
         let volumes = by_server(api.list(&objects.selector()).await?);
         let all: Vec<Pod> = api.list(&objects.selector()).await?;
         let named = |name: &str| all.iter().find(|pod| pod.name_any() == name).cloned();
-        let backups = BACKUPS.map(|what| named(&objects.task(what)));
+        let backups = BACKUP_COMMANDS.map(|what| named(&objects.task_name(what)));
         let recovery = record.as_ref().and_then(|record| {
             let recovery = record.recovery.filter(|recovery| !recovery.done)?;
-            named(&objects.recovery(recovery.server, record.given))
+            named(&objects.recovery_name(recovery.server, record.given))
         });
         let recovered = recovery.as_ref().is_some_and(|pod| phase(pod) == "Succeeded");
         let serves = [&backups[0], &backups[1], &recovery].map(|pod| pod.as_ref().map(ResourceExt::name_any));
@@ -68,32 +69,32 @@ impl Observation {
             let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
             Some((*server, if ip.contains(':') { format!("[{ip}]:{PORT}") } else { format!("{ip}:{PORT}") }))
         };
-        let addresses = pods.iter().filter(|(_, pod)| runs(pod)).filter_map(address).collect();
-        let servers = Servers::ask(&objects.cluster(), addresses, certificates.tls.clone()).await;
+        let addresses = pods.iter().filter(|(_, pod)| is_running(pod)).filter_map(address).collect();
+        let servers = Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
         *known = Some(certificates);
 
         let template = objects.template();
         let pod = |(server, pod): (&Server, &Pod)| {
             let seen = kv_plan::Pod {
-                current: pod.annotations().get(&template_key()) == Some(&template),
-                runs: runs(pod),
-                ready: is_ready(pod) && servers.told.get(server).is_some_and(|status| status.ready),
-                ends: pod.metadata.deletion_timestamp.is_some(),
-                over: matches!(phase(pod), "Failed" | "Succeeded"),
+                up_to_date: pod.annotations().get(&template_key()) == Some(&template),
+                running: is_running(pod),
+                ready: is_ready(pod) && servers.statuses.get(server).is_some_and(|status| status.ready),
+                terminating: pod.metadata.deletion_timestamp.is_some(),
+                finished: matches!(phase(pod), "Failed" | "Succeeded"),
             };
             (*server, seen)
         };
         let volume = |(server, volume): (&Server, &PersistentVolumeClaim)| {
             let ends = volume.metadata.deletion_timestamp.is_some()
                 || volume.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost");
-            (*server, Volume { uid: volume.uid().unwrap_or_default(), ends })
+            (*server, Volume { uid: volume.uid().unwrap_or_default(), terminating: ends })
         };
         let observed = Observed {
             record,
             volumes: volumes.iter().map(volume).collect(),
             pods: pods.iter().map(pod).collect(),
-            cluster: servers.seen(),
-            backup: backup(&backups),
+            cluster: servers.cluster_state(),
+            backup: backup_state(&backups),
             recovered,
         };
         Ok(Observation {
@@ -104,7 +105,7 @@ impl Observation {
             servers,
             backups,
             recovery,
-            over,
+            finished_tasks: over,
             name: objects.name(),
         })
     }
@@ -120,7 +121,7 @@ fn phase(pod: &Pod) -> &str {
     pod.status.as_ref().and_then(|status| status.phase.as_deref()).unwrap_or("Pending")
 }
 
-fn runs(pod: &Pod) -> bool {
+fn is_running(pod: &Pod) -> bool {
     let containers = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
     containers
         .into_iter()
@@ -133,23 +134,24 @@ fn is_ready(pod: &Pod) -> bool {
     conditions.into_iter().flatten().any(|one| one.type_ == "Ready" && one.status == "True")
 }
 
-fn backup(pods: &[Option<Pod>; 2]) -> Backup {
+fn backup_state(pods: &[Option<Pod>; 2]) -> Backup {
     let phases = pods.each_ref().map(|pod| pod.as_ref().map(phase));
     if phases.contains(&Some("Succeeded")) {
-        Backup::Made
+        Backup::Complete
     } else if phases.iter().all(|phase| *phase == Some("Failed")) {
         Backup::Failed
     } else if phases.iter().any(|phase| phase.is_some_and(|phase| phase != "Failed")) {
-        Backup::Runs
+        Backup::Running
     } else {
         Backup::None
     }
 }
 
-/// Seconds after its grace period until a terminating pod is assumed to be on an unresponsive node.
+/// How many seconds past its grace period a terminating pod is assumed to be on an unresponsive node.
 const TERMINATION_SLACK_SECONDS: i64 = 60;
 
-/// Returns why a pod does not run or terminate, as reported by Kubernetes, or the last output of its program.
+/// Returns why a pod is not running or not terminating, as reported by Kubernetes, or else the last output of its
+/// program.
 pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
     let ends = pod.metadata.deletion_timestamp.as_ref().map(|ends| ends.0.as_second());
@@ -157,8 +159,7 @@ pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
         && Timestamp::now().as_second() > ends + TERMINATION_SLACK_SECONDS
     {
         return Some(format!(
-            "its node {node} does not respond. If the node is permanently lost, run: kubectl delete node \
-             {node}"
+            "its node {node} is not responding. If the node is permanently lost, run: kubectl delete node {node}"
         ));
     }
     let status = pod.status.as_ref()?;

@@ -1,20 +1,20 @@
 //! Reports the operator's progress in the status of the resource and as events.
 
-use crate::api::{Api, Failure};
+use crate::api::{Api, StepError};
 use crate::observation::{Observation, pod_problem};
 use crate::resource::{Condition, RaftCluster, SAFE, Status, is_for_lessons};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
-use kv_plan::{Problem, Record, Stage, Step, Waits};
+use kv_plan::{Problem, Record, Stage, Step, WaitReason};
 use raft_words::Server;
 use serde_json::json;
 
 /// The name of a step, as shown by `kubectl get`, and a message.
-pub(crate) type Words = (&'static str, String);
+pub(crate) type StepMessage = (&'static str, String);
 
 /// Shown as the step if no change is in progress.
-pub(crate) const NONE: &str = "-";
+pub(crate) const NO_STEP: &str = "-";
 
 /// The progress of the operator.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,29 +29,29 @@ fn names(servers: &[Server]) -> String {
     servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns what to report before a step, usually a single message. If a membership change has completed between two
-/// rounds, its phases are reported one after another.
-pub(crate) fn before(step: &Step, look: &Observation) -> Vec<Words> {
+/// Returns what to report before a step, usually a single message. If a membership change completed between two rounds,
+/// its phases are reported in order.
+pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessage> {
     let record = look.observed.record.as_ref();
     let coming = record.and_then(|record| record.newcomer);
     let one = |name, text: String| vec![(name, text)];
     let of = |server: &Server| {
-        if coming.is_some_and(|coming| coming.server == *server) { "AddLearner" } else { NONE }
+        if coming.is_some_and(|coming| coming.server == *server) { "AddLearner" } else { NO_STEP }
     };
     match step {
-        Step::Write(next) => written(record, next, look),
-        Step::MakeVolume(server) => one(of(server), format!("Creating the volume of {server}")),
-        Step::MakePod(server, _) => one(of(server), format!("Starting {server}")),
+        Step::Write(next) => record_change_messages(record, next, look),
+        Step::CreateVolume(server) => one(of(server), format!("Creating the volume of {server}")),
+        Step::CreatePod(server, _) => one(of(server), format!("Starting {server}")),
         Step::DeletePod(server) | Step::Interrupt(server) => {
             let cluster = look.observed.cluster.as_ref();
             if cluster.is_some_and(|cluster| cluster.voters.contains(server)) {
                 one("Restart", format!("Restarting {server} to apply changes"))
             } else {
-                one(NONE, format!("Stopping {server}, which is not a member of the cluster"))
+                one(NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
             }
         }
         Step::DeleteVolume(server) => {
-            one(NONE, format!("Deleting the volume of {server}, which has left the cluster"))
+            one(NO_STEP, format!("Deleting the volume of {server}, which has left the cluster"))
         }
         Step::Transfer { from, to } => {
             one("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
@@ -65,7 +65,7 @@ pub(crate) fn before(step: &Step, look: &Observation) -> Vec<Words> {
             ),
         ),
         Step::Bootstrap(lost) => one(
-            NONE,
+            NO_STEP,
             format!(
                 "Creating the cluster without {}, whose volumes were lost before it was created",
                 names(lost)
@@ -81,15 +81,17 @@ pub(crate) fn before(step: &Step, look: &Observation) -> Vec<Words> {
                 .unwrap_or_default();
             one("Recover", format!("Creating a new cluster from the volume of {server}{why}"))
         }
-        Step::Wait(waits @ Waits::Starts(server)) => one(of(server), waiting(waits).1 + &why(waits, look)),
-        Step::Wait(waits) => one(waiting(waits).0, waiting(waits).1 + &why(waits, look)),
-        Step::Stop(problem) => one(NONE, stopped(problem, look)),
-        Step::Done => one(NONE, "The cluster is up to date".to_owned()),
+        Step::Wait(waits @ WaitReason::Starting(server)) => {
+            one(of(server), wait_message(waits).1 + &wait_details(waits, look))
+        }
+        Step::Wait(waits) => one(wait_message(waits).0, wait_message(waits).1 + &wait_details(waits, look)),
+        Step::Stop(problem) => one(NO_STEP, problem_message(problem, look)),
+        Step::Done => one(NO_STEP, "The cluster is up to date".to_owned()),
     }
 }
 
 /// Returns what to report after a step.
-pub(crate) fn after(step: &Step) -> Vec<Words> {
+pub(crate) fn messages_after(step: &Step) -> Vec<StepMessage> {
     match step {
         Step::Remove(server) => vec![
             ("CommitNew", format!("The configuration without {server} is committed")),
@@ -99,9 +101,9 @@ pub(crate) fn after(step: &Step) -> Vec<Words> {
     }
 }
 
-fn written(before: Option<&Record>, next: &Record, look: &Observation) -> Vec<Words> {
+fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observation) -> Vec<StepMessage> {
     let Some(before) = before else {
-        return vec![(NONE, format!("Creating a cluster of {} servers", next.founders.0))];
+        return vec![(NO_STEP, format!("Creating a cluster of {} servers", next.founders.0))];
     };
     match (before.newcomer, next.newcomer) {
         (None, Some(newcomer)) => {
@@ -115,7 +117,7 @@ fn written(before: Option<&Record>, next: &Record, look: &Observation) -> Vec<Wo
         (Some(newcomer), None) => {
             let server = newcomer.server;
             if !look.observed.cluster.as_ref().is_some_and(|cluster| cluster.voters.contains(&server)) {
-                return vec![(NONE, format!("{server} is no longer needed and will not be added"))];
+                return vec![(NO_STEP, format!("{server} is no longer needed and will not be added"))];
             }
             vec![
                 ("CatchUp", format!("{server} has received all data")),
@@ -131,35 +133,35 @@ fn written(before: Option<&Record>, next: &Record, look: &Observation) -> Vec<Wo
             ]
         }
         _ if before.stage == Stage::Servers && next.stage == Stage::Founded => {
-            vec![(NONE, "The cluster has elected its first leader".to_owned())]
+            vec![(NO_STEP, "The cluster has elected its first leader".to_owned())]
         }
         _ => Vec::new(),
     }
 }
 
-fn waiting(waits: &Waits) -> Words {
+fn wait_message(waits: &WaitReason) -> StepMessage {
     match waits {
-        Waits::Volume(server) => (NONE, format!("Waiting for the volume of {server} to be deleted")),
-        Waits::Pod(server) => (NONE, format!("Waiting for {server} to stop")),
-        Waits::Starts(server) => (NONE, format!("Waiting for {server} to become ready")),
-        Waits::CatchesUp(server) => ("CatchUp", format!("{server} is catching up and has no vote yet")),
-        Waits::Change => ("EnterJoint", "A membership change is in progress".to_owned()),
-        Waits::Leader => (NONE, "Waiting for the servers to elect a leader".to_owned()),
-        Waits::Backup => ("Backup", "A backup is in progress".to_owned()),
+        WaitReason::Volume(server) => (NO_STEP, format!("Waiting for the volume of {server} to be deleted")),
+        WaitReason::Pod(server) => (NO_STEP, format!("Waiting for {server} to stop")),
+        WaitReason::Starting(server) => (NO_STEP, format!("Waiting for {server} to become ready")),
+        WaitReason::CatchingUp(server) => ("CatchUp", format!("{server} is catching up and has no vote yet")),
+        WaitReason::Change => ("EnterJoint", "A membership change is in progress".to_owned()),
+        WaitReason::Leader => (NO_STEP, "Waiting for the servers to elect a leader".to_owned()),
+        WaitReason::Backup => ("Backup", "A backup is in progress".to_owned()),
     }
 }
 
 /// Returns why an operation has not finished, if Kubernetes or the server itself reports a reason.
-fn why(waits: &Waits, look: &Observation) -> String {
+fn wait_details(waits: &WaitReason, look: &Observation) -> String {
     let pod = match waits {
-        Waits::Starts(server) | Waits::Pod(server) => look.pods.get(server),
-        Waits::Backup => look.backups.iter().flatten().last(),
+        WaitReason::Starting(server) | WaitReason::Pod(server) => look.pods.get(server),
+        WaitReason::Backup => look.backups.iter().flatten().last(),
         _ => None,
     };
     pod.and_then(pod_problem).map(|why| format!(": {why}")).unwrap_or_default()
 }
 
-fn stopped(problem: &Problem, look: &Observation) -> String {
+fn problem_message(problem: &Problem, look: &Observation) -> String {
     match problem {
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
         Problem::NoRecord => {
@@ -200,15 +202,15 @@ fn stopped(problem: &Problem, look: &Observation) -> String {
     }
 }
 
-/// Writes the status if it has changed, and an event if there is a new message.
-pub(crate) async fn tell(
+/// Writes the status if it has changed, and emits an event if there is a new message.
+pub(crate) async fn publish(
     api: &Api,
     resource: &mut RaftCluster,
     look: Option<&Observation>,
-    (step, message): Words,
+    (step, message): StepMessage,
     refused: Option<&str>,
     progress: Progress,
-) -> Result<(), Failure> {
+) -> Result<(), StepError> {
     let old = resource.status.clone().unwrap_or_default();
     let cluster = look.and_then(|look| look.observed.cluster.as_ref());
     let founded = look
@@ -233,7 +235,7 @@ pub(crate) async fn tell(
     let status = Status {
         phase: phase.to_owned(),
         replicas: cluster.map_or(0, |cluster| cluster.voters.len()),
-        leader: leader.map_or(NONE.to_owned(), |leader| leader.to_string()),
+        leader: leader.map_or(NO_STEP.to_owned(), |leader| leader.to_string()),
         mode: if is_for_lessons() { &resource.spec.mode } else { SAFE }.to_owned(),
         step: step.to_owned(),
         observed_generation: resource.metadata.generation.unwrap_or_default(),
@@ -259,11 +261,11 @@ pub(crate) async fn tell(
     if status == old {
         return Ok(());
     }
-    api.tell::<RaftCluster>(&resource.name_any(), &status).await?;
+    api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
     if status.message != old.message {
         tracing::info!("{}: {}", resource.name_any(), status.message);
         // Events are informational, so continue if this fails.
-        if let Err(why) = api.make(&event(resource, &status, refused.is_some())).await {
+        if let Err(why) = api.create(&event(resource, &status, refused.is_some())).await {
             tracing::warn!("cannot write an event: {why}");
         }
     }
@@ -284,7 +286,7 @@ fn condition(old: &Status, kind: &str, holds: bool, reason: &str, message: &str)
     }
 }
 
-/// Returns the current time in whole seconds, as Kubernetes does.
+/// Returns the current time in whole seconds, the precision that Kubernetes uses.
 fn now() -> Timestamp {
     let now = Timestamp::now();
     Timestamp::from_second(now.as_second()).unwrap_or(now)
@@ -292,7 +294,7 @@ fn now() -> Timestamp {
 
 fn event(resource: &RaftCluster, status: &Status, is_warning: bool) -> Event {
     let number = Timestamp::now().as_microsecond();
-    let reason = if status.step == NONE { &status.phase } else { &status.step };
+    let reason = if status.step == NO_STEP { &status.phase } else { &status.step };
     let event = json!({
         "metadata": { "name": format!("{}.{number:x}", resource.name_any()) },
         "involvedObject": resource.object_ref(&()),

@@ -1,7 +1,7 @@
-//! The `RaftCluster` resource: its specification by the user, and its status from the operator. `deploy/crd.yaml`
-//! contains its schema.
+//! The `RaftCluster` resource: the spec, written by the user, and the status, written by the operator. Its schema is in
+//! `deploy/crd.yaml`.
 //!
-//! An operator for lessons manages `RaftLesson` instead, which differs only in its modes and its program.
+//! An operator for lessons manages `RaftLesson` instead, which differs only in its modes and its server binary.
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -38,12 +38,12 @@ pub struct RaftCluster {
 pub struct Spec {
     /// The number of servers.
     pub replicas: u8,
-    /// The image with `kvserver` and `kv`.
+    /// The image that contains `kvserver` and `kv`.
     pub image: String,
     /// The image pull policy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_pull_policy: Option<String>,
-    /// `safe`, or for a lesson the mode in which it loses data.
+    /// `safe`, or, for a lesson, the mode in which it loses data.
     pub mode: String,
     /// The volume of each server.
     pub storage: Storage,
@@ -78,12 +78,12 @@ impl Default for Spec {
 /// The mode without data loss.
 pub const SAFE: &str = "safe";
 /// The modes for lessons.
-const UNSAFE: [&str; 2] = ["unsafe-early-vote", "unsafe-no-joint"];
+const UNSAFE_MODES: [&str; 2] = ["unsafe-early-vote", "unsafe-no-joint"];
 
 static FOR_LESSONS: AtomicBool = AtomicBool::new(false);
 
 /// Turns this into an operator for lessons only. Must be called before any cluster is observed.
-pub fn teach() {
+pub fn enable_lesson_mode() {
     FOR_LESSONS.store(true, Ordering::Relaxed);
 }
 
@@ -93,18 +93,18 @@ pub(crate) fn is_for_lessons() -> bool {
 }
 
 impl Spec {
-    /// Returns why this operator does not support the cluster's mode, if so.
-    pub(crate) fn wrong_mode(&self) -> Option<String> {
+    /// Returns the reason, if any, why this operator does not support the cluster's mode.
+    pub(crate) fn mode_error(&self) -> Option<String> {
         let mode = &self.mode;
         match is_for_lessons() {
             false if mode != SAFE => Some(format!(
                 "mode `{mode}` loses data, and this operator supports only `{SAFE}`. For a lesson, create a \
                  RaftLesson"
             )),
-            true if !UNSAFE.contains(&&**mode) => Some(format!(
+            true if !UNSAFE_MODES.contains(&&**mode) => Some(format!(
                 "mode `{mode}` is not supported for a lesson; expected {}. For other modes, create a \
                  RaftCluster",
-                UNSAFE.join(" or ")
+                UNSAFE_MODES.join(" or ")
             )),
             _ => None,
         }
@@ -117,7 +117,7 @@ impl Spec {
 pub struct Storage {
     /// The size.
     pub size: String,
-    /// The storage class; the cluster's default if none.
+    /// The storage class; the Kubernetes cluster's default if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub class: Option<String>,
 }
@@ -163,7 +163,7 @@ pub struct Condition {
     pub reason: String,
     /// The human-readable message.
     pub message: String,
-    /// The time of the last change of `status`.
+    /// When `status` last changed.
     pub last_transition_time: String,
 }
 

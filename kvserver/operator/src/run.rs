@@ -1,14 +1,14 @@
 //! Manages all clusters concurrently, each in its own task.
 
-use crate::act::act;
-use crate::api::{Api, Failure, is};
+use crate::act::execute_step;
+use crate::api::{Api, StepError, has_status};
 use crate::certificates::Certificates;
 use crate::objects::Objects;
 use crate::observation::Observation;
-use crate::report::{NONE, Progress, after, before, tell};
+use crate::report::{NO_STEP, Progress, messages_after, messages_before, publish};
 use crate::resource::RaftCluster;
 use kube::ResourceExt;
-use kv_plan::{Step, Wanted, plan};
+use kv_plan::{Desired, Step, plan};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::{JoinHandle, spawn_local};
@@ -19,11 +19,11 @@ const CHANGING_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between rounds while the cluster is stable.
 const STABLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Manages all clusters in the namespace. Use it inside a `LocalSet`.
+/// Manages all clusters in the namespace. Must be called inside a `LocalSet`.
 ///
 /// # Errors
 /// Returns an error if the resource type is not installed or permissions are missing.
-pub async fn run(api: Api) -> Result<(), Failure> {
+pub async fn run(api: Api) -> Result<(), StepError> {
     let mut managed: BTreeMap<String, JoinHandle<()>> = BTreeMap::new();
     loop {
         match api.list::<RaftCluster>("").await {
@@ -34,8 +34,8 @@ pub async fn run(api: Api) -> Result<(), Failure> {
                     managed.entry(uid.clone()).or_insert_with(|| spawn_local(manage(api.clone(), name, uid)));
                 }
             }
-            Err(Failure::Kubernetes(why)) if is(&why, 403) || is(&why, 404) => {
-                return Err(Failure::Refused(format!("{why}. Apply all manifests of the operator")));
+            Err(StepError::Kubernetes(why)) if has_status(&why, 403) || has_status(&why, 404) => {
+                return Err(StepError::Refused(format!("{why}. Apply all manifests of the operator")));
             }
             Err(why) => tracing::warn!("{why}"),
         }
@@ -43,9 +43,9 @@ pub async fn run(api: Api) -> Result<(), Failure> {
     }
 }
 
-/// State that is kept between rounds. Losing it only repeats some messages and requests.
+/// State that is kept between rounds. If it is lost, some messages and requests are merely repeated.
 #[derive(Default)]
-struct Memory {
+struct RoundState {
     certificates: Option<Certificates>,
     /// The step that failed in the last round and has been reported.
     failed: Option<Step>,
@@ -53,7 +53,7 @@ struct Memory {
 
 /// Manages one cluster until its resource is deleted.
 async fn manage(api: Api, name: String, uid: String) {
-    let (mut memory, mut told) = (Memory::default(), String::new());
+    let (mut memory, mut told) = (RoundState::default(), String::new());
     let (mut rounds, mut generation) = (0_u32, None);
     loop {
         let pause = match api.get::<RaftCluster>(&name).await {
@@ -80,27 +80,27 @@ async fn run_round(
     api: &Api,
     mut cluster: RaftCluster,
     furnish: bool,
-    memory: &mut Memory,
-) -> Result<Duration, Failure> {
+    memory: &mut RoundState,
+) -> Result<Duration, StepError> {
     let spec = &cluster.spec;
     let recover = spec.recover_from.as_ref().map(|server| server.parse());
     let wrong = match &recover {
         Some(Err(_)) => Some("spec.recoverFrom must be a server, for example s1".to_owned()),
-        _ => spec.wrong_mode(),
+        _ => spec.mode_error(),
     };
     if let Some(why) = wrong {
-        tell(api, &mut cluster, None, (NONE, why), None, Progress::Stopped).await?;
+        publish(api, &mut cluster, None, (NO_STEP, why), None, Progress::Stopped).await?;
         return Ok(STABLE_INTERVAL);
     }
-    let wanted = Wanted { size: spec.replicas, backup: spec.backup, recover: recover.and_then(Result::ok) };
+    let wanted = Desired { size: spec.replicas, backup: spec.backup, recover: recover.and_then(Result::ok) };
     let copy = cluster.clone();
     let objects = Objects(&copy);
     if furnish {
         for service in objects.services() {
-            api.make(&service).await?;
+            api.create(&service).await?;
         }
-        match api.make(&objects.budget()).await {
-            Err(Failure::Kubernetes(why)) if is(&why, 404) => {
+        match api.create(&objects.disruption_budget()).await {
+            Err(StepError::Kubernetes(why)) if has_status(&why, 404) => {
                 tracing::warn!(
                     "Kubernetes is older than 1.21 and does not support the operator's disruption budget, \
                      so draining nodes may stop several servers at once"
@@ -109,8 +109,8 @@ async fn run_round(
             made => made?,
         }
     }
-    let look = Observation::take(api, &objects, &mut memory.certificates).await?;
-    for pod in &look.over {
+    let look = Observation::collect(api, &objects, &mut memory.certificates).await?;
+    for pod in &look.finished_tasks {
         api.delete(pod, false).await?;
     }
     let step = plan(&look.observed, &wanted);
@@ -119,24 +119,24 @@ async fn run_round(
         Step::Stop(_) => Progress::Stopped,
         _ => Progress::Goes,
     };
-    let words = before(&step, &look);
+    let words = messages_before(&step, &look);
     let failed = memory.failed.take();
     if failed.as_ref() != Some(&step) {
         for word in words.iter().cloned() {
-            tell(api, &mut cluster, Some(&look), word, None, progress).await?;
+            publish(api, &mut cluster, Some(&look), word, None, progress).await?;
         }
     }
-    let (name, text) = words.into_iter().last().unwrap_or((NONE, String::new()));
-    match act(api, &objects, &look, &step).await {
+    let (name, text) = words.into_iter().last().unwrap_or((NO_STEP, String::new()));
+    match execute_step(api, &objects, &look, &step).await {
         Ok(()) => {
-            for word in after(&step) {
-                tell(api, &mut cluster, Some(&look), word, None, progress).await?;
+            for word in messages_after(&step) {
+                publish(api, &mut cluster, Some(&look), word, None, progress).await?;
             }
         }
         // These errors are expected while a new server is joining, so do not report them.
-        Err(Failure::Later(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {}
-        Err(Failure::Later(why)) => {
-            tell(
+        Err(StepError::Transient(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {}
+        Err(StepError::Transient(why)) => {
+            publish(
                 api,
                 &mut cluster,
                 Some(&look),
@@ -148,8 +148,8 @@ async fn run_round(
             memory.failed = Some(step);
             return Ok(STABLE_INTERVAL);
         }
-        Err(Failure::Refused(why)) => {
-            tell(api, &mut cluster, Some(&look), (name, text), Some(&why), progress).await?;
+        Err(StepError::Refused(why)) => {
+            publish(api, &mut cluster, Some(&look), (name, text), Some(&why), progress).await?;
             memory.failed = Some(step);
             return Ok(STABLE_INTERVAL);
         }

@@ -1,6 +1,6 @@
-//! Queries the servers and requests changes of their cluster.
+//! Queries the servers and requests changes to their cluster.
 
-use kv_cluster::protocol::{NodeStatus, Refused};
+use kv_cluster::protocol::{NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
 use kv_plan::Cluster as Seen;
 use labrpc::context;
@@ -9,47 +9,47 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tarpc::client::RpcError;
 
-/// Timeout for a server's response. A membership change responds after three seconds at most.
+/// Timeout for a server's response. A membership change request returns within three seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The running servers.
 pub(crate) struct Servers {
     cluster: Cluster,
     /// The status of each server that responded.
-    pub(crate) told: BTreeMap<Server, NodeStatus>,
+    pub(crate) statuses: BTreeMap<Server, NodeStatus>,
 }
 
 /// Why the servers did not execute a request.
 #[derive(Debug, thiserror::Error)]
-pub enum Refusal {
+pub enum ServerRequestError {
     /// A temporary error.
     #[error("{0}")]
-    Later(String),
+    Transient(String),
     /// The request is currently impossible.
     #[error("{0}")]
-    Never(String),
+    Rejected(String),
 }
 
 impl Servers {
     /// Queries all servers at once.
-    pub(crate) async fn ask(name: &str, addresses: BTreeMap<Server, String>, tls: Tls) -> Servers {
+    pub(crate) async fn query(name: &str, addresses: BTreeMap<Server, String>, tls: Tls) -> Servers {
         let options = Options { cluster: Some(name.to_owned()), timeout: RESPONSE_TIMEOUT, tls: Some(tls) };
         let cluster = Cluster::new(addresses.values().cloned().collect(), options);
         let told = if addresses.is_empty() {
             BTreeMap::new()
         } else {
-            cluster.each(&addresses, async |node| node.status(context()).await).await
+            cluster.broadcast(&addresses, async |node| node.status(context()).await).await
         };
         let told = told.into_iter().filter_map(|(server, told)| Some((server, told.ok()?)));
-        // The address may meanwhile belong to another pod.
+        // The address may now belong to another pod.
         let told = told.filter(|(server, status)| status.server == *server).collect();
-        Servers { cluster, told }
+        Servers { cluster, statuses: told }
     }
 
-    /// Returns the cluster as seen by the most up-to-date servers. It has a leader only if a majority follows it:
-    /// another server may be a partitioned former leader that does not know about later membership changes.
-    pub(crate) fn seen(&self) -> Option<Seen> {
-        let take_part = self.told.values().filter(|status| !status.removed);
+    /// Returns the cluster as seen by the most up-to-date servers. A leader is reported only if a majority follows it:
+    /// otherwise it could be a partitioned former leader that is unaware of later membership changes.
+    pub(crate) fn cluster_state(&self) -> Option<Seen> {
+        let take_part = self.statuses.values().filter(|status| !status.removed);
         let latest =
             take_part.max_by_key(|status| (status.role == Role::Leader, status.term, status.commit_index))?;
         let members = |votes: bool| -> BTreeSet<Server> {
@@ -58,7 +58,7 @@ impl Servers {
         };
         let voters = members(true);
         let follows = |voter: &&Server| {
-            let status = self.told.get(voter);
+            let status = self.statuses.get(voter);
             status.is_some_and(|status| status.leader == Some(latest.server) && status.term == latest.term)
         };
         let followed =
@@ -71,7 +71,7 @@ impl Servers {
         })
     }
 
-    pub(crate) async fn transfer(&self, to: Server) -> Result<(), Refusal> {
+    pub(crate) async fn transfer(&self, to: Server) -> Result<(), ServerRequestError> {
         self.request(async |node| node.transfer(context(), Some(to)).await).await.map(drop)
     }
 
@@ -80,56 +80,56 @@ impl Servers {
         server: Server,
         address: String,
         instead_of: Option<Server>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ServerRequestError> {
         self.request(async |node| node.join(context(), server, Some(address.clone()), instead_of).await).await
     }
 
-    pub(crate) async fn leave(&self, server: Server) -> Result<(), Refusal> {
+    pub(crate) async fn leave(&self, server: Server) -> Result<(), ServerRequestError> {
         self.request(async |node| node.leave(context(), server).await).await
     }
 
-    pub(crate) async fn bootstrap(&self, without: &[Server]) -> Result<(), Refusal> {
+    pub(crate) async fn bootstrap(&self, without: &[Server]) -> Result<(), ServerRequestError> {
         self.request(async |node| node.bootstrap(context(), without.to_vec()).await).await
     }
 
     /// Asks the cluster for permission to stop a server. A server that is not a member may always be stopped.
-    pub(crate) async fn let_stop(&self, server: Server) -> Result<(), Refusal> {
-        let Some(seen) = self.seen().filter(|seen| seen.leader.is_some()) else { return Ok(()) };
+    pub(crate) async fn request_stop_permit(&self, server: Server) -> Result<(), ServerRequestError> {
+        let Some(seen) = self.cluster_state().filter(|seen| seen.leader.is_some()) else { return Ok(()) };
         if !seen.voters.contains(&server) && !seen.learners.contains(&server) {
             return Ok(());
         }
         match self.cluster.request(async |node| node.may_stop(context(), server).await).await {
             Ok(Ok(None)) => Ok(()),
-            Ok(Ok(Some(why))) => Err(Refusal::Later(why)),
-            Ok(Err(why @ Refused::Invalid(_))) => Err(refusal(&why)),
-            // A leader of the first version does not know this call.
-            _ if self.all_are_ready_but(server, &seen) => Ok(()),
-            Ok(Err(why)) => Err(refusal(&why)),
-            Err(why) => Err(Refusal::Later(why.to_string())),
+            Ok(Ok(Some(why))) => Err(ServerRequestError::Transient(why)),
+            Ok(Err(why @ NodeError::Invalid(_))) => Err(to_request_error(&why)),
+            // A leader that runs the first release does not support this call.
+            _ if self.all_ready_except(server, &seen) => Ok(()),
+            Ok(Err(why)) => Err(to_request_error(&why)),
+            Err(why) => Err(ServerRequestError::Transient(why.to_string())),
         }
     }
 
-    fn all_are_ready_but(&self, server: Server, seen: &Seen) -> bool {
+    fn all_ready_except(&self, server: Server, seen: &Seen) -> bool {
         let mut others = seen.voters.iter().filter(|other| **other != server);
-        others.all(|other| self.told.get(other).is_some_and(|status| status.ready))
+        others.all(|other| self.statuses.get(other).is_some_and(|status| status.ready))
     }
 
-    /// Sends an idempotent request to one server after another until one executes it.
+    /// Sends an idempotent request to each server in turn until one executes it.
     async fn request<T>(
         &self,
-        question: impl AsyncFn(&NodeClient) -> Result<Result<T, Refused>, RpcError>,
-    ) -> Result<T, Refusal> {
+        question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, ServerRequestError> {
         match self.cluster.request(question).await {
             Ok(Ok(done)) => Ok(done),
-            Ok(Err(why)) => Err(refusal(&why)),
-            Err(why) => Err(Refusal::Later(why.to_string())),
+            Ok(Err(why)) => Err(to_request_error(&why)),
+            Err(why) => Err(ServerRequestError::Transient(why.to_string())),
         }
     }
 }
 
-fn refusal(why: &Refused) -> Refusal {
+fn to_request_error(why: &NodeError) -> ServerRequestError {
     match why {
-        Refused::Invalid(why) => Refusal::Never(why.clone()),
-        why => Refusal::Later(why.to_string()),
+        NodeError::Invalid(why) => ServerRequestError::Rejected(why.clone()),
+        why => ServerRequestError::Transient(why.to_string()),
     }
 }

@@ -1,4 +1,4 @@
-//! Runs an operator for lessons with a fake of Kubernetes and real servers that lose data.
+//! Runs an operator for lessons against a fake Kubernetes, with real servers that lose data.
 
 #![cfg(target_os = "linux")]
 
@@ -17,8 +17,8 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
 
 #[test]
-fn lessons_run_the_program_that_loses_data_and_no_safe_mode() {
-    resource::teach();
+fn lessons_run_the_unsafe_binary_and_reject_safe_mode() {
+    resource::enable_lesson_mode();
     let api = FakeApi::default();
     let lesson = |name: &str, mode: &str| {
         json!({

@@ -36,12 +36,12 @@ impl Process {
     }
 
     /// Closes the standard input, which stops a server that was started with `--until-stdin-closes`.
-    pub fn tell_to_end(&mut self) {
+    pub fn close_stdin(&mut self) {
         drop(self.0.stdin.take());
     }
 
     /// Returns the exit status if the program has exited.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.0.try_wait().ok().flatten()
     }
 
@@ -59,7 +59,7 @@ impl Drop for Process {
     }
 }
 
-/// Returns a command for this program, without the settings for other servers in the environment.
+/// Returns a command for this program that does not inherit server settings from the environment.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVSERVER_")) {
@@ -70,10 +70,10 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 
 /// Ports that operating systems do not use for outgoing connections, so they stay free until a server uses them.
 const PORTS: Range<u16> = 10_000..32_768;
-/// A counter for the ports tried by this process, with a random start. No port is returned twice.
+/// A counter for the ports tried by this process, starting at a random value. No port is returned twice.
 static PORTS_TRIED: LazyLock<AtomicU64> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
 
-/// Returns this many free addresses on this machine.
+/// Returns `count` free addresses on this machine.
 ///
 /// # Errors
 /// Returns an error if there are not enough free ports.
@@ -90,8 +90,8 @@ pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
     held.iter().map(TcpListener::local_addr).collect()
 }
 
-/// Sends an HTTP request to a server on this machine. Returns the status and the body, or none without a complete
-/// response.
+/// Sends an HTTP request to a server on this machine. Returns the status and the body, or `None` if there is no
+/// complete response.
 pub fn http(port: u16, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
     stream.set_read_timeout(Some(HTTP_TIMEOUT)).ok()?;

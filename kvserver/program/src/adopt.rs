@@ -1,11 +1,11 @@
-//! `kvserver adopt`: makes a copied data directory replace its original.
+//! `kvserver adopt`: accepts a copied data directory as the replacement for the original.
 
 use crate::Failure;
 use crate::settings::Settings;
 use std::io::{self, Write};
 
 pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
-    let settings = settings.owner().map_err(|why| Failure::usage(vec![why]))?;
+    let settings = settings.offline_settings().map_err(|why| Failure::usage(vec![why]))?;
     kv_node::adopt(&settings).map_err(|why| Failure::failed(format!("cannot use the copy: {why}")))?;
     let (me, data) = (settings.me, settings.data.display());
     // The reader may have closed standard output.

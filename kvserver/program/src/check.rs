@@ -32,11 +32,13 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
         plan.server.data.display()
     );
     let mut warnings = plan.warnings;
-    for socket in plan.sockets.all().filter(|socket| socket.place.is_name()) {
-        match socket.look() {
+    for socket in plan.sockets.all().filter(|socket| socket.place.is_host_name()) {
+        match socket.resolve() {
             Ok((_, warning)) => warnings.extend(warning),
-            Err(SocketError::Absent(why)) => warnings.push(format!("{why}; the server would wait for it")),
-            Err(SocketError::Wrong(why) | SocketError::Taken(why) | SocketError::Refused(why)) => {
+            Err(SocketError::Unavailable(why)) => {
+                warnings.push(format!("{why}; the server would wait for it"))
+            }
+            Err(SocketError::Invalid(why) | SocketError::InUse(why) | SocketError::Denied(why)) => {
                 return Err(Failure::usage(vec![why]));
             }
         }

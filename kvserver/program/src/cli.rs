@@ -9,27 +9,27 @@ use std::env;
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-const NAMES: &str = "Every setting can be given in three ways: `--raft-heartbeat 50ms` is the same as \
+const SETTINGS_HELP: &str = "Every setting can be given in three ways: `--raft-heartbeat 50ms` is the same as \
     `KVSERVER_RAFT_HEARTBEAT=50ms` in the environment and `heartbeat: 50ms` in section `raft:` of the \
     file. Options override the environment, which overrides the file.";
 
 pub(crate) fn run() -> Result<(), Failure> {
     match command().get_matches().subcommand() {
         Some(("dev", options)) => dev::main(&dev::Options {
-            data: path(options.get_one::<PathBuf>("data").cloned().unwrap_or_default())?,
+            data: expand_path(options.get_one::<PathBuf>("data").cloned().unwrap_or_default())?,
             servers: options.get_one("servers").copied().unwrap_or_default(),
             http: options.get_one("http").copied().unwrap_or_default(),
             peers: options.get_one("peers").copied().unwrap_or_default(),
             etcd: options.get_one("etcd").copied().unwrap_or_default(),
             trace: options.get_flag("trace"),
             service: options.get_one::<kv_node::Service>("service").copied(),
-            more: options.get_many("more").into_iter().flatten().cloned().collect(),
+            extra_args: options.get_many("more").into_iter().flatten().cloned().collect(),
         }),
         Some(("run", options)) => run::main(&settings(options)?, options.get_flag("until-stdin-closes")),
         Some(("check", options)) => check::main(&settings(options)?),
         Some(("restore", options)) => {
             let file = options.get_one::<PathBuf>("backup").cloned().unwrap_or_default();
-            restore::main(&settings(options)?, &path(file)?)
+            restore::main(&settings(options)?, &expand_path(file)?)
         }
         Some(("recover", options)) => recover::main(&settings(options)?, options.get_flag("yes")),
         Some(("adopt", options)) => adopt::main(&settings(options)?),
@@ -43,7 +43,7 @@ pub(crate) fn run() -> Result<(), Failure> {
             Ok(())
         }
         Some(("man", options)) => {
-            let folder = path(options.get_one::<PathBuf>("folder").cloned().unwrap_or_default())?;
+            let folder = expand_path(options.get_one::<PathBuf>("folder").cloned().unwrap_or_default())?;
             let written = clap_mangen::generate_to(command(), &folder);
             written.map_err(|why| {
                 Failure::usage(vec![format!("cannot write manual pages to {}: {why}", folder.display())])
@@ -56,8 +56,8 @@ pub(crate) fn run() -> Result<(), Failure> {
 fn command() -> Command {
     let with_settings = |command: Command| {
         let file = Arg::new("config").long("config").value_name("FILE").value_parser(value_parser!(PathBuf));
-        let file = file.help(format!("YAML file with settings; also {CONFIG}"));
-        command.arg(file).args(SETTINGS.iter().map(option)).after_help(NAMES)
+        let file = file.help(format!("YAML settings file; can also be set with {CONFIG}"));
+        command.arg(file).args(SETTINGS.iter().map(option)).after_help(SETTINGS_HELP)
     };
     let ready = Arg::new("ready").long("ready").action(ArgAction::SetTrue);
     let yes = Arg::new("yes").long("yes").action(ArgAction::SetTrue);
@@ -68,7 +68,7 @@ fn command() -> Command {
         .about("A replicated key/value store")
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .subcommand(development())
+        .subcommand(dev_command())
         .subcommand(with_settings(Command::new("run").about("Run one server of a cluster")).arg(closes))
         .subcommand(with_settings(
             Command::new("check").about("Check the settings and show where each value was set"),
@@ -114,13 +114,13 @@ fn command() -> Command {
         )
         .subcommand(
             with_settings(Command::new("health").about(
-                "Check whether the server on this machine is alive. The exit code is 0 for yes and 1 for no",
+                "Check whether the server on this machine is alive. Exits with 0 if it is, and 1 if not",
             ))
             .arg(ready.help("Also check whether it is ready for requests")),
         )
 }
 
-fn development() -> Command {
+fn dev_command() -> Command {
     let option = |name: &'static str, value: &'static str, default: &'static str, help: &'static str| {
         Arg::new(name).long(name).value_name(value).default_value(default).help(help)
     };
@@ -131,7 +131,7 @@ fn development() -> Command {
                 .value_parser(value_parser!(PathBuf)),
         )
         .arg(
-            option("servers", "COUNT", "3", "Number of servers: 3 tolerate one failure, 5 tolerate two")
+            option("servers", "COUNT", "3", "Number of servers: 3 servers tolerate one failure, 5 tolerate two")
                 .value_parser(value_parser!(u8).range(1..=9)),
         )
         .arg(option("http", "PORT", "8080", "First HTTP port").value_parser(value_parser!(u16).range(1..)))
@@ -147,7 +147,7 @@ fn development() -> Command {
             Arg::new("trace")
                 .long("trace")
                 .action(ArgAction::SetTrue)
-                .help("Let each server write a trace for `cargo tracecheck` next to its data"),
+                .help("Have each server write a trace for `cargo tracecheck` next to its data"),
         )
         .arg(
             Arg::new("service")
@@ -155,8 +155,7 @@ fn development() -> Command {
                 .value_name("SERVICE")
                 .value_parser(value_parser!(kv_node::Service))
                 .help(
-                    "Service of a new cluster: `store`, or `lab` for your code of labs 1 and 3 [default: \
-                    store]",
+                    "Service for a new cluster: `store`, or `lab` for your code from labs 1 and 3 [default: store]",
                 ),
         )
         .arg(
@@ -164,7 +163,7 @@ fn development() -> Command {
                 .last(true)
                 .num_args(0..)
                 .value_name("SETTINGS")
-                .help("Options of `kvserver run` for every server, for example -- --raft-heartbeat 100ms"),
+                .help("Options to pass to `kvserver run` for every server, for example -- --raft-heartbeat 100ms"),
         )
 }
 
@@ -197,15 +196,15 @@ fn option(setting: &Setting) -> Arg {
 /// Returns the settings from the options, the environment and the file.
 fn settings(options: &ArgMatches) -> Result<Settings, Failure> {
     let variable = env::var_os(CONFIG).filter(|file| !file.is_empty()).map(PathBuf::from);
-    let file = options.get_one::<PathBuf>("config").cloned().or(variable).map(path).transpose()?;
+    let file = options.get_one::<PathBuf>("config").cloned().or(variable).map(expand_path).transpose()?;
     let option = |setting: &Setting| options.get_one::<String>(setting.name).cloned();
     let environment = environment::read(env::vars_os()).map_err(Failure::usage)?;
-    Settings::gather(option, &environment, file.as_deref()).map_err(Failure::usage)
+    Settings::load(option, &environment, file.as_deref()).map_err(Failure::usage)
 }
 
 /// Expands a path as a shell would.
-fn path(path: PathBuf) -> Result<PathBuf, Failure> {
+fn expand_path(path: PathBuf) -> Result<PathBuf, Failure> {
     let Some(text) = path.to_str() else { return Ok(path) };
-    let read = values::path(text).map(PathBuf::from);
+    let read = values::expand_path(text).map(PathBuf::from);
     read.map_err(|why| Failure::usage(vec![format!("{}: {why}", text.escape_debug())]))
 }

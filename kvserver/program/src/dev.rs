@@ -1,12 +1,12 @@
 //! `kvserver dev`: runs a whole cluster in one terminal.
 //!
-//! Each server is a separate process, so that one can be killed, and uses an ordinary settings file. The file is in the
-//! data directory, next to a list of the servers' addresses from which `kv` finds them.
+//! Each server is a separate process, so that it can be killed individually, and uses an ordinary settings file. The
+//! file is in the data directory, next to a list of server addresses that `kv` uses to find them.
 //!
 //! Invariants
 //! - No server outlives this process. Each stops when its standard input is closed, which happens even if this process
 //!   is killed.
-//! - A server that exits is not restarted, but reported.
+//! - A server that exits is reported but not restarted.
 
 use crate::settings::environment;
 use crate::{Failure, health, stop};
@@ -29,10 +29,10 @@ pub(crate) struct Options {
     pub(crate) etcd: u16,
     /// Whether each server writes a trace next to its data.
     pub(crate) trace: bool,
-    /// The service of a new cluster.
+    /// The service for a new cluster.
     pub(crate) service: Option<kv_node::Service>,
     /// Additional options for every server.
-    pub(crate) more: Vec<String>,
+    pub(crate) extra_args: Vec<String>,
 }
 
 impl Options {
@@ -40,11 +40,11 @@ impl Options {
     /// themselves do not need the defaults.
     fn has_etcd(&self) -> bool {
         self.service != Some(kv_node::Service::Lab)
-            && !self.more.iter().any(|one| one.starts_with("--etcd-listen"))
+            && !self.extra_args.iter().any(|one| one.starts_with("--etcd-listen"))
     }
 
     /// Returns the additional options for a server.
-    fn more(&self, n: u8, etcd: Option<&u16>) -> Vec<String> {
+    fn server_args(&self, n: u8, etcd: Option<&u16>) -> Vec<String> {
         let trace = format!("--storage-trace={}", self.data.join(format!("s{n}-trace")).display());
         let service = self.service.map(|service| format!("--service={service}"));
         let etcd = etcd.map(|port| format!("--etcd-listen=127.0.0.1:{port}"));
@@ -53,7 +53,7 @@ impl Options {
             .into_iter()
             .chain(service)
             .chain(etcd)
-            .chain(self.more.iter().cloned())
+            .chain(self.extra_args.iter().cloned())
             .collect()
     }
 }
@@ -105,19 +105,19 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
         fs::write(path, text)
             .map_err(|why| Failure::failed(format!("cannot write {}: {why}", path.display())))
     };
-    write(&cluster, file(&options.data, &peers, &http))?;
+    write(&cluster, cluster_config(&options.data, &peers, &http))?;
     write(&known, peers.iter().map(|port| format!("127.0.0.1:{port}\n")).collect())?;
 
     let (to_us, events) = mpsc::channel();
     // If the receiver is gone, the program is already exiting.
-    stop::tell(move || {
+    stop::on_signal(move || {
         let _ = to_us.send(());
     });
     let mut servers = Vec::new();
     for n in 1..=options.servers {
-        servers.push(Server::start(n, &cluster, options.more(n, etcd.get(usize::from(n) - 1)))?);
+        servers.push(Server::start(n, &cluster, options.server_args(n, etcd.get(usize::from(n) - 1)))?);
     }
-    introduce(options, &servers, &peers, &http, &etcd);
+    print_banner(options, &servers, &peers, &http, &etcd);
     announce_leader(http.clone());
     let ended = watch(&mut servers, &events, &cluster);
     for server in &mut servers {
@@ -151,24 +151,24 @@ fn lock(data: &Path) -> Result<File, Failure> {
     }
 }
 
-/// Waits until this program is stopped. Returns true if all servers have exited before.
+/// Waits until this program is stopped. Returns true if all servers exit first.
 fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, cluster: &Path) -> bool {
     loop {
         match events.recv_timeout(Duration::from_millis(100)) {
             Ok(()) | Err(RecvTimeoutError::Disconnected) => return false,
             Err(RecvTimeoutError::Timeout) => {}
         }
-        for server in servers.iter_mut().filter(|server| !server.told) {
+        for server in servers.iter_mut().filter(|server| !server.exit_reported) {
             if let Ok(Some(status)) = server.process.try_wait() {
-                server.told = true;
-                let (n, program, cluster) = (server.n, program("kvserver"), cluster.display());
-                let more: String = server.more.iter().map(|option| format!(" {option}")).collect();
-                say(&format!(
+                server.exit_reported = true;
+                let (n, program, cluster) = (server.n, invocation("kvserver"), cluster.display());
+                let more: String = server.extra_args.iter().map(|option| format!(" {option}")).collect();
+                print_line(&format!(
                     "s{n} exited ({status}). To restart it: {program} run --config {cluster} --id s{n}{more}"
                 ));
             }
         }
-        if servers.iter().all(|server| server.told) {
+        if servers.iter().all(|server| server.exit_reported) {
             return true;
         }
     }
@@ -178,11 +178,11 @@ struct Server {
     n: u8,
     process: Child,
     /// The options that are not in the settings file.
-    more: Vec<String>,
+    extra_args: Vec<String>,
     /// The threads that print the server's output.
     printers: [JoinHandle<()>; 2],
     /// Whether the exit has been reported.
-    told: bool,
+    exit_reported: bool,
 }
 
 impl Server {
@@ -204,9 +204,11 @@ impl Server {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().map_err(failed)?;
         let (out, err) = (process.stdout.take(), process.stderr.take());
-        let printers =
-            [repeat(n, out.expect("the stream is piped")), repeat(n, err.expect("the stream is piped"))];
-        Ok(Server { n, process, more, printers, told: false })
+        let printers = [
+            forward_output(n, out.expect("the stream is piped")),
+            forward_output(n, err.expect("the stream is piped")),
+        ];
+        Ok(Server { n, process, extra_args: more, printers, exit_reported: false })
     }
 
     fn is_running(&mut self) -> bool {
@@ -215,20 +217,20 @@ impl Server {
 }
 
 /// Prints the output of a server, with its name as a prefix.
-fn repeat(n: u8, lines: impl Read + Send + 'static) -> JoinHandle<()> {
+fn forward_output(n: u8, lines: impl Read + Send + 'static) -> JoinHandle<()> {
     thread::spawn(move || {
         for line in BufReader::new(lines).split(b'\n').map_while(Result::ok) {
-            say(&format!("s{n} | {}", String::from_utf8_lossy(&line)));
+            print_line(&format!("s{n} | {}", String::from_utf8_lossy(&line)));
         }
     })
 }
 
 /// Prints a complete line. The servers keep running if the output is closed.
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(io::stdout().lock(), "{line}");
 }
 
-/// Returns this many free ports, searching upwards from `first`.
+/// Returns `count` free ports, searching upwards from `first`.
 fn free_ports(first: u16, count: u8, taken: &[u16]) -> Result<Vec<u16>, Failure> {
     let is_free =
         |port: &u16| !taken.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
@@ -240,7 +242,7 @@ fn free_ports(first: u16, count: u8, taken: &[u16]) -> Result<Vec<u16>, Failure>
 }
 
 /// Returns the settings file of the cluster.
-fn file(data: &Path, peers: &[u16], http: &[u16]) -> String {
+fn cluster_config(data: &Path, peers: &[u16], http: &[u16]) -> String {
     let mut text = "# Generated by `kvserver dev` at each start.\ncluster:\n  nodes:\n".to_owned();
     for (n, (peer, http)) in (1..).zip(peers.iter().zip(http)) {
         writeln!(text, "    - {{id: s{n}, address: \"127.0.0.1:{peer}\", http: \"127.0.0.1:{http}\"}}")
@@ -251,8 +253,8 @@ fn file(data: &Path, peers: &[u16], http: &[u16]) -> String {
     text + &format!("storage:\n  data: '{data}'\n")
 }
 
-/// Returns how to run this program or `kv` from here.
-fn program(name: &str) -> String {
+/// Returns the command that the user would type to run this program or `kv`.
+fn invocation(name: &str) -> String {
     // Cargo sets this variable for the programs that it runs.
     if env::var_os("CARGO").is_some() {
         return format!("cargo {name}");
@@ -262,22 +264,22 @@ fn program(name: &str) -> String {
     typed.with_file_name(name).display().to_string()
 }
 
-fn introduce(options: &Options, servers: &[Server], peers: &[u16], http: &[u16], etcd: &[u16]) {
+fn print_banner(options: &Options, servers: &[Server], peers: &[u16], http: &[u16], etcd: &[u16]) {
     let data = options.data.display();
     let count =
         if options.servers == 1 { "1 server".to_owned() } else { format!("{} servers", options.servers) };
-    say(&format!("Started {count}. Data directory: {data}. Press Ctrl-C to stop."));
+    print_line(&format!("Started {count}. Data directory: {data}. Press Ctrl-C to stop."));
     for (server, (peer, port)) in servers.iter().zip(peers.iter().zip(http)) {
         let (n, process) = (server.n, server.process.id());
         let etcd = etcd.get(usize::from(n) - 1).map(|port| format!("  etcd clients: 127.0.0.1:{port}"));
-        say(&format!(
+        print_line(&format!(
             "  s{n}  http://127.0.0.1:{port}  servers and kv: 127.0.0.1:{peer}{}  process {process}",
             etcd.unwrap_or_default()
         ));
     }
     let moved = |ports: &[u16], first: u16| ports.iter().zip(first..).any(|(port, wanted)| *port != wanted);
     if moved(peers, options.peers) || moved(http, options.http) || moved(etcd, options.etcd) {
-        say("Some ports are in use, so other ports were chosen.");
+        print_line("Some ports are in use, so other ports were chosen.");
     }
 }
 
@@ -290,8 +292,8 @@ fn announce_leader(http: Vec<u16>) {
         };
         loop {
             if let Some(port) = http.iter().find(ready) {
-                let kv = program("kv");
-                return say(&format!(
+                let kv = invocation("kv");
+                return print_line(&format!(
                     "Ready. Try: {kv} put greeting hello, or: curl localhost:{port}/kv/greeting"
                 ));
             }

@@ -1,4 +1,5 @@
-//! `kvserver health`: checks a server on this machine over HTTP, so a container needs no other program for this.
+//! `kvserver health`: checks a server on this machine over HTTP, so that a container image needs no separate tool for
+//! health checks.
 
 use crate::Failure;
 use crate::settings::Settings;
@@ -59,7 +60,7 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
     Ok((status, body.to_owned()))
 }
 
-/// With HTTP/1.0, the response ends when the connection is closed.
+/// Sends the request and reads the response. With HTTP/1.0, the response ends when the connection is closed.
 async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, path: &str) -> io::Result<String> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes()).await?;
     let mut answer = String::new();

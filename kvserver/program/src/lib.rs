@@ -38,7 +38,7 @@ impl Failure {
     }
 }
 
-/// Runs the command line.
+/// Parses the command line and runs the command.
 pub fn main() -> ExitCode {
     match cli::run() {
         Ok(()) => ExitCode::SUCCESS,

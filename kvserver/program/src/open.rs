@@ -1,4 +1,4 @@
-//! Opens all sockets before the server starts, so that health checks find the process while it waits.
+//! Opens all sockets before the server starts, so that health checks can reach the process while it is waiting.
 
 use crate::Failure;
 use crate::settings::Plan;
@@ -11,8 +11,8 @@ use std::thread;
 /// An event for the thread that runs the server.
 pub(crate) enum Event {
     /// The program should stop.
-    End,
-    /// A socket was opened, or cannot be opened.
+    Shutdown,
+    /// A socket was opened, or failed to open.
     Opened(Socket, Result<TcpListener, Failure>),
 }
 
@@ -33,7 +33,7 @@ impl Listeners {
     }
 
     /// Describes the addresses for the log.
-    pub(crate) fn places(&self) -> String {
+    pub(crate) fn describe_addresses(&self) -> String {
         let scheme = if self.encrypted { "https" } else { "http" };
         let http = self.http.as_ref().map(|server| format!("{scheme}://{}", server.address()));
         let health = self.health.as_ref().map(|server| format!("; health: http://{}", server.address()));
@@ -45,7 +45,7 @@ impl Listeners {
 }
 
 /// Opens all sockets, each as soon as possible. Until the last one is open, the HTTP sockets report that the process is
-/// alive. Returns none if the program is stopped first.
+/// alive. Returns `None` if the program is stopped first.
 pub(crate) fn open(
     plan: &Plan,
     to_us: &Sender<Event>,
@@ -66,7 +66,7 @@ pub(crate) fn open(
         let of_health = plan.sockets.health.as_ref().is_some_and(|health| health.name == name);
         if name == plan.sockets.cluster.name {
             let mut at = socket.local_addr().map_err(|why| Failure::failed(format!("{name}: {why}")))?;
-            // The server reopens this socket, so port 0 may result in another port.
+            // The server reopens this socket, so with port 0 it may get a different port.
             if place.address.ends_with(":0") {
                 at.set_port(0);
             }

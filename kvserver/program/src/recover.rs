@@ -1,4 +1,4 @@
-//! `kvserver recover`: creates a new cluster after a majority of the servers has lost their disks.
+//! `kvserver recover`: creates a new cluster after a majority of the servers have lost their disks.
 
 use crate::Failure;
 use crate::settings::Settings;
@@ -6,7 +6,7 @@ use kv_node::RecoveryReport;
 use std::io::{self, Write};
 
 pub(crate) fn main(settings: &Settings, yes: bool) -> Result<(), Failure> {
-    let settings = settings.owner().map_err(|why| Failure::usage(vec![why]))?;
+    let settings = settings.offline_settings().map_err(|why| Failure::usage(vec![why]))?;
     let (me, data) = (settings.me, settings.data.display());
     let failed = |why| Failure::failed(format!("cannot recover: {why}"));
     if !yes {
@@ -20,7 +20,8 @@ pub(crate) fn main(settings: &Settings, yes: bool) -> Result<(), Failure> {
              command with --yes"
         )]));
     }
-    let RecoveryReport { keys, last, confirmed, before } = kv_node::recover(&settings).map_err(failed)?;
+    let RecoveryReport { keys, last_index: last, commit_index: confirmed, previous_voters: before } =
+        kv_node::recover(&settings).map_err(failed)?;
     let others: Vec<String> =
         before.iter().filter(|server| **server != me).map(ToString::to_string).collect();
     let unconfirmed = last.saturating_sub(confirmed);

@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Write};
 use std::path::Path;
 
 pub(crate) fn main(settings: &Settings, file: &Path) -> Result<(), Failure> {
-    let settings = settings.owner().map_err(|why| Failure::usage(vec![why]))?;
+    let settings = settings.offline_settings().map_err(|why| Failure::usage(vec![why]))?;
     let (me, shown) = (settings.me, file.display());
     let opened = File::open(file).and_then(backup::open);
     let held = opened.map_err(|why| Failure::usage(vec![format!("cannot restore {shown}: {why}")]))?;

@@ -1,11 +1,11 @@
 //! `kvserver run`: runs one server until it is stopped.
 //!
-//! Invariant: a clean shutdown waits for requests in flight and for the disk, but only for a limited time.
+//! Invariant: a clean shutdown waits for in-flight requests and for the disk, but only for a limited time.
 
 use crate::open::{Event, open};
 use crate::settings::{Plan, Settings};
 use crate::{Failure, log, stop, system};
-use kv_http::{Ask, Backend, HttpServer};
+use kv_http::{Backend, Forwarder, HttpServer};
 use kv_node::Node;
 use std::io::{self, Read, Write};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -20,73 +20,74 @@ pub(crate) fn main(settings: &Settings, until_stdin_closes: bool) -> Result<(), 
     let plan = settings.plan().map_err(Failure::usage)?;
     let mut log = log::start(&plan.log)?;
     let served = serve(plan, until_stdin_closes);
-    served.inspect_err(|why| log.last_words(why))
+    served.inspect_err(|why| log.log_failure(why))
 }
 
 fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
-    let (connections, files) = system::allow_connections(plan.limits.connections);
+    let (connections, files) = system::reserve_connections(plan.limits.connections);
     plan.limits.connections = connections;
     plan.warnings.iter().chain(&files).for_each(|warning| tracing::warn!("{warning}"));
-    if let Some(name) = &plan.called {
+    if let Some(name) = &plan.alias {
         tracing::info!("{name} is called {} by the other servers and by `kv`", plan.server.me);
     }
     let (to_us, events) = mpsc::channel();
     let to_end = to_us.clone();
     // If the receiver is gone, the program is already exiting.
-    stop::tell(move || drop(to_end.send(Event::End)));
+    stop::on_signal(move || drop(to_end.send(Event::Shutdown)));
     if until_stdin_closes {
         let to_end = to_us.clone();
         thread::spawn(move || {
             let mut nothing = [0; 64];
             while io::stdin().lock().read(&mut nothing).is_ok_and(|count| count > 0) {}
-            to_end.send(Event::End)
+            to_end.send(Event::Shutdown)
         });
     }
     // Open the sockets first: if a port is in use, nothing has been written yet.
     let Some(listeners) = open(&plan, &to_us, &events)? else { return Ok(()) };
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
-    let closed = http.and_then(|server| system::closed_container(server.address()));
+    let closed = http.and_then(|server| system::container_warning(server.address()));
     closed.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let Plan { server: mut settings, places, tls, sockets, .. } = plan;
+    let Plan { server: mut settings, http_addresses: places, tls, sockets, .. } = plan;
     let (me, data) = (settings.me, settings.data.display().to_string());
     settings.listen = listeners.cluster.to_string();
     let node = Node::start(settings).map_err(|why| Failure::failed(format!("{me} cannot start: {why}")))?;
-    let follow = sockets.cluster.place.follow(vec![node.address()], node.sockets());
+    let follow = sockets.cluster.place.watch_dns(vec![node.address()], node.sockets());
     follow.map_err(|why| Failure::failed(format!("cannot start a thread: {why}")))?;
     if let (Some(socket), Some(place)) = (&listeners.etcd, &sockets.etcd) {
         let opened = socket.try_clone().and_then(|socket| Ok((socket.local_addr()?, socket)));
         let (at, socket) = opened.map_err(|why| Failure::failed(format!("{}: {why}", place.name)))?;
         // This fails if the server has already stopped.
         let _ = node.etcd_sockets().send(socket);
-        let follow = place.place.clone().follow(vec![at], node.etcd_sockets());
+        let follow = place.place.clone().watch_dns(vec![at], node.etcd_sockets());
         follow.map_err(|why| Failure::failed(format!("cannot start a thread: {why}")))?;
     }
     let handle = node.handle();
-    let server = Ask::with(move |context, request| {
+    let server = Forwarder::with(move |context, request| {
         let handle = handle.clone();
         Box::pin(async move { handle.call(context, request).await })
     });
     let backend = Backend { node: server, metrics: node.metrics(), places, tls };
-    listeners.http_servers().for_each(|server| server.lead_to(backend.clone()));
+    listeners.http_servers().for_each(|server| server.set_backend(backend.clone()));
 
     // The reader may have closed standard output.
     let _ = writeln!(
         io::stdout(),
         "{me} is listening on {}; {}; data: {data}",
         node.address(),
-        listeners.places()
+        listeners.describe_addresses()
     );
     notify(true);
     while matches!(events.recv_timeout(Duration::from_millis(100)), Err(RecvTimeoutError::Timeout))
-        && !node.has_ended()
+        && !node.has_stopped()
     {}
     notify(false);
     thread::spawn(move || {
         // A second signal ends the wait.
         let _ = events.recv_timeout(SHUTDOWN_TIMEOUT);
-        let sentence =
-            format!("{me} did not shut down cleanly in time and exits now. Confirmed writes are on disk");
+        let sentence = format!(
+            "{me} did not shut down cleanly in time and is exiting now. Confirmed writes are on disk"
+        );
         log::error(&sentence);
         std::process::exit(1)
     });

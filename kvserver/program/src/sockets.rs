@@ -1,19 +1,19 @@
 //! Opens the sockets from the settings, and waits if an address is not available yet.
 //!
-//! While a machine boots, its host name or address may be missing. This is not an error in the settings, so the server
-//! waits.
+//! While a machine is booting, its host name or address may not be available yet. This is not an error in the settings,
+//! so the server waits.
 //!
-//! Invariant: a server without certificates opens no socket that other machines can reach unless this is allowed, even
-//! if that becomes apparent only when its host name is resolved.
+//! Invariant: unless explicitly allowed, a server without certificates never opens a socket that other machines can
+//! reach, even if that becomes apparent only when its host name is resolved.
 
 use crate::Failure;
-use kv_http::Place;
+use kv_http::ListenAddress;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Delay between two attempts.
+/// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long to wait for a port that is in use, because a previous server may still be shutting down.
 const PORT_IN_USE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,34 +23,34 @@ const PORT_IN_USE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Socket {
     /// The name of the setting.
     pub(crate) name: &'static str,
-    pub(crate) place: Place,
+    pub(crate) place: ListenAddress,
     /// Whether clients can change keys without a certificate.
-    pub(crate) open: bool,
+    pub(crate) unprotected: bool,
 }
 
 /// Why a socket cannot be opened.
 pub(crate) enum SocketError {
     /// The settings are invalid.
-    Wrong(String),
+    Invalid(String),
     /// The address is not available yet.
-    Absent(String),
+    Unavailable(String),
     /// The port is in use by another program, which may exit.
-    Taken(String),
+    InUse(String),
     /// The operating system does not allow it.
-    Refused(String),
+    Denied(String),
 }
 
 impl Socket {
-    /// Resolves the address. Returns the result and an optional warning. Blocks while a name is resolved.
-    pub(crate) fn look(&self) -> Result<(Vec<SocketAddr>, Option<String>), SocketError> {
-        let Socket { name, place: Place { address, .. }, open } = self;
-        let found = self.place.look().map_err(|why| match why.kind() {
-            ErrorKind::PermissionDenied => SocketError::Wrong(format!(
+    /// Resolves the address. Returns the result and an optional warning. Blocks while a name is being resolved.
+    pub(crate) fn resolve(&self) -> Result<(Vec<SocketAddr>, Option<String>), SocketError> {
+        let Socket { name, place: ListenAddress { address, .. }, unprotected: open } = self;
+        let found = self.place.resolve().map_err(|why| match why.kind() {
+            ErrorKind::PermissionDenied => SocketError::Invalid(format!(
                 "{name} is {address}, which other machines can reach. They could read and change every key. \
                  Create certificates for the servers (`kv tls init`), or allow this with \
                  --security-unprotected if the network is trusted"
             )),
-            _ => SocketError::Absent(format!(
+            _ => SocketError::Unavailable(format!(
                 "{name} is {address}, but the host name cannot be resolved yet ({why})"
             )),
         })?;
@@ -65,17 +65,17 @@ impl Socket {
     }
 
     fn try_to_listen(&self) -> Result<(TcpListener, Option<String>), SocketError> {
-        let (found, warning) = self.look()?;
+        let (found, warning) = self.resolve()?;
         let socket = TcpListener::bind(&found[..]).map_err(|why| {
             let (name, address) = (self.name, &self.place.address);
             match why.kind() {
-                ErrorKind::AddrNotAvailable => SocketError::Absent(format!(
+                ErrorKind::AddrNotAvailable => SocketError::Unavailable(format!(
                     "{name} is {address}, but this machine does not have that address yet"
                 )),
                 ErrorKind::AddrInUse => {
-                    SocketError::Taken(format!("cannot listen on {address} ({name}): {why}"))
+                    SocketError::InUse(format!("cannot listen on {address} ({name}): {why}"))
                 }
-                _ => SocketError::Refused(format!("cannot listen on {address} ({name}): {why}")),
+                _ => SocketError::Denied(format!("cannot listen on {address} ({name}): {why}")),
             }
         })?;
         Ok((socket, warning))
@@ -89,17 +89,17 @@ impl Socket {
                 Ok((socket, warning)) => {
                     // For an IP address, the warning has already been logged.
                     warning
-                        .filter(|_| self.place.is_name())
+                        .filter(|_| self.place.is_host_name())
                         .iter()
                         .for_each(|warning| tracing::warn!("{warning}"));
                     return Ok(socket);
                 }
-                Err(SocketError::Wrong(why)) => return Err(Failure::usage(vec![why])),
-                Err(SocketError::Refused(why)) => return Err(Failure::failed(why)),
-                Err(SocketError::Taken(why)) if begin.elapsed() >= PORT_IN_USE_TIMEOUT => {
+                Err(SocketError::Invalid(why)) => return Err(Failure::usage(vec![why])),
+                Err(SocketError::Denied(why)) => return Err(Failure::failed(why)),
+                Err(SocketError::InUse(why)) if begin.elapsed() >= PORT_IN_USE_TIMEOUT => {
                     return Err(Failure::failed(why));
                 }
-                Err(SocketError::Taken(why) | SocketError::Absent(why)) => why,
+                Err(SocketError::InUse(why) | SocketError::Unavailable(why)) => why,
             };
             if told != why {
                 tracing::warn!("{why}; waiting until it is available");

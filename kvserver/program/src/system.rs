@@ -1,18 +1,18 @@
-//! Checks the environment of the server: the limit for open files, and whether it runs in a container.
+//! Checks the server's environment: the open file limit, and whether it is running in a container.
 
 use std::env;
 use std::net::SocketAddr;
 use std::path::Path;
 
-/// Files that a server needs in addition to its HTTP connections: for its disk, other servers and clients.
-const OTHER_FILES: usize = 1_000;
+/// The file descriptors that a server needs in addition to its HTTP connections: for its disk, peers and clients.
+const RESERVED_FILES: usize = 1_000;
 
-/// Raises the limit for open files to what this many HTTP connections require, with as many again for health checks.
-/// Returns the number of connections that are possible, and a warning if there are fewer. A server that cannot open the
-/// next log file would have to stop.
-pub(crate) fn allow_connections(wanted: usize) -> (usize, Option<String>) {
-    let files = allow_files(2 * wanted + OTHER_FILES);
-    if files >= 2 * wanted + OTHER_FILES {
+/// Raises the open file limit to allow `wanted` HTTP connections, plus the same number for health checks. Returns the
+/// number of connections that the limit allows, and a warning if that is fewer than `wanted`. A server that cannot open
+/// its next log file would have to stop.
+pub(crate) fn reserve_connections(wanted: usize) -> (usize, Option<String>) {
+    let files = raise_file_limit(2 * wanted + RESERVED_FILES);
+    if files >= 2 * wanted + RESERVED_FILES {
         return (wanted, None);
     }
     let connections = wanted.min(files / 4).max(1);
@@ -23,25 +23,25 @@ pub(crate) fn allow_connections(wanted: usize) -> (usize, Option<String>) {
     (connections, Some(warning))
 }
 
-/// Raises the limit for open files to `enough` if possible. Returns the resulting limit.
+/// Raises the open file limit to at least `wanted` if possible. Returns the resulting limit.
 #[cfg(unix)]
-fn allow_files(wanted: usize) -> usize {
+fn raise_file_limit(wanted: usize) -> usize {
     use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
     let Ok((soft, hard)) = getrlimit(RLIMIT_NOFILE) else { return usize::MAX };
     let enough = wanted as u64;
-    // Some systems report no limit but reject that value.
+    // Some systems report an unlimited hard limit but reject that value.
     let more = [hard, hard.min(enough)].into_iter().filter(|_| soft < enough);
     let raised = more.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard).is_ok());
     usize::try_from(raised.unwrap_or(soft)).unwrap_or(usize::MAX)
 }
 
 #[cfg(not(unix))]
-fn allow_files(_: usize) -> usize {
+fn raise_file_limit(_: usize) -> usize {
     usize::MAX
 }
 
 /// Returns a warning if the server runs in a container and its HTTP address cannot be reached from outside.
-pub(crate) fn closed_container(http: SocketAddr) -> Option<String> {
+pub(crate) fn container_warning(http: SocketAddr) -> Option<String> {
     // Docker and Podman create these files, other runtimes set the variable, and Kubernetes sets its address.
     let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists())
         || ["container", "KUBERNETES_SERVICE_HOST"].iter().any(|name| env::var_os(name).is_some());

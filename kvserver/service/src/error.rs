@@ -1,4 +1,4 @@
-//! Errors of requests to the replicated state machine.
+//! Errors returned by requests to the replicated state machine.
 
 /// Why a request has no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

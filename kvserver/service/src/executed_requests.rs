@@ -1,15 +1,15 @@
-//! Executes each request at most once, although the log may contain it several times.
+//! Executes each request at most once, even if the log contains it several times.
 //!
 //! The server that accepts a request assigns it a number, and proposes it again if it gets no response. The same server
-//! answers the client when it executes the first of these entries. So results need not be stored, only the numbers of
-//! requests in progress.
+//! responds to the client when it executes the first of those entries. There is therefore no need to store results,
+//! only the numbers of requests in progress.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The ID of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Number {
+pub struct RequestId {
     /// The server that accepted it.
     pub server: u8,
     /// The run of that server; later runs have higher numbers.
@@ -35,8 +35,8 @@ struct Executed {
 
 impl ExecutedRequests {
     /// Records a request as executed. Returns whether this is its first execution. Requests from an earlier run of a
-    /// server are refused: no client is waiting for them, and they may have been executed before.
-    pub fn is_first(&mut self, number: &Number) -> bool {
+    /// server are refused: no client is waiting for them, and they may already have been executed.
+    pub fn record_if_new(&mut self, number: &RequestId) -> bool {
         let executed = self.0.entry(number.server).or_default();
         if number.start < executed.start {
             return false;
@@ -58,7 +58,7 @@ impl ExecutedRequests {
         self.0.get(&server).map_or(0, |executed| executed.start)
     }
 
-    /// Whether a request of the server's last run was executed. Only valid until the request has been answered.
+    /// Whether a request from the server's latest run was executed. Valid only until the request has been answered.
     pub fn was_executed(&self, server: u8, number: u64) -> bool {
         self.0.get(&server).is_some_and(|executed| executed.numbers.contains(&number))
     }

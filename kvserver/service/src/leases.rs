@@ -1,10 +1,10 @@
 //! Expires leases that clients do not renew.
 //!
-//! Only the leader measures time, and it expires a lease through an entry of the log. A new leader restarts the time to
-//! live of every lease.
+//! Only the leader tracks time, and it expires a lease through a log entry. A new leader resets the time to live (TTL)
+//! of every lease.
 //!
 //! Invariant: a lease lasts at least as long as its holder was told, counted from the holder's request. A renewal
-//! succeeds only after a quorum has confirmed the leader, so a later leader starts to measure after it.
+//! succeeds only after a quorum has confirmed the leader, so any later leader starts its timers after the renewal.
 
 use crate::rpc::NotAccepted;
 use crate::store_machine::Entry;
@@ -22,7 +22,7 @@ use tarpc::context::Context;
 
 /// The interval between checks for expired leases.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// The maximum number of leases expired at the same time.
+/// The maximum number of leases expired in one batch.
 const MAX_BATCH: usize = 500;
 /// The timeout for the log entry that expires a lease.
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,16 +32,16 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The lease requests that servers send to the leader. The order and the encoding of released calls must not change.
 #[tarpc::service]
 pub trait StoreRpc {
-    /// Restarts the time to live of these leases. Returns it for each in seconds; 0 if the lease does not exist.
+    /// Resets the TTL of these leases. Returns each TTL in seconds; 0 if the lease does not exist.
     async fn renew(leases: Vec<LeaseId>) -> Result<Vec<i64>, NotAccepted>;
-    /// Returns the remaining and the granted time to live of a lease in seconds, or `None` if the lease does not exist.
+    /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not exist.
     async fn remaining(lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted>;
 }
 
 /// A connection to one server for these calls.
 pub type StoreEnd = End<StoreRpcRequest, StoreRpcResponse>;
 
-/// Measures the time to live of leases while its server is the leader. Clones are handles to the same instance.
+/// Tracks lease expiry while its server is the leader. Clones share the same instance.
 pub struct Leases<M: Machine>(Rc<Shared<M>>);
 
 impl<M: Machine> Clone for Leases<M> {
@@ -55,22 +55,22 @@ struct Shared<M: Machine> {
     host: Rc<dyn Host>,
     replica: Replica<M>,
     others: RefCell<BTreeMap<Server, StoreEnd>>,
-    times: RefCell<Times>,
+    times: RefCell<Deadlines>,
 }
 
 /// The expiry time of each lease.
 #[derive(Default)]
-struct Times {
+struct Deadlines {
     /// The term in which these times were measured; 0 for none.
     term: Term,
     ends: BTreeMap<LeaseId, Duration>,
     /// The same times in ascending order.
     order: BTreeSet<(Duration, LeaseId)>,
     /// The leases for which an expiry entry has been proposed.
-    ending: BTreeSet<LeaseId>,
+    expiring: BTreeSet<LeaseId>,
 }
 
-impl Times {
+impl Deadlines {
     fn set(&mut self, lease: LeaseId, at: Duration) {
         if let Some(before) = self.ends.insert(lease, at) {
             self.order.remove(&(before, lease));
@@ -86,7 +86,7 @@ impl Times {
 }
 
 impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
-    /// Starts measuring for the server of this replica. `others` are the connections to the other servers.
+    /// Starts tracking leases on this replica's server. `others` are the connections to the other servers.
     pub fn start(
         host: Rc<dyn Host>,
         me: Server,
@@ -96,54 +96,54 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let (others, times) = (RefCell::new(others), RefCell::default());
         let leases = Leases(Rc::new(Shared { me, host: host.clone(), replica, others, times }));
         let measuring = leases.clone();
-        host.spawn(Box::pin(async move { measuring.measure().await }));
+        host.spawn(Box::pin(async move { measuring.track_expiry().await }));
         leases
     }
 
-    /// Returns the time to live of a lease in seconds.
-    fn seconds(&self, lease: LeaseId) -> Option<i64> {
-        self.0.replica.with_log(|log| log.machine.as_mut().store.lasts(lease))
+    /// Returns a lease's TTL in seconds.
+    fn granted_ttl(&self, lease: LeaseId) -> Option<i64> {
+        self.0.replica.with_log(|log| log.machine.as_mut().store.lease_ttl(lease))
     }
 
-    async fn measure(&self) {
+    async fn track_expiry(&self) {
         loop {
             self.0.host.sleep_until(self.0.host.now() + CHECK_INTERVAL).await;
             let state = self.0.replica.raft().state();
             let granted = self.0.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().granted));
             if state.role != Role::Leader {
-                *self.0.times.borrow_mut() = Times::default();
+                *self.0.times.borrow_mut() = Deadlines::default();
             } else if self.0.times.borrow().term == state.term {
                 // A previous lease with the same ID may have been expiring.
-                self.0.times.borrow_mut().ending.retain(|lease| !granted.contains(lease));
-                self.restart_all(granted);
+                self.0.times.borrow_mut().expiring.retain(|lease| !granted.contains(lease));
+                self.reset_ttls(granted);
                 self.expire_due(state.term).await;
-            } else if self.0.replica.confirm().await.is_ok() && self.leads(state.term) {
-                // From here on, this server has executed everything that earlier leaders confirmed.
+            } else if self.0.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
+                // At this point, this server has executed everything that earlier leaders committed.
                 let all: Vec<LeaseId> = self
                     .0
                     .replica
                     .with_log(|log| log.machine.as_mut().store.leases().map(|(id, _)| id).collect());
-                *self.0.times.borrow_mut() = Times { term: state.term, ..Times::default() };
-                self.restart_all(all);
+                *self.0.times.borrow_mut() = Deadlines { term: state.term, ..Deadlines::default() };
+                self.reset_ttls(all);
             }
         }
     }
 
-    fn leads(&self, term: Term) -> bool {
+    fn is_leader_in(&self, term: Term) -> bool {
         self.0.replica.raft().get_state() == (term, true)
     }
 
-    fn restart_all(&self, leases: Vec<LeaseId>) {
+    fn reset_ttls(&self, leases: Vec<LeaseId>) {
         for lease in leases {
-            self.restart(lease);
+            self.reset_ttl(lease);
         }
     }
 
-    /// Restarts the time to live of a lease and returns it in seconds.
-    fn restart(&self, lease: LeaseId) -> i64 {
+    /// Resets a lease's TTL and returns it in seconds.
+    fn reset_ttl(&self, lease: LeaseId) -> i64 {
         let times = &mut *self.0.times.borrow_mut();
-        match self.seconds(lease) {
-            Some(seconds) if !times.ending.contains(&lease) => {
+        match self.granted_ttl(lease) {
+            Some(seconds) if !times.expiring.contains(&lease) => {
                 times.set(lease, self.0.host.now() + Duration::from_secs(seconds.unsigned_abs()));
                 seconds
             }
@@ -158,7 +158,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             let due = times.order.iter().take_while(|(at, _)| *at <= now).take(MAX_BATCH);
             let due: Vec<LeaseId> = due.map(|(_, lease)| *lease).collect();
             due.iter().for_each(|lease| times.remove(*lease));
-            times.ending.extend(&due);
+            times.expiring.extend(&due);
             due
         };
         let end = self.0.host.now() + EXPIRY_TIMEOUT;
@@ -169,8 +169,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             return;
         }
         for (lease, ended) in due.into_iter().zip(ended) {
-            if ended.is_ok() || self.seconds(lease).is_none() {
-                times.ending.remove(&lease);
+            if ended.is_ok() || self.granted_ttl(lease).is_none() {
+                times.expiring.remove(&lease);
             } else {
                 // The entry may still be committed, so the lease can no longer be renewed. Try again at the next check.
                 times.set(lease, self.0.host.now());
@@ -178,14 +178,14 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
     }
 
-    /// Renews leases. `end` is the deadline on the host's clock. Returns the time to live of each in seconds, counted
-    /// from this call; 0 if the lease has expired.
+    /// Renews leases. `end` is the deadline on the host's clock. Returns each lease's TTL in seconds, counted from this
+    /// call; 0 if the lease has expired.
     ///
     /// # Errors
     /// Returns an error if no leader confirmed the renewal in time.
     pub async fn renew(&self, leases: Vec<LeaseId>, end: Duration) -> Result<Vec<i64>, RequestError> {
         self.ask_leader(end, async |leader| match leader {
-            None => self.renew_here(&leases).await,
+            None => self.renew_as_leader(&leases).await,
             Some(end) => StoreRpcClient::from(end)
                 .renew(context(), leases.clone())
                 .await
@@ -194,13 +194,13 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         .await
     }
 
-    /// Returns the remaining and the granted time to live of a lease in seconds, or `None` if the lease does not exist.
+    /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not exist.
     ///
     /// # Errors
     /// Returns an error if no leader answered in time.
     pub async fn remaining(&self, lease: LeaseId, end: Duration) -> Result<Option<(i64, i64)>, RequestError> {
         self.ask_leader(end, async |leader| match leader {
-            None => self.remaining_here(lease).await,
+            None => self.remaining_as_leader(lease).await,
             Some(end) => StoreRpcClient::from(end)
                 .remaining(context(), lease)
                 .await
@@ -235,36 +235,37 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
     }
 
-    /// Checks that this server is the leader, confirmed by a quorum after this call, and measures the leases.
-    async fn confirmed(&self) -> Result<(), NotAccepted> {
+    /// Checks that a quorum confirms this server as the leader after this call begins, and that the server is already
+    /// tracking the leases.
+    async fn confirm_leadership(&self) -> Result<(), NotAccepted> {
         self.0.replica.confirm().await?;
         let (term, leads) = self.0.replica.raft().get_state();
-        // A newly elected leader may not be measuring yet.
+        // A newly elected leader may not be tracking the leases yet.
         if leads && self.0.times.borrow().term == term { Ok(()) } else { Err(NotAccepted::NotLeader) }
     }
 
-    async fn renew_here(&self, leases: &[LeaseId]) -> Result<Vec<i64>, NotAccepted> {
-        self.confirmed().await?;
-        Ok(leases.iter().map(|lease| self.restart(*lease)).collect())
+    async fn renew_as_leader(&self, leases: &[LeaseId]) -> Result<Vec<i64>, NotAccepted> {
+        self.confirm_leadership().await?;
+        Ok(leases.iter().map(|lease| self.reset_ttl(*lease)).collect())
     }
 
-    async fn remaining_here(&self, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
-        self.confirmed().await?;
+    async fn remaining_as_leader(&self, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
+        self.confirm_leadership().await?;
         let times = self.0.times.borrow();
         let left =
             times.ends.get(&lease).map(|at| at.saturating_sub(self.0.host.now()).as_secs_f64().ceil() as i64);
-        // A lease that was granted after the last check still has its full time to live.
-        let whole = |granted| if times.ending.contains(&lease) { 0 } else { granted };
-        Ok(self.seconds(lease).map(|granted| (left.unwrap_or(whole(granted)), granted)))
+        // A lease that was granted after the last check still has its full TTL.
+        let whole = |granted| if times.expiring.contains(&lease) { 0 } else { granted };
+        Ok(self.granted_ttl(lease).map(|granted| (left.unwrap_or(whole(granted)), granted)))
     }
 }
 
 impl<M: Machine + AsMut<StoreMachine>> StoreRpc for Leases<M> {
     async fn renew(self, _: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NotAccepted> {
-        self.renew_here(&leases).await
+        self.renew_as_leader(&leases).await
     }
 
     async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
-        self.remaining_here(lease).await
+        self.remaining_as_leader(lease).await
     }
 }

@@ -1,4 +1,4 @@
-//! Replicates a state machine with Raft, and provides the versioned store as such a machine.
+//! Replicates a state machine with Raft, and provides the versioned store as one such machine.
 //!
 //! ```text
 //! request ─▶ Replica::execute ─▶ the leader's Raft ─▶ log ─▶ Machine::execute, on every server ─▶ answer
@@ -22,12 +22,12 @@ mod watcher;
 
 pub use entry::is_replica_entry;
 pub use error::RequestError;
-pub use executed_requests::{ExecutedRequests, Number};
+pub use executed_requests::{ExecutedRequests, RequestId};
 pub use leases::{Leases, StoreEnd, StoreRpc, StoreRpcRequest, StoreRpcResponse};
 pub use log::{Log, LogEntry, Machine};
 pub use migration::{lab_request, migration_entry, read_migration_entry};
 pub use replica::Replica;
 pub use rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE};
 pub use snapshot::{Part, SnapshotParts, is_store_snapshot, load, save};
-pub use store_machine::{Answered, Entry, StoreMachine};
+pub use store_machine::{Entry, EntryResult, StoreMachine};
 pub use watcher::Watcher;

@@ -1,7 +1,7 @@
 //! A state machine together with its position in the log.
 
-use crate::entry::read;
-use crate::{ExecutedRequests, Number};
+use crate::entry::decode_entry;
+use crate::{ExecutedRequests, RequestId};
 use raft::core::{Index, Snap, Term};
 
 /// A replicated state machine. It must be deterministic: its state may depend only on the executed commands.
@@ -27,7 +27,7 @@ pub struct Log<M> {
     /// The machine.
     pub machine: M,
     /// The requests that have been executed.
-    pub once: ExecutedRequests,
+    pub executed: ExecutedRequests,
     /// The index and term of the last executed entry.
     pub applied: (Index, Term),
 }
@@ -44,36 +44,36 @@ pub struct LogEntry<'a> {
 }
 
 /// How an entry was handled.
-pub(crate) enum Executed<A> {
+pub(crate) enum Execution<A> {
     /// It was executed, with this response.
-    Now(A),
+    Executed(A),
     /// It is a duplicate of a request that was executed earlier.
-    Before,
+    Duplicate,
     /// It comes from an earlier run of its server, so no client is waiting for it.
     Outdated,
 }
 
 impl<M: Machine> Log<M> {
-    /// Executes an entry for which no client of this process is waiting.
+    /// Executes an entry that no client of this process is waiting for.
     pub fn replay(&mut self, entry: LogEntry<'_>) {
         self.execute(entry);
     }
 
     /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
-    pub(crate) fn execute(&mut self, entry: LogEntry<'_>) -> Option<(Number, Executed<M::Answer>)> {
+    pub(crate) fn execute(&mut self, entry: LogEntry<'_>) -> Option<(RequestId, Execution<M::Answer>)> {
         self.applied = (entry.index, entry.term);
-        let Some((number, command)) = read(entry.bytes) else {
+        let Some((number, command)) = decode_entry(entry.bytes) else {
             self.machine.skip(entry);
             return None;
         };
-        if self.once.is_first(&number) {
-            return Some((number, Executed::Now(self.machine.execute(entry, command))));
+        if self.executed.record_if_new(&number) {
+            return Some((number, Execution::Executed(self.machine.execute(entry, command))));
         }
         self.machine.skip(entry);
-        let executed = if self.once.last_start(number.server) > number.start {
-            Executed::Outdated
+        let executed = if self.executed.last_start(number.server) > number.start {
+            Execution::Outdated
         } else {
-            Executed::Before
+            Execution::Duplicate
         };
         Some((number, executed))
     }
@@ -82,13 +82,13 @@ impl<M: Machine> Log<M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::{EMPTY_ENTRY, entry};
+    use crate::entry::{EMPTY_ENTRY, encode_entry};
 
-    /// The indexes of all entries, and whether each was executed.
+    /// The index of every entry, and whether it was executed.
     #[derive(Default)]
-    struct Seen(Vec<(Index, bool)>);
+    struct RecordingMachine(Vec<(Index, bool)>);
 
-    impl Machine for Seen {
+    impl Machine for RecordingMachine {
         type Answer = ();
 
         fn execute(&mut self, entry: LogEntry<'_>, _: &[u8]) {
@@ -99,16 +99,17 @@ mod tests {
             self.0.push((entry.index, false));
         }
 
-        fn restore(_: &mut Log<Seen>, _: &Snap) {}
+        fn restore(_: &mut Log<RecordingMachine>, _: &Snap) {}
     }
 
     #[test]
     fn a_machine_sees_every_entry_once() {
-        let request = |start, number| entry(&Number { server: 1, start, number, answered_below: 0 }, b"x");
+        let request =
+            |start, number| encode_entry(&RequestId { server: 1, start, number, answered_below: 0 }, b"x");
         // A request and its duplicate; a request of the next run; a late request of the first run; an entry without a
         // request.
         let entries = [request(1, 1), request(1, 1), request(2, 1), request(1, 2), EMPTY_ENTRY.to_vec()];
-        let mut log = Log::<Seen>::default();
+        let mut log = Log::<RecordingMachine>::default();
         for (index, bytes) in (1..).zip(&entries) {
             log.replay(LogEntry { index, term: 1, bytes });
         }

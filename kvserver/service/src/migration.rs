@@ -4,12 +4,12 @@
 //! requests of the lab service ─▶ migration entry ─▶ possibly more of them ─▶ entries of replicas
 //! ```
 //!
-//! Up to the migration entry, the lab service executes the log. The store then starts with its keys and sessions. The
-//! result depends only on these and on the migration entry, so it is identical on every server, byte for byte. Leaders
-//! may have proposed more requests of the lab service before they knew that the migration entry was committed. The
-//! store executes them with the same results.
+//! Up to the migration entry, the lab service executes the log. The store then starts with that service's keys and
+//! sessions. The result depends only on these and on the migration entry, so it is byte-for-byte identical on every
+//! server. Leaders may have proposed more lab service requests before they knew that the migration entry was committed.
+//! The store executes those with the same results.
 
-use crate::entry::MARK;
+use crate::entry::MARKER;
 use crate::store_machine::Sessions;
 use crate::{Entry, StoreMachine};
 use kv_store::{Bytes, Revision, Store};
@@ -17,22 +17,22 @@ use kv_words::{KvCall, Op};
 use labrpc::decode;
 use std::collections::BTreeMap;
 
-/// Identifies the migration entry, after the first byte of all replica entries. Servers of earlier versions cannot
-/// decode the entry and skip it.
-const MIGRATION_MARK: &[u8] = b"\0the store takes over";
+/// Identifies the migration entry; follows the first byte common to all replica entries. Servers of earlier versions
+/// cannot decode the entry, so they skip it.
+const MIGRATION_MARKER: &[u8] = b"\0the store takes over";
 
 /// Returns the migration entry. The migrated keys get this revision.
 pub fn migration_entry(revision: Revision) -> Vec<u8> {
-    [&[MARK], MIGRATION_MARK, &revision.to_le_bytes()].concat()
+    [&[MARKER], MIGRATION_MARKER, &revision.to_le_bytes()].concat()
 }
 
 /// Returns the revision in a migration entry, or `None` for any other entry.
 pub fn read_migration_entry(entry: &[u8]) -> Option<Revision> {
-    let revision = entry.strip_prefix(&[MARK])?.strip_prefix(MIGRATION_MARK)?;
+    let revision = entry.strip_prefix(&[MARKER])?.strip_prefix(MIGRATION_MARKER)?;
     Some(Revision::from_le_bytes(revision.try_into().ok()?))
 }
 
-/// Returns the request in an entry of the lab service, or `None` for any other entry.
+/// Returns the request in a lab service entry, or `None` for any other entry.
 pub fn lab_request(entry: &[u8]) -> Option<Entry> {
     // This is the encoding of `Request` in released versions.
     let (op, call) = decode::<(Op, KvCall)>(entry).ok().filter(|_| !crate::is_replica_entry(entry))?;

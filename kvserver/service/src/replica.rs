@@ -1,20 +1,20 @@
 //! Accepts requests on any server and executes them on all servers, each at most once.
 //!
 //! Invariants:
-//! - A request is answered by the server that accepted it, after this server has executed it. So later reads on this
+//! - A request is answered by the server that accepted it, after that server has executed it, so later reads on that
 //!   server see its effect.
 //! - All servers compute the same response. If a request gets no response, it takes effect at most once, and the client
 //!   is told that the outcome is unknown.
 //!
 //! Decision: followers forward log entries, not requests. Reason: the leader only has to maintain the log, and a lost
-//! response does no harm because the entry can be proposed again. Rejected: sessions that store results, which need
-//! memory for every client forever.
+//! response does no harm because the entry can be proposed again. Rejected: sessions that store results, which would
+//! hold memory for every client forever.
 
-use crate::entry::{EMPTY_ENTRY, entry, read};
+use crate::entry::{EMPTY_ENTRY, decode_entry, encode_entry};
 use crate::error::RequestError;
-use crate::log::{Executed, Log, LogEntry, Machine};
+use crate::log::{Execution, Log, LogEntry, Machine};
 use crate::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
-use crate::{ExecutedRequests, Number};
+use crate::{ExecutedRequests, RequestId};
 use futures::future::{Either, select};
 use labrpc::{Host, context};
 use raft::core::{Index, Server, Term};
@@ -29,12 +29,12 @@ use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tokio::sync::{Notify, oneshot};
 
-/// The delay between two attempts if no event triggers the next one earlier.
+/// The delay between attempts, unless an event triggers the next one sooner.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The timeout for a response from another server. That server may still have added the entry to its log.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A server's replica of a state machine. Clones are handles to the same replica.
+/// A server's replica of a state machine. Clones share the same replica.
 pub struct Replica<M: Machine>(Rc<Shared<M>>);
 
 impl<M: Machine> Clone for Replica<M> {
@@ -51,7 +51,7 @@ struct Shared<M: Machine> {
     /// Set when the server starts. Raft may deliver entries before that.
     raft: OnceCell<Raft>,
     state: RefCell<State<M>>,
-    /// Notifies tasks that wait for this server to execute more entries.
+    /// Notifies tasks that are waiting for this server to execute more entries.
     executed: Notify,
     /// Checks whether there is disk space for a command while this server is the leader.
     has_space: OnceCell<SpaceCheck>,
@@ -66,7 +66,7 @@ struct State<M: Machine> {
     log: Log<M>,
     /// Identifies the requests of this run.
     start: u64,
-    /// A random offset, so that two runs that follow the same earlier run have different numbers.
+    /// A random offset, so that two runs that follow the same earlier run get different numbers.
     jitter: u64,
     last_number: u64,
     /// The requests that this server has accepted but not answered.
@@ -78,7 +78,8 @@ enum Outcome<A> {
     Answer(A),
     /// It was executed, but as part of a snapshot, so the response is lost.
     Lost,
-    /// It was not executed, because a later run of this server is known. Its clock may have been ahead in that run.
+    /// It was not executed, because the cluster knows of a higher-numbered run of this server, during which its clock
+    /// may have been ahead.
     Outdated,
 }
 
@@ -94,31 +95,32 @@ impl<M: Machine> State<M> {
                     return;
                 }
                 match executed {
-                    Executed::Now(answer) => self.complete(number.number, Outcome::Answer(answer)),
-                    Executed::Before => {}
-                    Executed::Outdated => self.start_new_run(me, || Outcome::Outdated),
+                    Execution::Executed(answer) => self.complete(number.number, Outcome::Answer(answer)),
+                    Execution::Duplicate => {}
+                    Execution::Outdated => self.start_new_run(me, || Outcome::Outdated),
                 }
             }
             Delivery::Snapshot(snap) => {
                 M::restore(&mut self.log, &snap);
                 self.log.applied = (snap.index, snap.term);
-                let last_start = self.log.once.last_start(me.0);
+                let last_start = self.log.executed.last_start(me.0);
                 if last_start > self.start {
-                    // Some requests may have been executed before the snapshot's server learned of that run.
+                    // Some requests may have been executed before the server that took the snapshot learned of that
+                    // run.
                     return self.start_new_run(me, || Outcome::Lost);
                 }
                 let is_current = last_start == self.start;
-                let lost = |number: &u64| is_current && self.log.once.was_executed(me.0, *number);
+                let lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
                 let numbers: Vec<u64> = self.waiting.keys().copied().filter(lost).collect();
                 numbers.into_iter().for_each(|number| self.complete(number, Outcome::Lost));
             }
         }
     }
 
-    /// Starts a new run, because the other servers know a later run of this server and refuse the requests of the
-    /// current one.
+    /// Starts a new run, because the other servers know of a higher-numbered run of this server and refuse requests
+    /// from the current one.
     fn start_new_run(&mut self, me: Server, outcome: impl Fn() -> Outcome<M::Answer>) {
-        self.start = self.log.once.last_start(me.0) + 1 + self.jitter;
+        self.start = self.log.executed.last_start(me.0) + 1 + self.jitter;
         // The entries of the other waiting requests will be refused, too. Requests that were executed have already been
         // answered.
         let waiting = std::mem::take(&mut self.waiting);
@@ -160,7 +162,7 @@ impl<M: Machine> Replica<M> {
     ) -> Result<Self, E> {
         let jitter = host.draw(0..=(1 << 20) - 1);
         let state = State {
-            log: Log { machine, once: ExecutedRequests::default(), applied: (0, 0) },
+            log: Log { machine, executed: ExecutedRequests::default(), applied: (0, 0) },
             // Higher than in all earlier runs, unless the clock was set back. In that case the first request reveals
             // the conflict.
             start: ((host.now().as_millis() as u64) << 20) + jitter,
@@ -205,7 +207,7 @@ impl<M: Machine> Replica<M> {
         self.0.confirms_by_entries.set(true);
     }
 
-    /// Confirms that this server is the leader. Afterwards, it has executed everything that was confirmed before this
+    /// Confirms that this server is the leader. On success, it has executed everything that was committed before this
     /// call.
     ///
     /// # Errors
@@ -215,7 +217,7 @@ impl<M: Machine> Replica<M> {
             return self.raft().read().await.map(drop).map_err(not_accepted);
         }
         let (index, term) = self.raft().propose(EMPTY_ENTRY.to_vec()).await.map_err(not_accepted)?;
-        match select(pin!(self.executed_up_to(index)), pin!(self.term_ends(term))).await {
+        match select(pin!(self.wait_until_executed(index)), pin!(self.wait_for_term_end(term))).await {
             // If the term has not changed, the executed entry is the one proposed above.
             Either::Left(_) if self.raft().get_state() == (term, true) => Ok(()),
             _ => Err(NotAccepted::NotLeader),
@@ -225,7 +227,7 @@ impl<M: Machine> Replica<M> {
     /// Appends an entry to the log if this server is the leader.
     async fn append(&self, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
         let lacks_space =
-            |has_space: &SpaceCheck| read(&entry).is_some_and(|(_, command)| !has_space(command));
+            |has_space: &SpaceCheck| decode_entry(&entry).is_some_and(|(_, command)| !has_space(command));
         if self.raft().get_state().1 && self.0.has_space.get().is_some_and(lacks_space) {
             return Err(NotAccepted::NoSpace);
         }
@@ -252,8 +254,8 @@ impl<M: Machine> Replica<M> {
         self.0.executed.notified()
     }
 
-    /// Executes a command. Gives up when the host's clock reaches `end`, or `accept_by` if no leader has accepted the
-    /// command by then.
+    /// Executes a command. Gives up when the host's clock reaches `end`, or at `accept_by` if no leader has accepted
+    /// the command by then.
     ///
     /// # Errors
     /// Returns an error if no leader accepted the command, or the outcome is unknown.
@@ -264,7 +266,7 @@ impl<M: Machine> Replica<M> {
         end: Duration,
     ) -> Result<M::Answer, RequestError> {
         loop {
-            match self.attempt(command, accept_by.min(end), end).await? {
+            match self.propose_with_retries(command, accept_by.min(end), end).await? {
                 Outcome::Answer(answer) => return Ok(answer),
                 Outcome::Lost => return Err(RequestError::Unknown),
                 Outcome::Outdated => {}
@@ -291,12 +293,12 @@ impl<M: Machine> Replica<M> {
     fn entry(&self, number: u64, command: &[u8]) -> Vec<u8> {
         let state = self.0.state.borrow();
         let answered_below = state.waiting.keys().next().copied().unwrap_or(number);
-        let number = Number { server: self.0.me.0, start: state.start, number, answered_below };
-        entry(&number, command)
+        let number = RequestId { server: self.0.me.0, start: state.start, number, answered_below };
+        encode_entry(&number, command)
     }
 
     /// Proposes a request repeatedly until its result is known or the deadline has passed.
-    async fn attempt(
+    async fn propose_with_retries(
         &self,
         command: &[u8],
         accept_by: Duration,
@@ -323,7 +325,7 @@ impl<M: Machine> Replica<M> {
             let again = async {
                 match proposed {
                     // As long as the term does not change, the entry will be committed.
-                    Ok((_, term)) => self.term_ends(term).await,
+                    Ok((_, term)) => self.wait_for_term_end(term).await,
                     Err(_) => drop(
                         select(
                             pin!(self.raft().moved()),
@@ -345,7 +347,7 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    async fn term_ends(&self, term: Term) {
+    async fn wait_for_term_end(&self, term: Term) {
         loop {
             let moved = self.raft().moved();
             if self.raft().state().term > term {
@@ -362,7 +364,7 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Waits for the response of another server, up to the timeout.
+    /// Waits for another server's response, up to the timeout.
     async fn with_timeout<T>(
         &self,
         call: impl Future<Output = Result<Result<T, NotAccepted>, RpcError>>,
@@ -385,7 +387,7 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Waits until this server has executed everything that was confirmed before this call. `end` is the deadline on
+    /// Waits until this server has executed everything that was committed before this call. `end` is the deadline on
     /// the host's clock.
     ///
     /// # Errors
@@ -399,7 +401,7 @@ impl<M: Machine> Replica<M> {
                     Err(why) => Err(why),
                 };
                 if let Ok(index) = confirmed {
-                    return self.executed_up_to(index).await;
+                    return self.wait_until_executed(index).await;
                 }
                 let pause = self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY);
                 select(pin!(self.raft().moved()), pause).await;
@@ -411,11 +413,11 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    async fn executed_up_to(&self, index: Index) {
+    async fn wait_until_executed(&self, index: Index) {
         loop {
             let executed = self.executed();
-            // A snapshot may end with an internal entry of Raft. Other servers only learn that such an entry is
-            // committed.
+            // A snapshot may end with one of Raft's internal entries. For such an entry, other servers learn only that
+            // it is committed.
             if self.0.state.borrow().log.applied.0.max(self.raft().state().commit_index) >= index {
                 return;
             }

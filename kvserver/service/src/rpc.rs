@@ -25,7 +25,7 @@ pub trait ReplicaRpc {
     /// this term.
     async fn propose(entry: Vec<u8>) -> Result<(Index, Term), NotAccepted>;
     /// Confirms that the server is the leader. Returns the index of its last executed entry. A server that has executed
-    /// up to this index has seen everything that was confirmed before the call.
+    /// up to this index has seen everything that was committed before the call.
     async fn read() -> Result<Index, NotAccepted>;
 }
 

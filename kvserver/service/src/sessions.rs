@@ -1,4 +1,4 @@
-//! Operations of the protocol without revisions: keys and values are text, and a key with an empty value does not
+//! Operations of the unversioned protocol, in which keys and values are text and a key with an empty value does not
 //! exist.
 //!
 //! Invariant: their effects are the same as in the service of earlier versions, so existing logs and clients remain
@@ -22,7 +22,7 @@ impl StoreMachine {
     pub(crate) fn execute_numbered(&mut self, op: Op, call: &KvCall) -> KvOutcome {
         match self.sessions.0.get(&op.client_id) {
             Some((last, outcome)) if *last == op.op_id => return outcome.clone(),
-            // A late retry. The client has moved on to its next operation and no longer waits for a response.
+            // A late retry. The client has moved on to its next operation and is no longer waiting for a response.
             Some((last, _)) if *last > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }
@@ -57,7 +57,7 @@ impl StoreMachine {
         } else {
             Operation::Put(Put { key, value: Some(value), lease: Some(0), previous: false })
         };
-        // The store refuses only an empty key.
+        // The store fails this only if the key is empty.
         self.execute_command(&Command::Do(operation)).map_or(KvOutcome::Failed {}, |_| outcome)
     }
 }

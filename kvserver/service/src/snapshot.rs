@@ -1,9 +1,9 @@
 //! Snapshots of the whole store as a stream of parts, written while commands are executed.
 //!
-//! The server's thread only collects references to keys and values, and another thread encodes and writes them. So a
-//! snapshot needs memory for only a few parts, however large the store is.
+//! The server thread only collects references to keys and values, and another thread encodes and writes them. A
+//! snapshot therefore needs memory for only a few parts, however large the store is.
 
-use crate::store_machine::{Answered, Entry, Sessions};
+use crate::store_machine::{Entry, EntryResult, Sessions};
 use crate::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
 use kv_store::{DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
 use labrpc::{decode, encode};
@@ -14,8 +14,8 @@ use std::io::{self, Read, Write};
 /// The approximate size of the keys and values in one part.
 const PART_BYTES: usize = 1 << 18;
 
-/// The first bytes of a snapshot. Snapshots of the earlier service start with a number in postcard's encoding, which
-/// never has these bytes.
+/// The magic bytes that start a snapshot. Snapshots of the earlier service start with a postcard-encoded number, which
+/// can never be these bytes.
 const MAGIC: &[u8; 16] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffstore\n";
 
 /// Whether a snapshot with these first bytes contains a store.
@@ -31,7 +31,7 @@ pub struct Part(Option<Content>);
 enum Content {
     /// The metadata; the first part.
     Head(ExecutedRequests, Sessions, Head),
-    /// Some keys.
+    /// A batch of keys.
     Keys(Vec<KeyHistory>),
 }
 
@@ -46,15 +46,15 @@ impl SnapshotParts {
     pub fn begin<M: AsMut<StoreMachine>>(log: &mut Log<M>) -> SnapshotParts {
         let StoreMachine { store, sessions, .. } = log.machine.as_mut();
         let snapshot = store.snapshot();
-        let first = Content::Head(log.once.clone(), sessions.clone(), snapshot.head.clone());
+        let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
         SnapshotParts { first: Some(Part(Some(first))), snapshot }
     }
 
     /// Returns the next part, or `None` at the end.
     ///
     /// # Errors
-    /// Returns an error if the store was replaced by another server's snapshot, because this snapshot cannot be
-    /// completed then.
+    /// Returns an error if the store has been replaced by another server's snapshot, in which case this snapshot cannot
+    /// be completed.
     pub fn next(&mut self, machine: &StoreMachine) -> io::Result<Option<Part>> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));
@@ -104,7 +104,7 @@ impl Log<StoreMachine> {
     /// Whether no command has been executed yet.
     pub fn is_new(&self) -> bool {
         let StoreMachine { store, sessions, .. } = &self.machine;
-        self.once == ExecutedRequests::default()
+        self.executed == ExecutedRequests::default()
             && *sessions == Sessions::default()
             && (store.revision(), store.leases().next()) == (1, None)
     }
@@ -139,14 +139,14 @@ pub fn load(mut from: impl Read) -> io::Result<Log<StoreMachine>> {
         }
     }
     let machine = StoreMachine { store: restoring.finish(), sessions, ..StoreMachine::default() };
-    Ok(Log { machine, once, applied: (0, 0) })
+    Ok(Log { machine, executed: once, applied: (0, 0) })
 }
 
 impl Machine for StoreMachine {
-    type Answer = Answered;
+    type Answer = EntryResult;
 
-    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Answered {
-        self.execute_entry(entry.term, Entry::read(command))
+    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
+        self.execute_entry(entry.term, Entry::decode(command))
     }
 
     fn skip(&mut self, LogEntry { term, bytes, .. }: LogEntry<'_>) {

@@ -13,9 +13,9 @@ use tokio::sync::oneshot;
 /// Invariant: the encoding never changes, because logs contain it. New variants are added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
-    /// A command of a client.
+    /// A client's command.
     Asked(Command),
-    /// A lease has expired. Only valid if the leader of the entry's term proposed it, because a new leader restarts the
+    /// A lease has expired. Valid only if the leader of the entry's term proposed it, because a new leader resets the
     /// time to live of all leases.
     Ended {
         /// The expired lease.
@@ -23,9 +23,9 @@ pub enum Entry {
         /// The term in which its time was measured.
         term: Term,
     },
-    /// An operation of the protocol without revisions.
+    /// An operation of the unversioned protocol.
     Call(KvCall),
-    /// The same, from a client that numbers its operations and may retry them on another server.
+    /// Like `Call`, but from a client that numbers its operations and may retry them on another server.
     Numbered(Op, KvCall),
 }
 
@@ -45,17 +45,17 @@ impl Entry {
     /// # Panics
     /// Panics if the command is invalid. This cannot happen, because servers only propose entries that all members can
     /// decode.
-    pub fn read(command: &[u8]) -> Entry {
+    pub fn decode(command: &[u8]) -> Entry {
         decode(command).expect("all members can decode the proposed entries")
     }
 }
 
 /// The response to an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answered {
+pub enum EntryResult {
     /// The store's response.
     Store(Result<Answer, Refusal>),
-    /// The outcome of an operation of the protocol without revisions.
+    /// The outcome of an operation of the unversioned protocol.
     Call(KvOutcome),
 }
 
@@ -63,14 +63,14 @@ pub enum Answered {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sessions(pub(crate) BTreeMap<u32, (u64, KvOutcome)>);
 
-/// The store, and everything else that its log determines.
+/// The store, and all other state derived from its log.
 #[derive(Debug, Default)]
 pub struct StoreMachine {
     /// The store.
     pub store: Store,
-    /// The sessions of clients that use the protocol without revisions.
+    /// The sessions of clients that use the unversioned protocol.
     pub(crate) sessions: Sessions,
-    /// The watchers that have received all events and wait for the next one.
+    /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
     /// The leases granted since the last check for expired leases.
     pub(crate) granted: Vec<LeaseId>,
@@ -82,16 +82,16 @@ impl StoreMachine {
         *self = restored;
     }
 
-    /// Executes an entry of this term.
-    pub fn execute_entry(&mut self, term: Term, entry: Entry) -> Answered {
+    /// Executes an entry that was proposed in `term`.
+    pub fn execute_entry(&mut self, term: Term, entry: Entry) -> EntryResult {
         match entry {
-            Entry::Asked(command) => Answered::Store(self.execute_command(&command)),
+            Entry::Asked(command) => EntryResult::Store(self.execute_command(&command)),
             Entry::Ended { lease, term: measured } if measured == term => {
-                Answered::Store(self.execute_command(&Command::Revoke(lease)))
+                EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
             }
-            Entry::Ended { .. } => Answered::Store(Err(Refusal::NoLease)),
-            Entry::Call(call) => Answered::Call(self.execute_call(&call)),
-            Entry::Numbered(op, call) => Answered::Call(self.execute_numbered(op, &call)),
+            Entry::Ended { .. } => EntryResult::Store(Err(Refusal::NoLease)),
+            Entry::Call(call) => EntryResult::Call(self.execute_call(&call)),
+            Entry::Numbered(op, call) => EntryResult::Call(self.execute_numbered(op, &call)),
         }
     }
 

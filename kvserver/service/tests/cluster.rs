@@ -1,7 +1,7 @@
 //! A simulated cluster of replicated stores.
 
 use kv_service::{
-    Answered, Leases, Log, LogEntry, Machine, Replica, ReplicaRpc, SERVICE, StoreMachine, StoreRpc, load,
+    EntryResult, Leases, Log, LogEntry, Machine, Replica, ReplicaRpc, SERVICE, StoreMachine, StoreRpc, load,
     save,
 };
 use labrpc::schema::Node;
@@ -16,19 +16,19 @@ use std::rc::Rc;
 const RAFT: &str = "raft";
 const STORE: &str = "store";
 /// The log size in bytes at which a snapshot is taken.
-const LOG_BYTES: u64 = 20_000;
+const SNAPSHOT_THRESHOLD: u64 = 20_000;
 
 /// A store that records every command it executes.
-pub(crate) struct Watched {
+pub(crate) struct RecordingStore {
     pub(crate) machine: StoreMachine,
-    executed: Executed,
+    executed: ExecutionLog,
 }
 
 /// Each command and its response, by log index. All servers must agree.
-pub(crate) type Executed = Rc<RefCell<BTreeMap<Index, (Vec<u8>, Answered)>>>;
+pub(crate) type ExecutionLog = Rc<RefCell<BTreeMap<Index, (Vec<u8>, EntryResult)>>>;
 
-impl Machine for Watched {
-    type Answer = Answered;
+impl Machine for RecordingStore {
+    type Answer = EntryResult;
 
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Self::Answer {
         let answer = self.machine.execute(entry, command);
@@ -42,14 +42,14 @@ impl Machine for Watched {
         answer
     }
 
-    fn restore(log: &mut Log<Watched>, snap: &Snap) {
-        let Log { machine, once, applied } = load(&snap.data[..]).expect("the snapshot is valid");
+    fn restore(log: &mut Log<RecordingStore>, snap: &Snap) {
+        let Log { machine, executed: once, applied } = load(&snap.data[..]).expect("the snapshot is valid");
         log.machine.machine = machine;
-        (log.once, log.applied) = (once, applied);
+        (log.executed, log.applied) = (once, applied);
     }
 }
 
-impl AsMut<StoreMachine> for Watched {
+impl AsMut<StoreMachine> for RecordingStore {
     fn as_mut(&mut self) -> &mut StoreMachine {
         &mut self.machine
     }
@@ -57,17 +57,17 @@ impl AsMut<StoreMachine> for Watched {
 
 /// A running server.
 #[derive(Clone)]
-pub(crate) struct Running {
-    pub(crate) replica: Replica<Watched>,
-    pub(crate) leases: Leases<Watched>,
+pub(crate) struct RunningServer {
+    pub(crate) replica: Replica<RecordingStore>,
+    pub(crate) leases: Leases<RecordingStore>,
 }
 
 #[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) sim: Sim,
     pub(crate) servers: Vec<Server>,
-    pub(crate) executed: Executed,
-    running: Rc<RefCell<BTreeMap<Server, Running>>>,
+    pub(crate) executed: ExecutionLog,
+    running: Rc<RefCell<BTreeMap<Server, RunningServer>>>,
 }
 
 impl Cluster {
@@ -97,11 +97,11 @@ impl Cluster {
             .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, STORE, |_, _| None))))
             .collect();
         let config = Config::new(self.servers.iter().copied(), Durability::Real);
-        let machine = Watched { machine: StoreMachine::default(), executed: self.executed.clone() };
+        let machine = RecordingStore { machine: StoreMachine::default(), executed: self.executed.clone() };
         let start = |deliver| Raft::start(host.clone(), me, raft_ends, config, deliver);
         let replica = self
             .sim
-            .on_at_once(me.into(), || Replica::start(host.clone(), me, ends, machine, start))
+            .on_sync(me.into(), || Replica::start(host.clone(), me, ends, machine, start))
             .expect("the configuration is valid");
         if self.sim.seed().is_multiple_of(3) {
             replica.confirm_by_entries();
@@ -113,12 +113,12 @@ impl Cluster {
         let leases = Leases::start(host.clone(), me, replica.clone(), store_ends);
         let service = ServiceHandler::new(me.into(), last, StoreRpc::serve(leases.clone()));
         self.sim.serve(me.into(), STORE, Rc::new(service));
-        host.spawn(Box::pin(snapshots(host.clone(), replica.clone())));
-        self.running.borrow_mut().insert(me, Running { replica, leases });
+        host.spawn(Box::pin(take_snapshots(host.clone(), replica.clone())));
+        self.running.borrow_mut().insert(me, RunningServer { replica, leases });
     }
 
     /// Returns a server if it is running.
-    pub(crate) fn server(&self, server: Server) -> Option<Running> {
+    pub(crate) fn server(&self, server: Server) -> Option<RunningServer> {
         self.running.borrow().get(&server).filter(|_| self.sim.is_up(server.into())).cloned()
     }
 
@@ -128,15 +128,16 @@ impl Cluster {
     }
 }
 
-/// Regularly takes snapshots, which truncate the log of a server.
-async fn snapshots(host: Rc<dyn Host>, replica: Replica<Watched>) {
+/// Periodically takes snapshots, which truncate the server's log.
+async fn take_snapshots(host: Rc<dyn Host>, replica: Replica<RecordingStore>) {
     loop {
         host.sleep_until(host.now() + std::time::Duration::from_millis(100)).await;
-        if replica.raft().live_bytes() > LOG_BYTES {
+        if replica.raft().live_bytes() > SNAPSHOT_THRESHOLD {
             let (index, data) = replica.with_log(|log| {
-                let (once, applied) = (log.once.clone(), log.applied);
+                let (once, applied) = (log.executed.clone(), log.applied);
                 // `save` needs a `Log<StoreMachine>`, so the inner machine is moved out temporarily.
-                let mut lent = Log { machine: std::mem::take(&mut log.machine.machine), once, applied };
+                let mut lent =
+                    Log { machine: std::mem::take(&mut log.machine.machine), executed: once, applied };
                 let mut data = Vec::new();
                 save(&mut lent, &mut data).expect("writing to memory does not fail");
                 log.machine.machine = lent.machine;

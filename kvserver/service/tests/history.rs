@@ -1,7 +1,8 @@
-//! Clients of a cluster with faults. The log orders all commands, and the clients' results must be consistent with it.
+//! Runs clients against a cluster while injecting faults. The log orders all commands, and the clients' results must be
+//! consistent with it.
 
-use crate::cluster::{Cluster, Running};
-use kv_service::{Answered, Entry, RequestError};
+use crate::cluster::{Cluster, RunningServer};
+use kv_service::{Entry, EntryResult, RequestError};
 use kv_store::*;
 use labrpc::encode;
 use labrpc_sim::{Link, Options, Outcome, Sim};
@@ -11,13 +12,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// An operation of a client and its result.
+/// A client's operation and its result.
 struct ClientOperation {
     from: Duration,
     to: Duration,
     /// The command, which is unique; `None` for a read.
     command: Option<Vec<u8>>,
-    result: Result<Answered, RequestError>,
+    result: Result<EntryResult, RequestError>,
 }
 
 type History = Rc<RefCell<Vec<ClientOperation>>>;
@@ -27,13 +28,13 @@ pub(crate) fn ms(ms: u64) -> Duration {
 }
 
 /// Runs one operation after another on random servers: a conditional write, or a read.
-async fn client(cluster: Cluster, id: u64, history: History) {
+async fn run_client(cluster: Cluster, id: u64, history: History) {
     let mut chance = fastrand::Rng::with_seed(cluster.sim.seed() * 1_000 + id);
     let host = cluster.sim.start(labrpc::schema::Node::Client(id as u32));
     for number in 0..40 {
         host.sleep_until(host.now() + ms(chance.u64(1..120))).await;
         let server = cluster.servers[chance.usize(..cluster.servers.len())];
-        let Some(Running { replica, .. }) = cluster.server(server) else { continue };
+        let Some(RunningServer { replica, .. }) = cluster.server(server) else { continue };
         let from = host.now();
         let end = from + ms(chance.u64(50..3_000));
         let key: Bytes = (&[b'a' + chance.u8(..3)]).into();
@@ -52,11 +53,11 @@ async fn client(cluster: Cluster, id: u64, history: History) {
             (
                 None,
                 caught_up.map(|()| {
-                    replica.with_machine(|machine| Answered::Store(machine.machine.store.read(&read)))
+                    replica.with_machine(|machine| EntryResult::Store(machine.machine.store.read(&read)))
                 }),
             )
         };
-        // A server that has crashed meanwhile returns no result.
+        // A server that has crashed in the meantime returns no result.
         let is_gone = cluster.server(server).is_none();
         let result = if is_gone { Err(RequestError::Unknown) } else { result };
         history.borrow_mut().push(ClientOperation { from, to: host.now(), command, result });
@@ -64,7 +65,7 @@ async fn client(cluster: Cluster, id: u64, history: History) {
 }
 
 /// Crashes, isolates and pauses servers, and degrades the network. All faults end before this function returns.
-pub(crate) async fn faults(cluster: Cluster) {
+pub(crate) async fn inject_faults(cluster: Cluster) {
     let mut chance = fastrand::Rng::with_seed(cluster.sim.seed());
     let servers = cluster.servers.clone();
     for _ in 0..12 {
@@ -110,8 +111,8 @@ fn run(seed: u64) -> (usize, usize) {
     let world = sim.clone();
     let (outcome, _) = sim.run(async move {
         let cluster = Cluster::start(world, 3);
-        let clients = (1..=6).map(|id| client(cluster.clone(), id, result.clone()));
-        futures::future::join(futures::future::join_all(clients), faults(cluster.clone())).await;
+        let clients = (1..=6).map(|id| run_client(cluster.clone(), id, result.clone()));
+        futures::future::join(futures::future::join_all(clients), inject_faults(cluster.clone())).await;
         // By now, all servers should have executed the same entries.
         cluster.sim.sleep(ms(3_000)).await;
         let revisions: Vec<Revision> = cluster
@@ -132,7 +133,7 @@ fn run(seed: u64) -> (usize, usize) {
 }
 
 /// Returns the numbers of answered and unanswered operations.
-fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, Answered)>) -> (usize, usize) {
+fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryResult)>) -> (usize, usize) {
     let mut places = BTreeMap::new();
     for (place, (command, _)) in executed.iter().enumerate() {
         assert_eq!(places.insert(command, place), None, "seed {seed}: a command was executed twice");
@@ -160,9 +161,9 @@ fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, Answere
             _ => {}
         }
     }
-    // An operation must see everything that was confirmed before it started.
+    // An operation must see everything that was acknowledged before it started.
     let revision = |done: &ClientOperation| match &done.result {
-        Ok(Answered::Store(Ok(answer))) => Some(answer.revision),
+        Ok(EntryResult::Store(Ok(answer))) => Some(answer.revision),
         _ => None,
     };
     for later in history {

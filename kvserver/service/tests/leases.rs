@@ -1,19 +1,19 @@
 //! Leases last at least as long as their holder was told, and expire if they are not renewed.
 
 use crate::cluster::Cluster;
-use crate::history::{faults, ms};
+use crate::history::{inject_faults, ms};
 use futures::future::{join, join_all};
-use kv_service::{Answered, Entry};
+use kv_service::{Entry, EntryResult};
 use kv_store::*;
 use labrpc::encode;
 use labrpc_sim::{Options, Outcome, Sim};
 use std::time::Duration;
 
-const SECONDS: i64 = 1;
+const TTL_SECONDS: i64 = 1;
 
 /// Grants a lease, attaches a key to it, and renews it for a while. Returns the time until which it must last, if it
 /// was granted.
-async fn holder(cluster: Cluster, id: i64) -> Duration {
+async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
     let mut chance = fastrand::Rng::with_seed(cluster.sim.seed() * 100 + id as u64);
     let (mut holds, mut is_granted) = (Duration::ZERO, false);
     let key: Bytes = (&format!("{id}")).into();
@@ -25,7 +25,7 @@ async fn holder(cluster: Cluster, id: i64) -> Duration {
         if is_granted {
             let renewed = cluster.sim.on(server.into(), running.leases.renew(vec![id], end)).await;
             match renewed.as_deref() {
-                Ok([SECONDS]) => holds = from + Duration::from_secs(1),
+                Ok([TTL_SECONDS]) => holds = from + Duration::from_secs(1),
                 Ok([0]) => {
                     assert!(cluster.sim.now() >= holds, "lease {id} expired too early");
                     return holds;
@@ -33,12 +33,12 @@ async fn holder(cluster: Cluster, id: i64) -> Duration {
                 _ => {}
             }
         } else {
-            let grant = encode(&Entry::Asked(Command::Grant { lease: id, seconds: SECONDS }));
+            let grant = encode(&Entry::Asked(Command::Grant { lease: id, seconds: TTL_SECONDS }));
             let put =
                 Put { key: key.clone(), value: Some(Bytes::default()), lease: Some(id), previous: false };
             let put = encode(&Entry::Asked(Command::Do(Operation::Put(put))));
             let granted = cluster.sim.on(server.into(), running.replica.execute(&grant, end)).await;
-            is_granted = matches!(granted, Ok(Answered::Store(Ok(_))));
+            is_granted = matches!(granted, Ok(EntryResult::Store(Ok(_))));
             if is_granted {
                 holds = from + Duration::from_secs(1);
                 let _ = cluster.sim.on(server.into(), running.replica.execute(&put, end)).await;
@@ -70,8 +70,8 @@ fn a_lease_lasts_as_long_as_promised_and_then_expires() {
         let world = sim.clone();
         let (outcome, _) = sim.run(async move {
             let cluster = Cluster::start(world, 3);
-            let holders = (1..=5).map(|id| holder(cluster.clone(), id));
-            let (holds, ()) = join(join_all(holders), faults(cluster.clone())).await;
+            let holders = (1..=5).map(|id| hold_lease(cluster.clone(), id));
+            let (holds, ()) = join(join_all(holders), inject_faults(cluster.clone())).await;
             assert!(
                 holds.iter().any(|holds| *holds > ms(3_000)),
                 "seed {seed}: no client could renew a lease"

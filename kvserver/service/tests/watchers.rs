@@ -1,7 +1,7 @@
 //! Watchers that move between servers receive every event once and in order.
 
 use crate::cluster::Cluster;
-use crate::history::{faults, ms};
+use crate::history::{inject_faults, ms};
 use futures::future::{Either, join, join_all, select};
 use kv_service::{Entry, Watcher};
 use kv_store::*;
@@ -69,7 +69,7 @@ fn watchers_receive_every_event_once_and_in_order() {
             let watchers =
                 (0..).zip(&all).map(|(id, keys)| watch(cluster.clone(), keys.clone(), id, last.clone()));
             let writing = async {
-                join(writer(cluster.clone()), faults(cluster.clone())).await;
+                join(writer(cluster.clone()), inject_faults(cluster.clone())).await;
                 cluster.sim.sleep(ms(2_000)).await;
                 let store = cluster.server(cluster.servers[0]).expect("all servers are running");
                 last.set(store.replica.with_machine(|machine| machine.machine.store.revision()));

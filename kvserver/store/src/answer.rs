@@ -41,7 +41,7 @@ pub struct Answer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Done {
     /// The pairs that were read.
-    Read(Found),
+    Read(ReadResult),
     /// A pair was written. Contains the previous pair if it was requested.
     Put(Option<Pair>),
     /// The number of deleted pairs, and the pairs themselves if they were requested.
@@ -54,21 +54,21 @@ pub enum Done {
 
 /// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct ReadResult {
     /// The pairs.
     pub pairs: Vec<Pair>,
-    /// Whether the limit left out some pairs.
+    /// Whether some pairs were omitted because of the limit.
     pub more: bool,
     /// The number of keys in the range, regardless of filters and the limit.
     pub count: u64,
 }
 
-/// A change of a key.
+/// A change to a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// The key was written: the new and the previous pair.
+    /// The key was written. Contains the new and the previous pair.
     Put(Pair, Option<Pair>),
-    /// The key was deleted at this revision: the previous pair.
+    /// The key was deleted. Contains the key, the revision and the previous pair.
     Delete(Bytes, Revision, Option<Pair>),
 }
 
@@ -105,11 +105,11 @@ pub enum Refusal {
     /// A key is empty.
     #[error("the key must not be empty")]
     NoKey,
-    /// A put should preserve the value or the lease of a key that does not exist.
+    /// A put asked to preserve the value or lease of a key that does not exist.
     #[error("the key does not exist, so its value or lease cannot be preserved")]
     NothingToKeep,
     /// A transaction has too many conditions or operations.
-    #[error("the transaction has more than {} conditions or operations; split it", crate::MOST_OPERATIONS)]
+    #[error("the transaction has more than {} conditions or operations; split it", crate::MAX_OPERATIONS)]
     TooManyOperations,
     /// A transaction would change a key twice.
     #[error("the transaction changes a key twice; remove one of the changes")]
@@ -123,7 +123,7 @@ pub enum Refusal {
     /// The lease does not exist or has expired.
     #[error("the lease does not exist or has expired; grant a new one")]
     NoLease,
-    /// A lease with this ID exists.
+    /// A lease with this ID already exists.
     #[error("a lease with this ID already exists; omit the ID to have one generated")]
     LeaseExists,
 }

@@ -50,7 +50,7 @@ impl From<Vec<u8>> for Bytes {
 }
 
 impl fmt::Debug for Bytes {
-    /// Prints ASCII text as it is and escapes all other bytes.
+    /// Prints ASCII text as is and escapes all other bytes.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "\"{}\"", self.escape_ascii())
     }
@@ -64,8 +64,8 @@ impl Serialize for Bytes {
 
 impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
-        struct Read;
-        impl<'de> Visitor<'de> for Read {
+        struct BytesVisitor;
+        impl<'de> Visitor<'de> for BytesVisitor {
             type Value = Bytes;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -88,6 +88,6 @@ impl<'de> Deserialize<'de> for Bytes {
                 Ok(bytes.into())
             }
         }
-        from.deserialize_bytes(Read)
+        from.deserialize_bytes(BytesVisitor)
     }
 }

@@ -8,35 +8,35 @@ use std::collections::BTreeMap;
 /// The maximum size of the values in one batch of events. The last revision of a batch may exceed it.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
-/// How many compacted changes each command removes from memory, in addition to two per change that it made. Small steps
-/// keep a large compaction from blocking other commands.
+/// How many compacted changes each command removes from memory, in addition to two for each change that it makes. Small
+/// steps keep a large compaction from blocking other commands.
 const CLEANUP_BATCH: usize = 64;
 
 impl Store {
     /// Compacts the history before this revision.
     pub(crate) fn compact(&mut self, revision: Revision) {
-        let revision = self.unknown(revision).unwrap_or(revision);
+        let revision = self.gap_end(revision).unwrap_or(revision);
         self.compacted = revision;
         self.gaps.retain(|(_, first)| *first > revision);
         let changes = &mut self.changes;
-        while let Some(change) = changes.all.get(changes.gone).filter(|one| one.revision < revision) {
+        while let Some(change) = changes.all.get(changes.compacted).filter(|one| one.revision < revision) {
             changes.bytes -= u64::from(change.size);
-            changes.gone += 1;
+            changes.compacted += 1;
         }
     }
 
-    /// Starts a new cluster with this store, restored from a backup. Revisions continue at `revision`, or after the
-    /// store's last one if that is higher. The backup's history stays readable. Clients that watched the old cluster
-    /// beyond the backup's last revision must read everything again.
+    /// Starts a new cluster with this store, restored from a backup. Revisions resume at `revision`, or after the
+    /// store's last revision if that is higher. The backup's history stays readable. Clients that watched the old
+    /// cluster beyond the backup's last revision must read everything again.
     pub fn start_from_backup(&mut self, revision: Revision) {
         let last = self.revision;
         self.revision = revision.max(last + 1);
         self.gaps.push((last, self.revision));
     }
 
-    /// Starts a new cluster with this store, which may lack confirmed writes of the old cluster. Revisions continue at
-    /// `revision`, or after the store's last one if that is higher. Clients that watched the old cluster must read
-    /// everything again.
+    /// Starts a new cluster with this store, which may lack acknowledged writes from the old cluster. Revisions resume
+    /// at `revision`, or after the store's last revision if that is higher. Clients that watched the old cluster must
+    /// read everything again.
     pub fn start_without_history(&mut self, revision: Revision) {
         self.revision = revision.max(self.revision + 1);
         self.compact(self.revision);
@@ -57,11 +57,11 @@ impl Store {
         store
     }
 
-    /// Creates a store with these pairs, which must be sorted by key. All pairs have the same revision, and watches
-    /// start after it.
+    /// Compacts the oldest revisions until the history fits its size limit. The latest revision is always kept.
     pub(crate) fn limit_history(&mut self) {
         while self.changes.bytes > self.history {
-            let Some(oldest) = self.changes.all.get(self.changes.gone).map(|change| change.revision) else {
+            let Some(oldest) = self.changes.all.get(self.changes.compacted).map(|change| change.revision)
+            else {
                 return;
             };
             if oldest >= self.revision {
@@ -71,20 +71,20 @@ impl Store {
         }
     }
 
-    /// Frees memory of compacted revisions, at most `most` changes. Every command frees some; idle servers may call
-    /// this to free more. Returns false if nothing is left to free.
+    /// Frees the memory of up to `most` compacted changes. Every command frees some; idle servers can call this to free
+    /// more. Returns false if nothing is left to free.
     pub fn free_memory(&mut self, most: usize) -> bool {
         self.readers.retain(|reader| reader.strong_count() > 0);
         let read = self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
         let floor = read.unwrap_or(self.compacted).min(self.compacted);
         for _ in 0..most {
             let changes = &mut self.changes;
-            let front = changes.all.front().filter(|one| changes.gone > 0 && one.revision < floor);
+            let front = changes.all.front().filter(|one| changes.compacted > 0 && one.revision < floor);
             let Some(Change { key, .. }) = front.cloned() else { return false };
             changes.all.pop_front();
-            changes.gone -= 1;
+            changes.compacted -= 1;
             let Some(versions) = self.keys.get_mut(&key) else { continue };
-            if !versions.forget(floor, |version| self.bytes -= version.bytes(&key)) {
+            if !versions.remove_obsolete(floor, |version| self.bytes -= version.bytes(&key)) {
                 self.keys.remove(&key);
             }
         }
@@ -97,13 +97,13 @@ impl Store {
         self.free_memory(CLEANUP_BATCH + 2 * changes as usize);
     }
 
-    /// Returns the keys changed at this revision if it is the revision of the last write.
+    /// Returns the keys changed at `revision`, provided that it is the revision of the last write.
     pub fn changed_at(&self, revision: Revision) -> impl Iterator<Item = &Bytes> + '_ {
         let last = self.changes.all.iter().rev();
         last.take_while(move |change| change.revision == revision).map(|change| &change.key)
     }
 
-    /// Returns the events of these keys from a revision on, and the revision at which to continue. Scans about `most`
+    /// Returns the events for these keys starting at a revision, and the revision to resume from. Scans about `most`
     /// changes, fewer if their values are large, and never splits a revision.
     ///
     /// # Errors
@@ -117,11 +117,11 @@ impl Store {
         if from < self.compacted {
             return Err(Refusal::Compacted(self.compacted));
         }
-        // A client that continues at the first revision after a gap has seen everything before the gap.
-        if let Some(first) = self.unknown(from - 1).filter(|first| from < *first) {
+        // A client that resumes at the first revision after a gap has seen everything before the gap.
+        if let Some(first) = self.gap_end(from - 1).filter(|first| from < *first) {
             return Err(Refusal::Compacted(first));
         }
-        let (first, mut events) = (self.changes.from(from), Vec::new());
+        let (first, mut events) = (self.changes.position_of(from), Vec::new());
         let (mut seen, mut bytes, mut last) = (0, 0, None);
         for change in self.changes.all.range(first..) {
             if (seen >= most || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision) {

@@ -1,7 +1,7 @@
-//! Executes the commands of the log.
+//! Executes the commands in the log.
 //!
-//! Commands are validated completely before anything is written: first the operations to execute are selected, then all
-//! of them are checked.
+//! Commands are fully validated before anything is written: first the operations to execute are selected, then all of
+//! them are checked.
 
 use crate::store::Lease;
 use crate::versions::{Version, Versions};
@@ -19,23 +19,23 @@ enum Planned<'a> {
 
 impl Planned<'_> {
     /// Calls `look` for each operation to execute, in order.
-    fn each(&self, look: &mut impl FnMut(&Self) -> Result<(), Refusal>) -> Result<(), Refusal> {
+    fn try_for_each(&self, look: &mut impl FnMut(&Self) -> Result<(), Refusal>) -> Result<(), Refusal> {
         match self {
-            Planned::Txn(_, branch) => branch.iter().try_for_each(|one| one.each(look)),
+            Planned::Txn(_, branch) => branch.iter().try_for_each(|one| one.try_for_each(look)),
             one => look(one),
         }
     }
 }
 
 /// The revision being written, and the number of changes in it.
-struct Writing {
+struct PendingRevision {
     revision: Revision,
     changes: u32,
 }
 
-impl Writing {
+impl PendingRevision {
     /// Returns the current revision of the store.
-    fn now(&self) -> Revision {
+    fn current_revision(&self) -> Revision {
         if self.changes > 0 { self.revision } else { self.revision - 1 }
     }
 }
@@ -46,15 +46,16 @@ impl Store {
     /// # Errors
     /// Returns an error, and changes nothing, if the command is invalid.
     pub fn execute(&mut self, command: &Command) -> Result<Answer, Refusal> {
-        let mut writing = Writing { revision: self.revision + 1, changes: 0 };
+        let mut writing = PendingRevision { revision: self.revision + 1, changes: 0 };
         let done = match command {
             Command::Do(operation) => {
                 operation.check()?;
                 let planned = self.plan(operation);
                 // If a write and a read are both invalid, etcd reports the write.
-                planned
-                    .each(&mut |one| if let Planned::Put(put) = one { self.can_put(put) } else { Ok(()) })?;
-                planned.each(&mut |one| match one {
+                planned.try_for_each(&mut |one| {
+                    if let Planned::Put(put) = one { self.check_put(put) } else { Ok(()) }
+                })?;
+                planned.try_for_each(&mut |one| match one {
                     Planned::Read(read) => self.check_revision(read),
                     _ => Ok(()),
                 })?;
@@ -87,7 +88,7 @@ impl Store {
                 Done::Settled
             }
         };
-        self.revision = writing.now();
+        self.revision = writing.current_revision();
         self.finish_command(writing.changes);
         Ok(Answer { revision: self.revision, done })
     }
@@ -101,7 +102,7 @@ impl Store {
     /// Panics if the operation [can write](Operation::only_reads).
     pub fn execute_read_only(&self, operation: &Operation) -> Result<Answer, Refusal> {
         let planned = self.plan(operation);
-        planned.each(&mut |one| match one {
+        planned.try_for_each(&mut |one| match one {
             Planned::Read(read) => self.check_revision(read),
             _ => Ok(()),
         })?;
@@ -110,7 +111,7 @@ impl Store {
 
     fn evaluate(&self, planned: &Planned<'_>) -> Answer {
         let done = match planned {
-            Planned::Read(read) => Done::Read(self.found(read)),
+            Planned::Read(read) => Done::Read(self.execute_read(read)),
             Planned::Txn(holds, branch) => {
                 Done::Txn(*holds, branch.iter().map(|one| self.evaluate(one)).collect())
             }
@@ -135,7 +136,7 @@ impl Store {
         }
     }
 
-    fn can_put(&self, put: &Put) -> Result<(), Refusal> {
+    fn check_put(&self, put: &Put) -> Result<(), Refusal> {
         if (put.value.is_none() || put.lease.is_none()) && self.current(&put.key).is_none() {
             return Err(Refusal::NothingToKeep);
         }
@@ -143,9 +144,9 @@ impl Store {
         if is_known { Ok(()) } else { Err(Refusal::NoLease) }
     }
 
-    fn perform(&mut self, planned: &Planned<'_>, writing: &mut Writing) -> Answer {
+    fn perform(&mut self, planned: &Planned<'_>, writing: &mut PendingRevision) -> Answer {
         let done = match planned {
-            Planned::Read(read) => Done::Read(self.found(read)),
+            Planned::Read(read) => Done::Read(self.execute_read(read)),
             Planned::Put(put) => {
                 let previous = self.put(put, writing);
                 Done::Put(previous.filter(|_| put.previous))
@@ -163,7 +164,7 @@ impl Store {
                 Done::Txn(*holds, branch.iter().map(|one| self.perform(one, writing)).collect())
             }
         };
-        Answer { revision: writing.now(), done }
+        Answer { revision: writing.current_revision(), done }
     }
 
     /// Returns the current version of a key, if the key exists.
@@ -172,7 +173,7 @@ impl Store {
     }
 
     /// Writes a key and returns the previous pair.
-    fn put(&mut self, put: &Put, writing: &mut Writing) -> Option<Pair> {
+    fn put(&mut self, put: &Put, writing: &mut PendingRevision) -> Option<Pair> {
         let old = self.current(&put.key).cloned();
         let before = |of: fn(&Version) -> i64| old.as_ref().map_or(0, of);
         let lease = put.lease.unwrap_or(before(|old| old.lease));
@@ -191,12 +192,12 @@ impl Store {
                 lease.keys.insert(put.key.clone());
             }
         }
-        self.change(&put.key, new, writing);
+        self.record_change(&put.key, new, writing);
         old.and_then(|old| old.pair(&put.key))
     }
 
     /// Deletes a key and returns the previous pair, or `None` if the key did not exist.
-    fn delete_key(&mut self, key: &Bytes, writing: &mut Writing) -> Option<Pair> {
+    fn delete_key(&mut self, key: &Bytes, writing: &mut PendingRevision) -> Option<Pair> {
         let old = self.current(key)?.clone();
         self.detach(key, old.lease);
         let gone = Version {
@@ -207,7 +208,7 @@ impl Store {
             version: 0,
             lease: 0,
         };
-        self.change(key, gone, writing);
+        self.record_change(key, gone, writing);
         old.pair(key)
     }
 
@@ -217,7 +218,7 @@ impl Store {
         }
     }
 
-    fn change(&mut self, key: &Bytes, new: Version, writing: &mut Writing) {
+    fn record_change(&mut self, key: &Bytes, new: Version, writing: &mut PendingRevision) {
         writing.changes += 1;
         let before = self.keys.get(key).is_some_and(|versions| versions.last().value.is_some());
         self.count = self.count + u64::from(new.value.is_some()) - u64::from(before);

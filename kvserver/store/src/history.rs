@@ -4,12 +4,12 @@ use crate::{Bytes, Revision};
 use std::collections::VecDeque;
 
 /// The default size limit of the history in bytes. It keeps memory bounded if no client compacts: above the limit, the
-/// oldest revisions are compacted. Each change counts with its key, its value and 64 additional bytes.
+/// oldest revisions are compacted. Each change counts as the size of its key and value plus 64 bytes.
 pub const DEFAULT_HISTORY_BYTES: u64 = 128 << 20;
-/// The bytes that a change counts in addition to its key and value.
+/// The bytes charged for each change in addition to its key and value.
 const CHANGE_OVERHEAD: usize = 64;
 
-/// A change of a key.
+/// A change to a key.
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
     pub(crate) revision: Revision,
@@ -19,14 +19,14 @@ pub(crate) struct Change {
 
 /// All changes, in order.
 ///
-/// Invariant: which revisions are compacted depends only on the commands. Memory may contain more, because it is freed
-/// in small steps.
+/// Invariant: which revisions are compacted depends only on the commands. Compacted changes may linger in memory,
+/// because it is freed in small steps.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) all: VecDeque<Change>,
     /// The number of changes at the front that are compacted but not yet removed.
-    pub(crate) gone: usize,
-    /// The total size of the other changes.
+    pub(crate) compacted: usize,
+    /// The total size of the changes that are not compacted.
     pub(crate) bytes: u64,
 }
 
@@ -38,7 +38,7 @@ impl Changes {
     }
 
     /// Returns the position of the first change at or after this revision.
-    pub(crate) fn from(&self, revision: Revision) -> usize {
+    pub(crate) fn position_of(&self, revision: Revision) -> usize {
         self.all.partition_point(|change| change.revision < revision)
     }
 }

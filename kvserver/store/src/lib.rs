@@ -30,7 +30,7 @@ mod validate;
 mod versions;
 mod waiting;
 
-pub use answer::{Answer, Done, Event, Found, Pair, Refusal};
+pub use answer::{Answer, Done, Event, Pair, ReadResult, Refusal};
 pub use bytes::Bytes;
 pub use history::DEFAULT_HISTORY_BYTES;
 pub use request::{
@@ -38,5 +38,5 @@ pub use request::{
 };
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;
-pub use validate::MOST_OPERATIONS;
+pub use validate::MAX_OPERATIONS;
 pub use waiting::Waiters;

@@ -2,7 +2,8 @@
 
 use crate::versions::Versions;
 use crate::{
-    Answer, Bytes, Compare, Done, Field, Found, Keys, Operand, Pair, Read, Refusal, Relation, Revision, Store,
+    Answer, Bytes, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult, Refusal, Relation, Revision,
+    Store,
 };
 use std::ops::Bound;
 
@@ -16,10 +17,10 @@ impl Store {
             return Err(Refusal::NoKey);
         }
         self.check_revision(read)?;
-        Ok(Answer { revision: self.revision, done: Done::Read(self.found(read)) })
+        Ok(Answer { revision: self.revision, done: Done::Read(self.execute_read(read)) })
     }
 
-    /// Returns the first pairs of these keys, at most `most`, as of this revision.
+    /// Returns up to `most` pairs from the start of this key range, as of `revision`.
     ///
     /// # Errors
     /// Returns an error if the revision is not available.
@@ -29,7 +30,7 @@ impl Store {
         Ok(pairs.take(most).collect())
     }
 
-    /// Returns the current pairs of these keys, in key order.
+    /// Returns the current pairs in this key range, in key order.
     pub fn scan(&self, keys: &Keys) -> impl Iterator<Item = Pair> + use<'_> {
         self.in_range(keys).filter_map(|(key, versions)| versions.last().pair(key))
     }
@@ -38,14 +39,14 @@ impl Store {
         match read.revision {
             Some(revision) if revision > self.revision => Err(Refusal::Future(self.revision)),
             Some(revision) if revision < self.compacted => Err(Refusal::Compacted(self.compacted)),
-            Some(revision) => self.unknown(revision).map_or(Ok(()), |first| Err(Refusal::Compacted(first))),
+            Some(revision) => self.gap_end(revision).map_or(Ok(()), |first| Err(Refusal::Compacted(first))),
             None => Ok(()),
         }
     }
 
     /// If this revision falls into a gap, so that only an earlier cluster could have used it, returns the first
     /// revision after the gap.
-    pub(crate) fn unknown(&self, revision: Revision) -> Option<Revision> {
+    pub(crate) fn gap_end(&self, revision: Revision) -> Option<Revision> {
         let gap = self.gaps.iter().find(|(last, first)| (last + 1..*first).contains(&revision));
         gap.map(|(_, first)| *first)
     }
@@ -65,12 +66,12 @@ impl Store {
     }
 
     /// Executes a read. During a command, this includes the command's own writes.
-    pub(crate) fn found(&self, read: &Read) -> Found {
+    pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
         let at = read.revision.unwrap_or(Revision::MAX);
         let limit = read.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
         let bounds = [read.modified, read.created];
         let takes_all = read.order.is_none() && bounds == [(None, None); 2];
-        let (mut found, mut fitting) = (Found::default(), 0);
+        let (mut found, mut fitting) = (ReadResult::default(), 0);
         for (key, versions) in self.in_range(&read.keys) {
             let Some(version) = versions.at(at).filter(|version| version.value.is_some()) else { continue };
             found.count += 1;
@@ -110,15 +111,15 @@ impl Store {
 
     /// Whether a condition holds.
     pub(crate) fn holds(&self, compare: &Compare) -> bool {
-        let pairs = self.found(&Read::of(compare.keys.clone())).pairs;
+        let pairs = self.execute_read(&Read::of(compare.keys.clone())).pairs;
         if pairs.is_empty() {
-            return !matches!(compare.to, Operand::Value(_)) && relates(compare, &Pair::default());
+            return !matches!(compare.to, Operand::Value(_)) && satisfies(compare, &Pair::default());
         }
-        pairs.iter().all(|pair| relates(compare, pair))
+        pairs.iter().all(|pair| satisfies(compare, pair))
     }
 }
 
-fn relates(compare: &Compare, pair: &Pair) -> bool {
+fn satisfies(compare: &Compare, pair: &Pair) -> bool {
     let order = match &compare.to {
         Operand::Version(version) => pair.version.cmp(version),
         Operand::Created(revision) => pair.created.cmp(revision),

@@ -5,8 +5,8 @@
 use crate::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The revision of the store, which increases with every write. An empty store has revision 1. Signed, because clients
-/// may send any number for comparison.
+/// The revision of the store, which increases with every write. An empty store has revision 1. It is signed because
+/// clients can send any number in a comparison.
 pub type Revision = i64;
 
 /// The ID of a lease; 0 means no lease.
@@ -25,7 +25,7 @@ pub enum Keys {
 
 impl Keys {
     /// Returns the range of all keys with this prefix.
-    pub fn beginning_with(prefix: &[u8]) -> Keys {
+    pub fn with_prefix(prefix: &[u8]) -> Keys {
         let last = prefix.iter().rposition(|byte| *byte != u8::MAX);
         let Some(last) = last else { return Keys::From(prefix.into()) };
         let mut end = prefix[..=last].to_vec();
@@ -75,11 +75,11 @@ pub struct Read {
     pub revision: Option<Revision>,
     /// The maximum number of pairs; `None` for all.
     pub limit: Option<u64>,
-    /// The field to sort by, and whether in descending order; `None` sorts by key.
+    /// The field to sort by, and whether to sort in descending order; `None` sorts by key.
     pub order: Option<(Field, bool)>,
-    /// The lowest and the highest revision of the last change; other pairs are left out.
+    /// The minimum and maximum modification revision; pairs outside this range are omitted.
     pub modified: (Option<Revision>, Option<Revision>),
-    /// The lowest and the highest revision of the creation; other pairs are left out.
+    /// The minimum and maximum creation revision; pairs outside this range are omitted.
     pub created: (Option<Revision>, Option<Revision>),
     /// Omits the values.
     pub without_values: bool,
@@ -231,7 +231,7 @@ pub enum Command {
     },
     /// Revokes a lease and deletes its keys.
     Revoke(LeaseId),
-    /// Grants a lease with a negative ID. A separate command, because [`Command::Grant`] refuses negative IDs in
+    /// Grants a lease with a negative ID. This is a separate command because [`Command::Grant`] refuses negative IDs in
     /// earlier versions, whose logs may contain such commands.
     GrantNegative {
         /// Its ID.
@@ -244,7 +244,7 @@ pub enum Command {
 impl Command {
     /// The number of command kinds in this version.
     pub const KINDS: u32 = 5;
-    /// The number of command kinds in the first version with this store.
+    /// The number of command kinds in the first version that included this store.
     pub const KINDS_IN_FIRST_VERSION: u32 = 4;
 
     /// Returns the command that grants a lease with this ID.

@@ -18,7 +18,7 @@ pub struct Head {
     pub revision: Revision,
     /// The oldest revision that can be read.
     pub compacted: Revision,
-    /// The gaps: revisions between the two of each pair belonged to earlier clusters.
+    /// The gaps in the history. The revisions between the two values of each pair belonged to earlier clusters.
     pub gaps: Vec<(Revision, Revision)>,
     /// The leases, with their time to live in seconds.
     pub leases: Vec<(LeaseId, i64)>,
@@ -31,8 +31,8 @@ pub struct KeyHistory {
     versions: Vec<Version>,
 }
 
-/// The maximum number of keys scanned per call, so that other work gets its turn. Deleted keys may not be in the
-/// snapshot, but are scanned as well.
+/// The maximum number of keys scanned per call, so that other work can run. Deleted keys count too, even if they are
+/// not part of the snapshot.
 const MAX_SCANNED_KEYS: usize = 5_000;
 
 /// A snapshot that is being read. While it exists, the store retains the versions that it needs.
@@ -71,7 +71,8 @@ impl Store {
 }
 
 impl Snapshot {
-    /// Returns the next keys, about `most` bytes. The boundaries between parts depend only on the commands, too.
+    /// Returns the next keys, about `most` bytes in total. The boundaries between parts also depend only on the
+    /// commands.
     pub fn next(&mut self, store: &Store, most: usize) -> Next {
         if !store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor)) {
             return Next::Replaced;
@@ -87,7 +88,7 @@ impl Snapshot {
             }
             self.after = Bound::Excluded(key.clone());
             let versions: Vec<Version> =
-                versions.seen(self.head.compacted, self.head.revision).cloned().collect();
+                versions.visible(self.head.compacted, self.head.revision).cloned().collect();
             if !versions.is_empty() {
                 let values = versions.iter().map(|one| one.value.as_deref().map_or(0, <[u8]>::len));
                 *bytes += key.len() + values.sum::<usize>() + versions.len() * size_of::<Version>();
@@ -124,7 +125,7 @@ impl StoreBuilder {
             self.changes.extend(watched.map(|one| {
                 (one.modified, one.order, key.clone(), one.value.as_deref().map_or(0, <[u8]>::len))
             }));
-            let Some(versions) = Versions::of(versions) else { continue };
+            let Some(versions) = Versions::from_vec(versions) else { continue };
             self.store.count += u64::from(versions.last().value.is_some());
             self.store.bytes += versions.all().map(|version| version.bytes(&key)).sum::<u64>();
             if let Some(lease) = self.store.leases.get_mut(&versions.last().lease) {

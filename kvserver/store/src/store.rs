@@ -14,8 +14,9 @@ pub struct Store {
     pub(crate) revision: Revision,
     /// The oldest revision that can be read.
     pub(crate) compacted: Revision,
-    /// The gaps in the history, one for each time the store was restored from a backup: the last revision before, and
-    /// the first one after. Earlier clusters may have used the revisions in between, which this store does not have.
+    /// The gaps in the history, one for each time the store was restored from a backup, as the last revision before the
+    /// gap and the first one after it. Earlier clusters may have used the revisions in between, which this store does
+    /// not have.
     pub(crate) gaps: Vec<(Revision, Revision)>,
     pub(crate) keys: BTreeMap<Bytes, Versions>,
     /// The number of existing keys. The map also contains deleted keys whose history is still visible.
@@ -81,7 +82,7 @@ impl Store {
         size_of::<Store>() as u64 + self.bytes
     }
 
-    /// Returns the current pairs from this key on, in key order.
+    /// Returns the current pairs in key order, starting at `from`.
     pub fn pairs(&self, from: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Bytes)> + '_ {
         let all = self.keys.range::<[u8], _>((from, Bound::Unbounded));
         all.filter_map(|(key, versions)| Some((key, versions.last().value.as_ref()?)))
@@ -98,7 +99,7 @@ impl Store {
     }
 
     /// Returns a lease's time to live in seconds, or `None` if the lease does not exist.
-    pub fn lasts(&self, lease: LeaseId) -> Option<i64> {
+    pub fn lease_ttl(&self, lease: LeaseId) -> Option<i64> {
         self.leases.get(&lease).map(|lease| lease.seconds)
     }
 

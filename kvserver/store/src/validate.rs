@@ -3,9 +3,9 @@
 use crate::{Bytes, Keys, Operation, Refusal, Txn};
 use std::collections::BTreeSet;
 
-/// The maximum number of conditions, and of operations in each branch, in a transaction. A nested transaction may use
-/// only what its parent leaves of the limit.
-pub const MOST_OPERATIONS: usize = 128;
+/// The maximum number of conditions in a transaction, and of operations in each of its branches. A nested transaction
+/// can use only what its parent leaves unused.
+pub const MAX_OPERATIONS: usize = 128;
 
 impl Operation {
     /// Validates everything that does not depend on the store's content, in both branches of a transaction.
@@ -13,7 +13,7 @@ impl Operation {
     /// # Errors
     /// Returns an error if the operation is invalid.
     pub fn check(&self) -> Result<(), Refusal> {
-        check(self, MOST_OPERATIONS)?;
+        check(self, MAX_OPERATIONS)?;
         // A single put or delete cannot change a key twice.
         if let Operation::Txn(_) = self { changes(std::slice::from_ref(self)).map(drop) } else { Ok(()) }
     }
@@ -21,19 +21,19 @@ impl Operation {
 
 fn check(operation: &Operation, most: usize) -> Result<(), Refusal> {
     match operation {
-        Operation::Read(read) => has_key(read.keys.first()),
-        Operation::Put(put) => has_key(&put.key),
-        Operation::Delete(delete) => has_key(delete.keys.first()),
+        Operation::Read(read) => check_key(read.keys.first()),
+        Operation::Put(put) => check_key(&put.key),
+        Operation::Delete(delete) => check_key(delete.keys.first()),
         Operation::Txn(Txn { compare, success, failure }) => {
             let count = compare.len().max(success.len()).max(failure.len());
             let left = most.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
-            compare.iter().try_for_each(|one| has_key(one.keys.first()))?;
+            compare.iter().try_for_each(|one| check_key(one.keys.first()))?;
             success.iter().chain(failure).try_for_each(|one| check(one, left))
         }
     }
 }
 
-fn has_key(key: &Bytes) -> Result<(), Refusal> {
+fn check_key(key: &Bytes) -> Result<(), Refusal> {
     if key.is_empty() { Err(Refusal::NoKey) } else { Ok(()) }
 }
 

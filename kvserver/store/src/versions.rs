@@ -9,7 +9,7 @@ pub(crate) struct Version {
     pub(crate) modified: Revision,
     /// The position of the change within its revision.
     pub(crate) order: u32,
-    /// `None` if the key was deleted; the fields below are 0 then.
+    /// `None` if the key was deleted, in which case the fields below are 0.
     pub(crate) value: Option<Bytes>,
     pub(crate) created: Revision,
     pub(crate) version: i64,
@@ -47,7 +47,7 @@ impl Versions {
     }
 
     /// Creates the list from versions in order; `None` if there are none.
-    pub(crate) fn of(mut all: Vec<Version>) -> Option<Versions> {
+    pub(crate) fn from_vec(mut all: Vec<Version>) -> Option<Versions> {
         let last = all.pop()?;
         all.shrink_to_fit();
         Some(Versions { older: all, last })
@@ -62,7 +62,7 @@ impl Versions {
     }
 
     /// Returns the number of versions up to this revision, inclusive.
-    fn up_to(&self, revision: Revision) -> usize {
+    fn count_up_to(&self, revision: Revision) -> usize {
         if self.last.modified <= revision {
             return self.older.len() + 1;
         }
@@ -75,19 +75,23 @@ impl Versions {
 
     /// Returns the version of the key at this revision.
     pub(crate) fn at(&self, revision: Revision) -> Option<&Version> {
-        self.up_to(revision).checked_sub(1).map(|place| self.get(place))
+        self.count_up_to(revision).checked_sub(1).map(|place| self.get(place))
     }
 
     /// Returns the versions up to `until` that are visible at or after revision `floor`: the state of the key at
     /// `floor`, and every later change.
-    pub(crate) fn seen(&self, floor: Revision, until: Revision) -> impl Iterator<Item = &Version> + use<'_> {
-        (self.unseen(floor)..self.up_to(until)).map(|place| self.get(place))
+    pub(crate) fn visible(
+        &self,
+        floor: Revision,
+        until: Revision,
+    ) -> impl Iterator<Item = &Version> + use<'_> {
+        (self.count_obsolete(floor)..self.count_up_to(until)).map(|place| self.get(place))
     }
 
     /// Returns the number of versions that are not visible at or after `floor`. A deletion at `floor` itself can still
     /// be watched, but without the deleted value.
-    fn unseen(&self, floor: Revision) -> usize {
-        let known = self.up_to(floor);
+    fn count_obsolete(&self, floor: Revision) -> usize {
+        let known = self.count_up_to(floor);
         let is_gone = |last: &Version| last.value.is_none() && last.modified < floor;
         match known.checked_sub(1) {
             Some(last) if !is_gone(self.get(last)) => last,
@@ -97,8 +101,8 @@ impl Versions {
 
     /// Removes the versions that are not visible at or after `floor` and calls `gone_is` for each of them. Returns
     /// false if no version is left.
-    pub(crate) fn forget(&mut self, floor: Revision, mut gone_is: impl FnMut(&Version)) -> bool {
-        let gone = self.unseen(floor);
+    pub(crate) fn remove_obsolete(&mut self, floor: Revision, mut gone_is: impl FnMut(&Version)) -> bool {
+        let gone = self.count_obsolete(floor);
         if gone > self.older.len() {
             self.all().for_each(gone_is);
             return false;

@@ -1,25 +1,26 @@
-//! Waiters for changes of keys.
+//! Tracks waiters for changes to keys.
 
 use crate::{Bytes, Keys};
 use std::collections::BTreeMap;
 
-/// The smallest number of waiters at which abandoned ones are removed.
+/// The lowest value of the threshold for removing abandoned waiters.
 const MIN_CLEANUP: usize = 64;
 
 /// The waiters, each for a key or a range. A waiter is removed when it is notified.
 #[derive(Debug)]
 pub struct Waiters<T> {
-    /// Separate from ranges: most waiters watch a single key, and a write should not have to check all of them.
-    one: BTreeMap<Bytes, Vec<T>>,
+    /// Waiters for a single key. They are kept separate from ranges, because most waiters watch a single key and a
+    /// write should not have to check all of them.
+    by_key: BTreeMap<Bytes, Vec<T>>,
     ranges: Vec<(Keys, T)>,
     count: usize,
-    /// The number of waiters at which abandoned ones are removed.
+    /// Abandoned waiters are removed when the number of waiters reaches this threshold.
     cleanup_at: usize,
 }
 
 impl<T> Default for Waiters<T> {
     fn default() -> Self {
-        Waiters { one: BTreeMap::new(), ranges: Vec::new(), count: 0, cleanup_at: MIN_CLEANUP }
+        Waiters { by_key: BTreeMap::new(), ranges: Vec::new(), count: 0, cleanup_at: MIN_CLEANUP }
     }
 }
 
@@ -34,20 +35,20 @@ impl<T> Waiters<T> {
         self.count == 0
     }
 
-    /// Adds a waiter for changes of these keys. `is_gone` returns whether a waiter has been abandoned.
+    /// Adds a waiter for changes to these keys. `is_gone` returns whether a waiter has been abandoned.
     pub fn wait(&mut self, keys: &Keys, waiter: T, is_gone: impl Fn(&T) -> bool) {
         if self.count >= self.cleanup_at {
             self.ranges.retain(|(_, waiter)| !is_gone(waiter));
-            self.one.retain(|_, all| {
+            self.by_key.retain(|_, all| {
                 all.retain(|waiter| !is_gone(waiter));
                 !all.is_empty()
             });
-            self.count = self.ranges.len() + self.one.values().map(Vec::len).sum::<usize>();
+            self.count = self.ranges.len() + self.by_key.values().map(Vec::len).sum::<usize>();
             self.cleanup_at = MIN_CLEANUP.max(2 * self.count);
         }
         self.count += 1;
         match keys {
-            Keys::One(key) => self.one.entry(key.clone()).or_default().push(waiter),
+            Keys::One(key) => self.by_key.entry(key.clone()).or_default().push(waiter),
             keys => self.ranges.push((keys.clone(), waiter)),
         }
     }
@@ -55,7 +56,7 @@ impl<T> Waiters<T> {
     /// Removes the waiters for this key and passes each to `notify`.
     pub fn take(&mut self, key: &Bytes, mut notify: impl FnMut(T)) {
         let ranges = self.ranges.extract_if(.., |(keys, _)| keys.contains(key)).map(|(_, waiter)| waiter);
-        for waiter in self.one.remove(key).into_iter().flatten().chain(ranges) {
+        for waiter in self.by_key.remove(key).into_iter().flatten().chain(ranges) {
             self.count -= 1;
             notify(waiter);
         }

@@ -46,10 +46,10 @@ impl Model {
             Draft { before: state.clone(), state, changed: Vec::new(), revision: self.last() + 1 };
         let done = match command {
             Command::Do(operation) => {
-                self.form(operation, 128)?;
+                self.validate(operation, 128)?;
                 touched(std::slice::from_ref(operation))?;
-                self.can(operation, &draft, true)?;
-                self.can(operation, &draft, false)?;
+                self.check_preconditions(operation, &draft, true)?;
+                self.check_preconditions(operation, &draft, false)?;
                 self.perform(operation, &mut draft).done
             }
             Command::Compact(revision) if *revision <= self.compacted => {
@@ -88,7 +88,7 @@ impl Model {
         Ok(Answer { revision, done })
     }
 
-    fn form(&self, operation: &Operation, most: usize) -> Result<(), Refusal> {
+    fn validate(&self, operation: &Operation, most: usize) -> Result<(), Refusal> {
         let key = match operation {
             Operation::Read(read) => read.keys.first(),
             Operation::Put(put) => &put.key,
@@ -103,15 +103,15 @@ impl Model {
                     .success
                     .iter()
                     .chain(&txn.failure)
-                    .try_for_each(|one| self.form(one, most - count));
+                    .try_for_each(|one| self.validate(one, most - count));
             }
         };
         if key.is_empty() { Err(Refusal::NoKey) } else { Ok(()) }
     }
 
-    fn can(&self, operation: &Operation, draft: &Draft, writes: bool) -> Result<(), Refusal> {
+    fn check_preconditions(&self, operation: &Operation, draft: &Draft, writes: bool) -> Result<(), Refusal> {
         match operation {
-            Operation::Read(read) if !writes => self.knows(read.revision),
+            Operation::Read(read) if !writes => self.check_revision(read.revision),
             Operation::Put(put) if writes => {
                 if (put.value.is_none() || put.lease.is_none()) && !draft.before.contains_key(&put.key) {
                     return Err(Refusal::NothingToKeep);
@@ -119,14 +119,15 @@ impl Model {
                 let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains(&lease));
                 if is_known { Ok(()) } else { Err(Refusal::NoLease) }
             }
-            Operation::Txn(txn) => {
-                branch(txn, &draft.before).1.iter().try_for_each(|one| self.can(one, draft, writes))
-            }
+            Operation::Txn(txn) => branch(txn, &draft.before)
+                .1
+                .iter()
+                .try_for_each(|one| self.check_preconditions(one, draft, writes)),
             _ => Ok(()),
         }
     }
 
-    fn knows(&self, revision: Option<Revision>) -> Result<(), Refusal> {
+    fn check_revision(&self, revision: Option<Revision>) -> Result<(), Refusal> {
         match revision {
             Some(revision) if revision > self.last() => Err(Refusal::Future(self.last())),
             Some(revision) if revision < self.compacted => Err(Refusal::Compacted(self.compacted)),
@@ -138,9 +139,9 @@ impl Model {
         let done = match operation {
             Operation::Read(read) => Done::Read(match read.revision {
                 // The store was empty before revision 1.
-                Some(revision) if revision < 1 => found(read, &State::new()),
-                Some(revision) => found(read, &self.states[revision as usize - 1]),
-                None => found(read, &draft.state),
+                Some(revision) if revision < 1 => execute_read(read, &State::new()),
+                Some(revision) => execute_read(read, &self.states[revision as usize - 1]),
+                None => execute_read(read, &draft.state),
             }),
             Operation::Put(put) => {
                 let old = draft.state.get(&put.key).cloned();
@@ -174,7 +175,7 @@ impl Model {
         Answer { revision: draft.now(), done }
     }
 
-    /// Returns the events of these keys from a revision on.
+    /// Returns the events for these keys, starting at revision `from`.
     fn events(&self, keys: &Keys, from: Revision) -> Result<Vec<Event>, Refusal> {
         if from < self.compacted {
             return Err(Refusal::Compacted(self.compacted));
@@ -199,14 +200,14 @@ fn branch<'a>(txn: &'a Txn, state: &State) -> (bool, &'a [Operation]) {
         let pairs: Vec<Pair> = state.values().filter(|pair| one.keys.contains(&pair.key)).cloned().collect();
         match (&pairs[..], &one.to) {
             ([], Operand::Value(_)) => false,
-            ([], _) => relates(one, &Pair::default()),
-            (pairs, _) => pairs.iter().all(|pair| relates(one, pair)),
+            ([], _) => satisfies(one, &Pair::default()),
+            (pairs, _) => pairs.iter().all(|pair| satisfies(one, pair)),
         }
     });
     (holds, if holds { &txn.success } else { &txn.failure })
 }
 
-fn relates(compare: &Compare, pair: &Pair) -> bool {
+fn satisfies(compare: &Compare, pair: &Pair) -> bool {
     let (one, other) = match &compare.to {
         Operand::Value(value) => (pair.value.to_vec(), value.to_vec()),
         Operand::Version(number) => (pair.version.to_be_bytes().into(), number.to_be_bytes().into()),
@@ -225,7 +226,7 @@ fn relates(compare: &Compare, pair: &Pair) -> bool {
     }
 }
 
-fn found(read: &Read, state: &State) -> Found {
+fn execute_read(read: &Read, state: &State) -> ReadResult {
     let all: Vec<Pair> = state.values().filter(|pair| read.keys.contains(&pair.key)).cloned().collect();
     let count = all.len() as u64;
     let inside = |(least, most): (Option<i64>, Option<i64>), value: i64| {
@@ -256,12 +257,12 @@ fn found(read: &Read, state: &State) -> Found {
     if read.without_values {
         pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
     }
-    Found { more: pairs.len() < fitting, pairs, count }
+    ReadResult { more: pairs.len() < fitting, pairs, count }
 }
 
 type KeySet<'a> = BTreeSet<&'a [u8]>;
 
-/// Returns the keys of the test that are written, and those that are deleted.
+/// Returns which of the test's keys are written, and which are deleted.
 fn touched(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Refusal> {
     let (mut written, mut deleted) = (BTreeSet::new(), BTreeSet::new());
     for operation in operations {
@@ -302,7 +303,7 @@ fn the_store_behaves_like_the_model() {
             let should = if read.keys.first().is_empty() {
                 Err(Refusal::NoKey)
             } else {
-                model.knows(read.revision).map(|()| {
+                model.check_revision(read.revision).map(|()| {
                     let mut draft = Draft {
                         before: State::new(),
                         state: model.states.last().cloned().unwrap_or_default(),

@@ -3,7 +3,7 @@
 use fastrand::Rng;
 use kv_store::*;
 
-/// Some are prefixes of others, and some contain the highest byte.
+/// Some keys are prefixes of others, and some contain the byte 0xff.
 pub(crate) const KEYS: [&[u8]; 7] = [b"a", b"a\0", b"ab", b"b", b"ba", b"\xff", b"\xff\xff"];
 pub(crate) const LEASES: i64 = 4;
 
@@ -17,7 +17,7 @@ pub(crate) fn keys(chance: &mut Rng) -> Keys {
         0..3 => Keys::One(key(chance)),
         3 => Keys::Range(key(chance), key(chance)),
         4 => Keys::From(key(chance)),
-        _ => Keys::beginning_with(&key(chance)),
+        _ => Keys::with_prefix(&key(chance)),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Rules that random commands rarely exercise.
 
-use crate::snapshots::part;
+use crate::snapshots::next_part;
 use kv_store::*;
 
 fn put(key: &str, value: &[u8]) -> Command {
@@ -17,12 +17,12 @@ fn memory_is_bounded_without_compaction() {
     for number in 0..10_000 {
         store.execute(&put(&format!("key{}", number % 10), &[0; 100])).expect("the put is valid");
     }
-    // 100 bytes of value, 4 of the key, 64 for the change itself.
+    // 100 bytes for the value, 4 for the key, and 64 for the change itself.
     assert_eq!(watch(&store).len(), 100_000 / 168);
     assert_eq!(store.compacted(), store.revision() - 100_000 / 168 + 1);
     while store.free_memory(1_000) {}
     let mut snapshot = store.snapshot();
-    let kept = postcard::to_stdvec(&part(&mut snapshot, &store, usize::MAX))
+    let kept = postcard::to_stdvec(&next_part(&mut snapshot, &store, usize::MAX))
         .expect("encoding to memory does not fail");
     assert!(kept.len() < 100_000, "{} bytes", kept.len());
 }
@@ -47,7 +47,7 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
 }
 
 #[test]
-fn nested_transactions_share_the_limit_of_operations() {
+fn nested_transactions_share_the_operation_limit() {
     let nested = |outer: usize, inner: usize| {
         let read = Operation::Read(Read::of(Keys::all()));
         let inside = Operation::Txn(Txn { success: vec![read.clone(); inner], ..Txn::default() });
@@ -55,7 +55,7 @@ fn nested_transactions_share_the_limit_of_operations() {
         success.push(inside);
         Operation::Txn(Txn { success, ..Txn::default() }).check()
     };
-    assert_eq!(nested(MOST_OPERATIONS - 3, 3), Ok(()));
-    assert_eq!(nested(MOST_OPERATIONS - 3, 4), Err(Refusal::TooManyOperations));
-    assert_eq!(nested(MOST_OPERATIONS + 1, 0), Err(Refusal::TooManyOperations));
+    assert_eq!(nested(MAX_OPERATIONS - 3, 3), Ok(()));
+    assert_eq!(nested(MAX_OPERATIONS - 3, 4), Err(Refusal::TooManyOperations));
+    assert_eq!(nested(MAX_OPERATIONS + 1, 0), Err(Refusal::TooManyOperations));
 }

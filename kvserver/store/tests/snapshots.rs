@@ -5,10 +5,10 @@ use fastrand::Rng;
 use kv_store::*;
 
 /// Returns the complete snapshot of a store as bytes.
-fn bytes(store: &mut Store) -> Vec<u8> {
+fn snapshot_bytes(store: &mut Store) -> Vec<u8> {
     let mut snapshot = store.snapshot();
     let mut bytes = postcard::to_stdvec(&snapshot.head).expect("encoding to memory does not fail");
-    while let Some(kept) = part(&mut snapshot, store, 50) {
+    while let Some(kept) = next_part(&mut snapshot, store, 50) {
         kept.iter().for_each(|one| {
             bytes.extend(postcard::to_stdvec(one).expect("encoding to memory does not fail"))
         });
@@ -17,7 +17,7 @@ fn bytes(store: &mut Store) -> Vec<u8> {
 }
 
 /// Returns the next part of a snapshot, or `None` at the end.
-pub(crate) fn part(snapshot: &mut Snapshot, store: &Store, most: usize) -> Option<Vec<KeyHistory>> {
+pub(crate) fn next_part(snapshot: &mut Snapshot, store: &Store, most: usize) -> Option<Vec<KeyHistory>> {
     loop {
         match snapshot.next(store, most) {
             Next::Part(kept) => return Some(kept),
@@ -29,10 +29,10 @@ pub(crate) fn part(snapshot: &mut Snapshot, store: &Store, most: usize) -> Optio
 }
 
 /// Restores a copy of a store from its snapshot.
-fn copy(store: &mut Store) -> Store {
+fn copy_via_snapshot(store: &mut Store) -> Store {
     let mut snapshot = store.snapshot();
     let mut restoring = StoreBuilder::new(snapshot.head.clone(), DEFAULT_HISTORY_BYTES);
-    while let Some(kept) = part(&mut snapshot, store, 1_000) {
+    while let Some(kept) = next_part(&mut snapshot, store, 1_000) {
         restoring.add(kept);
     }
     restoring.finish()
@@ -40,7 +40,7 @@ fn copy(store: &mut Store) -> Store {
 
 #[test]
 fn snapshots_contain_keys_after_many_deleted_ones() {
-    // Also more deleted keys than are scanned in one call.
+    // The last case has more deleted keys than one call scans.
     for gone in [1, 300, 20_000] {
         let mut store = Store::default();
         let put = |key: String| {
@@ -55,7 +55,7 @@ fn snapshots_contain_keys_after_many_deleted_ones() {
         for key in (0..gone).map(|n| format!("a{n}")).chain(["b".to_owned(), "c".to_owned()]) {
             store.execute(&put(key)).expect("the put is valid");
         }
-        let keys = Keys::beginning_with(b"a");
+        let keys = Keys::with_prefix(b"a");
         let delete = Command::Do(Operation::Delete(Delete { keys, previous: false }));
         store.execute(&delete).expect("the deletion is valid");
         // Later changes must not appear in a snapshot that has already started.
@@ -64,7 +64,7 @@ fn snapshots_contain_keys_after_many_deleted_ones() {
             store.execute(&put(format!("aa{key}"))).expect("the put is valid");
         }
         let (mut all, mut parts) = (0, 0);
-        while let Some(kept) = part(&mut begun, &store, 1_000) {
+        while let Some(kept) = next_part(&mut begun, &store, 1_000) {
             (all, parts) = (all + kept.len(), parts + 1);
         }
         assert!(
@@ -73,9 +73,9 @@ fn snapshots_contain_keys_after_many_deleted_ones() {
         );
         drop(begun);
         store.execute(&Command::Compact(store.revision())).expect("the revision is available");
-        assert_eq!(copy(&mut store).count(), gone as u64 + 2);
+        assert_eq!(copy_via_snapshot(&mut store).count(), gone as u64 + 2);
         store.start_without_history(1 << 50);
-        assert_eq!(copy(&mut store).count(), gone as u64 + 2);
+        assert_eq!(copy_via_snapshot(&mut store).count(), gone as u64 + 2);
     }
 }
 
@@ -89,7 +89,7 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
     for (value, began) in [("1", 100), ("2", 200)] {
         store.execute(&put(value)).expect("the put is valid");
         store.start_from_backup(began);
-        store = copy(&mut store);
+        store = copy_via_snapshot(&mut store);
     }
     store.execute(&put("3")).expect("the put is valid");
     let held = |revision| -> Result<Vec<u8>, Refusal> {
@@ -105,7 +105,7 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
     for (revision, known) in [(3, 100), (99, 100), (102, 200), (199, 200)] {
         assert_eq!(held(revision), Err(Refusal::Compacted(known)), "{revision}");
     }
-    // A watcher that has seen no more than the backup can continue, and so can one that starts at the new first
+    // A watcher that has seen nothing beyond the backup can resume, and so can one that starts at the new first
     // revision.
     let events = |from| store.events(&Keys::all(), from, 10).map(|(events, _)| events.len());
     let (read_again, more) = (|known| Err(Refusal::Compacted(known)), Ok);
@@ -130,7 +130,7 @@ fn a_snapshot_ends_when_its_store_is_replaced() {
     let mut store = Store::default();
     let mut snapshot = store.snapshot();
     assert_eq!(snapshot.next(&Store::default(), 1), Next::Replaced);
-    let mut other = copy(&mut store);
+    let mut other = copy_via_snapshot(&mut store);
     drop(other.snapshot());
     assert_eq!(snapshot.next(&other, 1), Next::Replaced);
     assert_eq!(snapshot.next(&store, 1), Next::End);
@@ -146,13 +146,13 @@ fn a_restored_store_behaves_like_the_original() {
         for _ in 0..chance.usize(..200) {
             let _ = store.execute(&command(chance, store.revision()));
         }
-        let before = bytes(&mut store);
+        let before = snapshot_bytes(&mut store);
         let mut snapshot = store.snapshot();
         let head = postcard::to_stdvec(&snapshot.head).expect("encoding to memory does not fail");
         let mut restoring =
             StoreBuilder::new(postcard::from_bytes(&head).expect("the encoded metadata is valid"), history);
         let mut later = Vec::new();
-        while let Some(kept) = part(&mut snapshot, &store, chance.usize(1..400)) {
+        while let Some(kept) = next_part(&mut snapshot, &store, chance.usize(1..400)) {
             let kept = postcard::to_stdvec(&kept).expect("encoding to memory does not fail");
             restoring.add(postcard::from_bytes(&kept).expect("the encoded keys are valid"));
             for _ in 0..chance.usize(..30) {
@@ -164,7 +164,7 @@ fn a_restored_store_behaves_like_the_original() {
         drop(snapshot);
         let mut restored = restoring.finish();
         assert_eq!(
-            bytes(&mut restored),
+            snapshot_bytes(&mut restored),
             before,
             "seed {seed}: the restored store differs from the state at the start of the snapshot"
         );
@@ -174,7 +174,7 @@ fn a_restored_store_behaves_like_the_original() {
             let command = command(chance, store.revision());
             assert_eq!(store.execute(&command), restored.execute(&command), "seed {seed}: {command:?}");
         }
-        assert_eq!(bytes(&mut restored), bytes(&mut store), "seed {seed}");
+        assert_eq!(snapshot_bytes(&mut restored), snapshot_bytes(&mut store), "seed {seed}");
         assert_eq!(restored.count(), store.count());
         while store.free_memory(1_000) || restored.free_memory(1_000) {}
         assert_eq!(restored.bytes(), store.bytes(), "seed {seed}");

@@ -1,8 +1,8 @@
-//! Checks on the results of operations, and the messages of their failures.
+//! Checks on operation results, and their failure messages.
 
 use kvclient::KvError;
 use kvclient::protocol::{KvOutcome, Refusal, Response};
-use scenario::{Done, Expectation, unmet};
+use scenario::{Expectation, ScenarioResult, unmet};
 
 /// Returns the result of an operation that was expected to succeed.
 pub(crate) fn ok<T>(what: &str, result: Result<T, KvError>) -> Result<T, Expectation> {
@@ -17,14 +17,14 @@ pub(crate) fn ok<T>(what: &str, result: Result<T, KvError>) -> Result<T, Expecta
 }
 
 /// Checks the value that a get returned.
-pub(crate) fn finds(what: &str, got: &str, wanted: &str) -> Done {
+pub(crate) fn check_value(what: &str, got: &str, wanted: &str) -> ScenarioResult {
     if got == wanted {
         return Ok(());
     }
     Err(unmet(
         "the course's design",
-        format!("`{what}` returned {}.", short(got)),
-        format!("It should return {}; nothing else has been written since.", short(wanted)),
+        format!("`{what}` returned {}.", quote_truncated(got)),
+        format!("It should return {}; nothing else has been written since.", quote_truncated(wanted)),
         Vec::new(),
     )
     .losing_data())
@@ -34,7 +34,9 @@ pub(crate) fn finds(what: &str, got: &str, wanted: &str) -> Done {
 pub(crate) fn describe(response: Option<&Response>) -> String {
     match response {
         None => "not answered".to_owned(),
-        Some(Response::Done(KvOutcome::Value { value })) => format!("executed and returned {}", short(value)),
+        Some(Response::Done(KvOutcome::Value { value })) => {
+            format!("executed and returned {}", quote_truncated(value))
+        }
         Some(Response::Done(outcome)) => format!("executed with the outcome {outcome}"),
         Some(Response::Refused { why, taken }) => {
             let why = match why {
@@ -47,8 +49,8 @@ pub(crate) fn describe(response: Option<&Response>) -> String {
     }
 }
 
-/// Quotes a value. A long value keeps its end, which was written last.
-fn short(value: &str) -> String {
+/// Quotes a value. A long value is truncated at the front, because its end was written last.
+fn quote_truncated(value: &str) -> String {
     const MAX_CHARS: usize = 60;
     let begin = value.char_indices().rev().nth(MAX_CHARS).map_or(0, |(at, _)| at);
     if begin == 0 {

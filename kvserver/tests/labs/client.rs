@@ -26,8 +26,8 @@ impl Client {
     ) -> Self {
         let node = host.recorder().node();
         let Node::Client(client_id) = node else { panic!("{node} is not a client") };
-        let ends = servers.into_iter().map(|to| (to, end(sim, &host, to)));
-        let client = sim.on_at_once(node, || KvClient::start(host.clone(), client_id, ends, patience));
+        let ends = servers.into_iter().map(|to| (to, connect(sim, &host, to)));
+        let client = sim.on_sync(node, || KvClient::start(host.clone(), client_id, ends, patience));
         Client { host, sim: sim.clone(), client }
     }
 
@@ -60,12 +60,12 @@ impl Client {
     }
 
     pub(crate) fn stop(self) {
-        self.sim.on_at_once(self.node(), || self.client.stop());
+        self.sim.on_sync(self.node(), || self.client.stop());
     }
 }
 
 /// Connects a node to a server.
-pub(crate) fn end(sim: &Sim, host: &Rc<dyn Host>, to: Server) -> KvEnd {
+pub(crate) fn connect(sim: &Sim, host: &Rc<dyn Host>, to: Server) -> KvEnd {
     let recorder = host.recorder().clone();
     let me = recorder.node();
     End::over_wire(me, Rc::new(move || recorder.last()), sim.wire(me, to.into(), SERVICE, |_, _| None))

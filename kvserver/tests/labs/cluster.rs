@@ -1,6 +1,6 @@
 //! A simulated cluster of replicated servers, and its clients.
 
-use crate::client::{Client, end};
+use crate::client::{Client, connect};
 use crate::setup::Setup;
 use crate::unanswered::Unanswered;
 use kvclient::Patience;
@@ -14,14 +14,14 @@ use labrpc::{End, Host, Served};
 use labrpc_sim::{Link, Sim};
 use raft::RaftRpc;
 use raft::core::{Role, Server};
-use scenario::{Done, Expectation, list, unmet};
+use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
 
-/// The interval between two checks of a condition, in virtual milliseconds.
+/// The interval between checks of a condition, in virtual milliseconds.
 const POLL_MS: u64 = 10;
 /// The name of the Raft service on the servers.
 const RAFT: &str = "raft";
@@ -42,8 +42,8 @@ pub(crate) struct Cluster {
 pub(crate) struct Counts {
     /// The number of times each operation was forwarded.
     pub(crate) forwards: Rc<RefCell<BTreeMap<Op, u64>>>,
-    /// The server to which a client sent the last request.
-    pub(crate) asked: Rc<Cell<Option<Server>>>,
+    /// The server that received the most recent client request.
+    pub(crate) last_target: Rc<Cell<Option<Server>>>,
     /// The servers that a client has recorded as unavailable or available again.
     pub(crate) unavailable: Rc<RefCell<Vec<Server>>>,
     pub(crate) available: Rc<RefCell<Vec<Server>>>,
@@ -54,12 +54,12 @@ pub(crate) struct Counts {
 
 impl Counts {
     pub(crate) fn count(&self, record: &Record) {
-        self.unanswered.borrow_mut().count(record);
+        self.unanswered.borrow_mut().observe(record);
         match &record.event {
             Event::KvSend { kind: KvKind::Forward, op, .. } => {
                 *self.forwards.borrow_mut().entry(*op).or_default() += 1;
             }
-            Event::KvSend { kind: KvKind::Request, to, .. } => self.asked.set(to.server()),
+            Event::KvSend { kind: KvKind::Request, to, .. } => self.last_target.set(to.server()),
             Event::Unavailable { server_id } => self.unavailable.borrow_mut().push(*server_id),
             Event::Available { server_id } => self.available.borrow_mut().push(*server_id),
             Event::SnapshotTaken { .. } => self.snapshots.set(self.snapshots.get() + 1),
@@ -90,12 +90,12 @@ impl Cluster {
         let peers = self.all().into_iter().filter(|to| *to != me).map(|to| PeerEnds {
             server: to,
             raft: raft_end(to),
-            kv: end(&self.sim, &host, to),
+            kv: connect(&self.sim, &host, to),
         });
         let (config, limits) = (self.setup.config(), self.setup.limits);
         let peers = peers.collect();
         let start = || KvServer::start(host.clone(), me, peers, config, limits);
-        let server = self.sim.on_at_once(me.into(), start);
+        let server = self.sim.on_sync(me.into(), start);
         let server =
             server.expect("the lab's configuration is valid, and the disk contains what the server wrote");
         let raft = Served::new(me.into(), last.clone(), server.raft().service().serve());
@@ -129,7 +129,7 @@ impl Cluster {
     }
 
     /// Ends all faults: repairs the network, and resumes or restarts the servers.
-    pub(crate) fn calm(&self) {
+    pub(crate) fn heal_all(&self) {
         self.sim.links(&Link::reliable());
         self.sim.heal_all(&self.all());
         for server in self.all() {
@@ -152,7 +152,7 @@ impl Cluster {
     }
 
     /// Returns the coordinator if all these servers agree on it.
-    fn agreed(&self, among: &[Server]) -> Option<Server> {
+    fn agreed_coordinator(&self, among: &[Server]) -> Option<Server> {
         let coordinator = self.coordinator_among(among)?;
         let term = self.server(coordinator)?.raft().state().term;
         let knows = |server: &Server| {
@@ -165,7 +165,7 @@ impl Cluster {
     /// Waits until these servers agree on one of them as the coordinator.
     pub(crate) async fn await_coordinator(&self, among: &[Server]) -> Result<Server, Expectation> {
         for _ in 0..5_000 / POLL_MS {
-            if let Some(coordinator) = self.agreed(among) {
+            if let Some(coordinator) = self.agreed_coordinator(among) {
                 return Ok(coordinator);
             }
             self.sleep_ms(POLL_MS).await;
@@ -174,12 +174,12 @@ impl Cluster {
             "§5.2",
             format!("{} did not agree on a coordinator among them within 5 s.", list(among)),
             "They can reach each other and form a quorum, so they should elect one.",
-            self.last_of(among),
+            self.witnesses(among),
         ))
     }
 
-    /// Returns the last record of each of these servers and its view of the coordinator, as evidence for a report.
-    pub(crate) fn last_of(&self, servers: &[Server]) -> Vec<Witness> {
+    /// Returns each server's last record and its view of the coordinator, as evidence for a report.
+    pub(crate) fn witnesses(&self, servers: &[Server]) -> Vec<Witness> {
         let last = |server: &Server| {
             let at = self.sim.recorder((*server).into())?.last()?;
             let state = self.server(*server).map(|server| server.raft().state());
@@ -200,7 +200,7 @@ impl Cluster {
 
     /// Acts as the run's controller: polls the servers until all have joined and know a coordinator, then records that
     /// the system is ready.
-    pub(crate) async fn ready(&self) -> Done {
+    pub(crate) async fn await_ready(&self) -> ScenarioResult {
         let recorder = self.sim.controller();
         let mut told = BTreeSet::new();
         let end = self.sim.now() + Duration::from_secs(10);
@@ -222,7 +222,7 @@ impl Cluster {
             "the course's design, SystemReady",
             "Not every server had joined and knew a coordinator within 10 s.",
             "All servers are running, and the network has no faults.",
-            self.last_of(&self.all()),
+            self.witnesses(&self.all()),
         ))
     }
 
@@ -239,15 +239,15 @@ impl Cluster {
     }
 
     /// Returns a node for tasks that restart servers. Such a task must not run on the server that crashes.
-    pub(crate) fn helper(&self) -> Rc<dyn Host> {
+    pub(crate) fn helper_host(&self) -> Rc<dyn Host> {
         self.helper.clone()
     }
 
-    /// Forwards a request in the name of a server that the test simulates.
+    /// Forwards a request on behalf of a server that the test simulates.
     pub(crate) async fn forward_as(&self, from: Server, to: Server, request: &Request) -> Option<Response> {
         let host = self.sim.start(from.into());
         let until = host.now() + Duration::from_millis(5_000);
-        Remote::new(host.clone(), to, end(&self.sim, &host, to)).forward(request, until).await
+        Remote::new(host.clone(), to, connect(&self.sim, &host, to)).forward(request, until).await
     }
 
     // ---- Clients -------------------------------------------------------------------------------------
@@ -299,13 +299,13 @@ impl RawClient {
 
     /// Sends a request once to one server and waits up to `within_ms` for the response.
     pub(crate) async fn send(&self, request: &Request, to: Server, within_ms: u64) -> Option<Response> {
-        let end = end(&self.cluster.sim, &self.host, to);
+        let end = connect(&self.cluster.sim, &self.host, to);
         let until = self.host.now() + Duration::from_millis(within_ms);
         Remote::new(self.host.clone(), to, end).request(request, until).await
     }
 
     /// Completes an operation and records its outcome.
-    pub(crate) fn give_back(&self, request: &Request, response: &Option<Response>) {
+    pub(crate) fn complete(&self, request: &Request, response: &Option<Response>) {
         let outcome = match response {
             Some(Response::Done(outcome)) => outcome.clone(),
             Some(Response::Refused { taken: false, .. }) => KvOutcome::Failed {},

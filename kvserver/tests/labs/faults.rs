@@ -1,4 +1,4 @@
-//! Random faults, chosen by the seed, that occur while clients work.
+//! Random faults, chosen by the seed, that are injected while clients are running.
 
 use crate::cluster::Cluster;
 use labrpc::schema::Node;
@@ -28,22 +28,22 @@ pub(crate) const ALL: &[Fault] =
 
 impl Cluster {
     /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally ends them all.
-    pub(crate) async fn suffer(&self, faults: &[Fault], rounds: u32) {
+    pub(crate) async fn inject_faults(&self, faults: &[Fault], rounds: u32) {
         let mut chance = self.sim.stream("faults");
         for _ in 0..rounds {
             let fault = faults[chance.draw(0..=faults.len() as u64 - 1) as usize];
-            self.strike(fault, &mut chance);
+            self.inject(fault, &mut chance);
             self.sleep_ms(chance.draw(300..=1_300)).await;
             if chance.chance(500) {
-                // In half of the rounds the faults end here. In the others the next fault is added to them.
-                self.calm();
+                // In half of the rounds the faults end here. In the others, the next fault is added on top of them.
+                self.heal_all();
                 self.sleep_ms(chance.draw(0..=300)).await;
             }
         }
-        self.calm();
+        self.heal_all();
     }
 
-    fn strike(&self, fault: Fault, chance: &mut Stream) {
+    fn inject(&self, fault: Fault, chance: &mut Stream) {
         let mut all = self.all();
         chance.shuffle(&mut all);
         let half = all.len() / 2;
@@ -93,8 +93,8 @@ impl Cluster {
 
     fn start_server_later(&self, server: Server, ms: u64) {
         let cluster = self.clone();
-        // The task runs on another node, because it would stop with the crashed server.
-        self.helper().spawn(Box::pin(async move {
+        // The task runs on another node, because it would otherwise stop with the crashed server.
+        self.helper_host().spawn(Box::pin(async move {
             cluster.sleep_ms(ms).await;
             if !cluster.sim.is_up(server.into()) {
                 cluster.start_server(server);

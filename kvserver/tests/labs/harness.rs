@@ -1,17 +1,17 @@
 //! Runs scenarios in a simulated world and judges their traces.
 
 use crate::cluster::{Cluster, Counts};
-use crate::lone::Lone;
+use crate::lone::LoneWorld;
 use crate::setup::Setup;
 use raft::core::Durability;
-use scenario::{Done, Run};
+use scenario::{Run, ScenarioResult};
 use std::future::Future;
 
 /// Runs a scenario on a cluster of replicated servers.
 pub(crate) fn simulate<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Cluster) -> T + 'static,
-    T: Future<Output = Done>,
+    T: Future<Output = ScenarioResult>,
 {
     let setting = setup.setting(seed, Durability::Real, &[]);
     let counts = Counts::default();
@@ -30,15 +30,15 @@ where
 /// not apply.
 pub(crate) fn simulate_lone<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
-    F: FnOnce(Lone) -> T + 'static,
-    T: Future<Output = Done>,
+    F: FnOnce(LoneWorld) -> T + 'static,
+    T: Future<Output = ScenarioResult>,
 {
     let setting = setup.setting(seed, Durability::Assumed, &["K4"]);
     scenario::judged(
         setting,
         |_| {},
         move |sim| {
-            let lone = Lone::start(sim);
+            let lone = LoneWorld::start(sim);
             async move { main(lone).await }
         },
     )

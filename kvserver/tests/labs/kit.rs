@@ -1,28 +1,30 @@
-//! Tests of the kit itself. They do not count towards students' grades, and a starter does not have the module `kit`.
+//! Tests of the kit itself. They do not count towards students' grades, and the starter does not include the `kit`
+//! module.
 
-use crate::client::end;
+use crate::client::connect;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
 use kvclient::KvError;
-use kvclient::protocol::{KvCall, KvRpcRequest, MOST_BYTES, Op, Request};
+use kvclient::protocol::{KvCall, KvRpcRequest, MAX_OPERATION_BYTES, Op, Request};
 use labrpc::schema::Node;
 use raft::core::Server;
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 use std::io::ErrorKind;
 use tarpc::client::RpcError;
 
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     vec![("kit_what_nobody_can_take_is_refused_at_once".to_owned(), Box::new(refusals) as _)]
 }
 
-/// Requests that are too large or not allowed from their sender fail immediately. Others still succeed.
+/// Requests that are too large, or that their sender is not allowed to make, fail immediately. Other requests still
+/// succeed.
 fn refusals() -> Result<(), String> {
     let run = simulate(1, Setup::new("kit_refusals", 3), async |cluster| {
         let mut client = cluster.client(Server(1));
         client.put("k", "small").await.expect("all servers are running");
         let began = cluster.sim.now();
-        let too_large = client.put("k", &"x".repeat(MOST_BYTES)).await;
+        let too_large = client.put("k", &"x".repeat(MAX_OPERATION_BYTES)).await;
         assert!(matches!(too_large, Err(KvError::TooLarge(_))), "{too_large:?}");
         assert_eq!(cluster.sim.now(), began, "the client should detect this without asking a server");
 
@@ -30,10 +32,10 @@ fn refusals() -> Result<(), String> {
             let call = KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
             Request { op: Op { client_id: 9, op_id: 1 }, call }
         };
-        let too_large = KvRpcRequest::Request { request: request(&"x".repeat(MOST_BYTES)) };
-        assert_eq!(ask(&cluster, 8, too_large).await, Some(ErrorKind::InvalidInput));
+        let too_large = KvRpcRequest::Request { request: request(&"x".repeat(MAX_OPERATION_BYTES)) };
+        assert_eq!(send_raw(&cluster, 8, too_large).await, Some(ErrorKind::InvalidInput));
         let forwarded = KvRpcRequest::Forward { request: request("by a client") };
-        assert_eq!(ask(&cluster, 9, forwarded).await, Some(ErrorKind::PermissionDenied));
+        assert_eq!(send_raw(&cluster, 9, forwarded).await, Some(ErrorKind::PermissionDenied));
 
         assert_eq!(client.get("k").await.as_deref(), Ok("small"));
         client.stop();
@@ -43,9 +45,9 @@ fn refusals() -> Result<(), String> {
 }
 
 /// Sends a message to s1 without a clerk. Returns the kind of error in the response, if one arrives within 100 ms.
-async fn ask(cluster: &Cluster, client: u32, rpc: KvRpcRequest) -> Option<ErrorKind> {
+async fn send_raw(cluster: &Cluster, client: u32, rpc: KvRpcRequest) -> Option<ErrorKind> {
     let host = cluster.sim.start(Node::Client(client));
-    let end = end(&cluster.sim, &host, Server(1));
+    let end = connect(&cluster.sim, &host, Server(1));
     let soon = host.now() + std::time::Duration::from_millis(100);
     match kvclient::remote::until(&*host, soon, end.call_stamped(None, rpc)).await {
         Some(Err(RpcError::Server(error))) => Some(error.kind),

@@ -3,10 +3,10 @@
 
 mod retries;
 
-use crate::check::{describe, finds, ok};
-use crate::client::{Client, end};
+use crate::check::{check_value, describe, ok};
+use crate::client::{Client, connect};
 use crate::harness::simulate_lone;
-use crate::lone::{Lone, SERVER};
+use crate::lone::{LoneWorld, SERVER};
 use crate::setup::Setup;
 use crate::workload::{Mix, Workload};
 use futures::future::join;
@@ -15,7 +15,7 @@ use kvclient::remote::Remote;
 use kvclient::{KvError, Patience};
 use labrpc::schema::Node;
 use labrpc_sim::{Link, Options};
-use scenario::{Done, Expectation, Run, Scenario, unmet};
+use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
 use std::time::Duration;
 use tracecheck::Witness;
 
@@ -58,16 +58,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 fn basic(seed: u64) -> Run {
     simulate_lone(seed, Setup::new("lab1_01_basic", 1), async |lone| {
         let mut client = lone.client(Patience::default());
-        finds("get a", &ok("get a", client.get("a").await)?, "")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "")?;
         ok("put a 1", client.put("a", "1").await)?;
         ok("append a 2", client.append("a", "2").await)?;
-        finds("get a", &ok("get a", client.get("a").await)?, "12")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "12")?;
         // Rule K5 checks the results: the first swap succeeds, the second finds a different value.
         ok("cas a 12 3", client.cas("a", "12", "3").await)?;
         ok("cas a 12 4", client.cas("a", "12", "4").await)?;
-        finds("get a", &ok("get a", client.get("a").await)?, "3")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "3")?;
         ok("delete a", client.delete("a").await)?;
-        finds("get a", &ok("get a", client.get("a").await)?, "")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "")?;
         check_empty_values(&lone, &mut client).await?;
         client.stop();
         Ok(())
@@ -75,10 +75,10 @@ fn basic(seed: u64) -> Run {
 }
 
 /// Checks that a key that was never written has the empty value, and that a key with the empty value uses no memory.
-async fn check_empty_values(lone: &Lone, client: &mut Client) -> Done {
+async fn check_empty_values(lone: &LoneWorld, client: &mut Client) -> ScenarioResult {
     const KEY: &str = "a-key-that-nobody-wrote-before";
     ok("cas from the empty value", client.cas(KEY, "", "b").await)?;
-    finds("get", &ok("get", client.get(KEY).await)?, "b")?;
+    check_value("get", &ok("get", client.get(KEY).await)?, "b")?;
     let before = lone.server.bytes();
     ok("put the empty value", client.put(KEY, "").await)?;
     let after = lone.server.bytes();
@@ -86,8 +86,8 @@ async fn check_empty_values(lone: &Lone, client: &mut Client) -> Done {
         return Err(unmet(
             "the course's design",
             format!(
-                "After `put {KEY} \"\"` the server's state has {after} bytes; before, with a value for that \
-                 key, it had {before}."
+                "After `put {KEY} \"\"` the server's state is {after} bytes; before, with a value for that key, it \
+                 was {before}."
             ),
             "A key with an empty value should not be stored. Otherwise deleted keys use memory forever.",
             Vec::new(),
@@ -128,27 +128,27 @@ fn lost_reply(seed: u64) -> Run {
         let mut client = lone.client(Patience::default());
         ok("append a x", client.append("a", "x").await)?;
         for round in 0..5 {
-            lone.links(|link| link.lose_replies = 1_000);
+            lone.update_links(|link| link.lose_replies = 1_000);
             let sim = lone.clone();
             let healing = async move {
                 sim.sleep_ms(700).await;
-                sim.links(|link| link.lose_replies = 0);
+                sim.update_links(|link| link.lose_replies = 0);
             };
             let (result, ()) = join(client.append("a", &format!("{round}")), healing).await;
             ok("append a", result)?;
         }
-        finds("get a", &ok("get a", client.get("a").await)?, "x01234")?;
-        lone.links(|link| link.lose_replies = 1_000);
+        check_value("get a", &ok("get a", client.get("a").await)?, "x01234")?;
+        lone.update_links(|link| link.lose_replies = 1_000);
         let sim = lone.clone();
         let healing = async move {
             sim.sleep_ms(700).await;
-            sim.links(|link| link.lose_replies = 0);
+            sim.update_links(|link| link.lose_replies = 0);
         };
         let (swapped, ()) = join(client.cas("a", "x01234", "y"), healing).await;
-        // The swap was executed, but the reply was lost. The retry must get the same result, although the key now has
-        // another value (K5).
+        // The swap was executed, but the reply was lost. The retry must get the same result, even though the key now
+        // has a different value (K5).
         ok("cas a x01234 y", swapped)?;
-        finds("get a", &ok("get a", client.get("a").await)?, "y")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "y")?;
         client.stop();
         Ok(())
     })
@@ -176,13 +176,13 @@ fn late(seed: u64) -> Run {
             Mix { keys: 2, gets: 300, appends: 700, swaps: 0, pause_ms: 5, bytes: 0 },
         );
         // Requests are slow and replies are fast, so a duplicate often arrives after the client's next operation.
-        lone.links(|link| link.late_replies = (0, 0..=0));
-        lone.requests(|link| {
+        lone.update_links(|link| link.late_replies = (0, 0..=0));
+        lone.update_request_links(|link| {
             link.delay_ns = 0..=600_000_000;
             link.duplicate_requests = 500;
         });
         lone.sleep_ms(8_000).await;
-        lone.links(|link| *link = Link::reliable());
+        lone.update_links(|link| *link = Link::reliable());
         work.finish(20_000).await
     })
 }
@@ -192,7 +192,7 @@ fn unknown(seed: u64) -> Run {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = lone.client(patience);
         ok("put a 1", client.put("a", "1").await)?;
-        lone.links(|link| link.cut = true);
+        lone.update_links(|link| link.cut = true);
         let before = lone.sim.now();
         let result = client.put("a", "2").await;
         let waited = (lone.sim.now() - before).as_millis();
@@ -216,7 +216,7 @@ fn unknown(seed: u64) -> Run {
                 Vec::new(),
             ));
         }
-        lone.links(|link| link.cut = false);
+        lone.update_links(|link| link.cut = false);
         ok("get a", client.get("a").await)?;
         client.stop();
         one_lost_reply(&lone).await?;
@@ -225,21 +225,21 @@ fn unknown(seed: u64) -> Run {
     })
 }
 
-/// Loses every reply without notifying the client.
-fn lose_silently(link: &mut Link) {
+/// Drops every reply without notifying the client.
+fn drop_replies(link: &mut Link) {
     link.lose_replies = 1_000;
     link.failure_ns = 3_600_000_000_000..=3_600_000_000_000;
 }
 
-/// Checks that a client retries soon after a lost reply, long before the timeout of the whole operation.
-async fn one_lost_reply(lone: &Lone) -> Done {
+/// Checks that a client retries soon after a lost reply, long before the whole operation times out.
+async fn one_lost_reply(lone: &LoneWorld) -> ScenarioResult {
     let mut client = lone.client(Patience::default());
     ok("get a", client.get("a").await)?;
-    lone.links(lose_silently);
+    lone.update_links(drop_replies);
     let sim = lone.clone();
     let healing = async move {
         sim.sleep_ms(1_000).await;
-        sim.links(|link| *link = Link::reliable());
+        sim.update_links(|link| *link = Link::reliable());
     };
     let (result, ()) = join(client.put("a", "3"), healing).await;
     if result.is_err() {
@@ -257,24 +257,24 @@ async fn one_lost_reply(lone: &Lone) -> Done {
 }
 
 /// The client has time for only one attempt, and its reply is lost. Rule K6 checks the result: the put was executed.
-async fn lost_reply_of_the_only_attempt(lone: &Lone) -> Done {
+async fn lost_reply_of_the_only_attempt(lone: &LoneWorld) -> ScenarioResult {
     let brief = Patience { operation: Duration::from_secs(1), ..Patience::default() };
     let mut client = lone.client(brief);
     ok("get a", client.get("a").await)?;
-    lone.links(lose_silently);
+    lone.update_links(drop_replies);
     // Any result except "failed" is correct.
     let _ = client.put("a", "brief").await;
-    lone.links(|link| *link = Link::reliable());
+    lone.update_links(|link| *link = Link::reliable());
     client.stop();
     Ok(())
 }
 
 /// Checks that a client remembers that its first request may have been executed, even if all later ones are refused.
-async fn lost_reply_then_refusals(lone: &Lone) -> Done {
+async fn lost_reply_then_refusals(lone: &LoneWorld) -> ScenarioResult {
     let patience = Patience { operation: Duration::from_secs(10), ..Patience::default() };
     let mut client = lone.client(patience);
     ok("get a", client.get("a").await)?;
-    let first = lone.refuses_after_the_first();
+    let first = lone.ignore_first_then_refuse();
     if !matches!(client.put("a", "4").await, Err(KvError::Unknown { .. })) {
         return Err(unmet(
             "the course's design",
@@ -300,7 +300,7 @@ fn memory(seed: u64) -> Run {
     let setup = Setup { options, ..Setup::new("lab1_08_memory", 1) };
     simulate_lone(seed, setup, async |lone| {
         let host = lone.sim.start(Node::Client(1));
-        let remote = Remote::new(host.clone(), SERVER, end(&lone.sim, &host, SERVER));
+        let remote = Remote::new(host.clone(), SERVER, connect(&lone.sim, &host, SERVER));
         // Large values, so that a server that stores the result of each client's last get exceeds the limit.
         let big = "x".repeat(1_000);
         for client_id in 1..=CLIENTS {
@@ -313,7 +313,7 @@ fn memory(seed: u64) -> Run {
                 let request = Request { op: Op { client_id, op_id }, call };
                 let response = remote.request(&request, host.now() + Duration::from_secs(1)).await;
                 if response != Some(Response::Done(outcome)) {
-                    return Err(answered(&request, response));
+                    return Err(unexpected_response(&request, response));
                 }
             }
         }
@@ -324,11 +324,11 @@ fn memory(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "After {CLIENTS} clients the server's state has {} bytes, or {each} per client.",
+                "After {CLIENTS} clients the server's state is {} bytes, or {each} per client.",
                 lone.server.bytes()
             ),
             format!(
-                "It should have at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each client's last \
+                "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each client's last \
                  write, and no values."
             ),
             Vec::new(),
@@ -336,11 +336,11 @@ fn memory(seed: u64) -> Run {
     })
 }
 
-fn answered(request: &Request, response: Option<Response>) -> Expectation {
+fn unexpected_response(request: &Request, response: Option<Response>) -> Expectation {
     unmet(
         "the course's design",
         format!(
-            "The `{}` of client {} was {}.",
+            "The `{}` from client {} was {}.",
             request.call,
             request.op.client_id,
             describe(response.as_ref())

@@ -5,7 +5,7 @@ mod small_clusters;
 mod timeouts;
 mod waiting;
 
-use crate::check::{finds, ok};
+use crate::check::{check_value, ok};
 use crate::cluster::Cluster;
 use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
@@ -15,10 +15,10 @@ use futures::future::join;
 use kvclient::protocol::KvCall;
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Done, Run, Scenario, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 
 /// The time that clients have to finish after the last fault, in virtual milliseconds.
-const CALM_MS: u64 = 15_000;
+const SETTLE_MS: u64 = 15_000;
 
 /// The scenarios, from easy to hard.
 #[rustfmt::skip]
@@ -114,19 +114,19 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 
 fn basic(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_01_basic", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let mut clients: Vec<_> = cluster.all().into_iter().map(|first| cluster.client(first)).collect();
         for (n, client) in clients.iter_mut().enumerate() {
             ok("append a", client.append("a", &n.to_string()).await)?;
         }
         for client in &mut clients {
-            finds("get a", &ok("get a", client.get("a").await)?, "012")?;
+            check_value("get a", &ok("get a", client.get("a").await)?, "012")?;
         }
         ok("put b", clients[0].put("b", "x").await)?;
         let swapped = ok("cas b x y", clients[1].cas("b", "x", "y").await)?;
-        finds("get b", &ok("get b", clients[2].get("b").await)?, if swapped { "y" } else { "x" })?;
+        check_value("get b", &ok("get b", clients[2].get("b").await)?, if swapped { "y" } else { "x" })?;
         ok("delete b", clients[1].delete("b").await)?;
-        finds("get b", &ok("get b", clients[0].get("b").await)?, "")?;
+        check_value("get b", &ok("get b", clients[0].get("b").await)?, "")?;
         clients.into_iter().for_each(|client| client.stop());
         Ok(())
     })
@@ -134,7 +134,7 @@ fn basic(seed: u64) -> Run {
 
 fn five_clients(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_02_five_clients", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let work = Workload::start(&cluster, 5, Mix::default());
         cluster.sleep_ms(1_500).await;
         // No messages are lost here, so an operation takes only as long as a few messages.
@@ -144,35 +144,35 @@ fn five_clients(seed: u64) -> Run {
 
 fn unreliable(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new("lab3a_03_unreliable", 5) };
-    simulate(seed, setup, async |cluster| work(&cluster, 5, Mix::default(), &[], 0, 3_000).await)
+    simulate(seed, setup, async |cluster| run_workload(&cluster, 5, Mix::default(), &[], 0, 3_000).await)
 }
 
 fn one_key(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new("lab3a_04_one_key", 3) };
     let mix = Mix { keys: 1, gets: 400, appends: 1_000, ..Mix::default() };
-    simulate(seed, setup, async move |cluster| work(&cluster, 5, mix, &[], 0, 2_500).await)
+    simulate(seed, setup, async move |cluster| run_workload(&cluster, 5, mix, &[], 0, 2_500).await)
 }
 
-/// Clients work during the faults and for `calm_ms` after them. Then all of them must finish. The rules that the
+/// Runs clients during the faults and for `calm_ms` afterwards; then all of them must finish. The rules that the
 /// scenario must exercise ensure that the clients did some work.
-async fn work(
+async fn run_workload(
     cluster: &Cluster,
     clients: u32,
     mix: Mix,
     faults: &[Fault],
     rounds: u32,
     calm_ms: u64,
-) -> Done {
-    cluster.ready().await?;
+) -> ScenarioResult {
+    cluster.await_ready().await?;
     let work = Workload::start(cluster, clients, mix);
-    cluster.suffer(faults, rounds).await;
+    cluster.inject_faults(faults, rounds).await;
     cluster.sleep_ms(calm_ms).await;
-    work.finish(CALM_MS).await
+    work.finish(SETTLE_MS).await
 }
 
 fn paused_coordinator(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_13_paused_coordinator", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let old = cluster.await_coordinator(&all).await?;
         let mut writer = cluster.client(cluster.others(&[old])[0]);
@@ -193,9 +193,9 @@ fn paused_coordinator(seed: u64) -> Run {
             cluster.sim.heal_all(&all);
         };
         let (response, ()) = join(reader.send(&get, old, 5_000), waking).await;
-        reader.give_back(&get, &response);
+        reader.complete(&get, &response);
         reader.stop();
-        finds("get a", &ok("get a", writer.get("a").await)?, "new")?;
+        check_value("get a", &ok("get a", writer.get("a").await)?, "new")?;
         writer.stop();
         Ok(())
     })
@@ -204,22 +204,22 @@ fn paused_coordinator(seed: u64) -> Run {
 fn partitions(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_09_partitions", 5), async |cluster| {
         let faults = [Fault::Partition, Fault::Bridge, Fault::OneWay];
-        work(&cluster, 5, Mix { pause_ms: 160, ..Mix::default() }, &faults, 8, 200).await
+        run_workload(&cluster, 5, Mix { pause_ms: 160, ..Mix::default() }, &faults, 8, 200).await
     })
 }
 
 fn crash_all(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_10_crash_all", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let work = Workload::start(&cluster, 5, Mix { keys: 3, ..Mix::default() });
         for _ in 0..3 {
             cluster.sleep_ms(900).await;
             cluster.all().into_iter().for_each(|server| cluster.crash(server));
             cluster.sleep_ms(100).await;
-            cluster.calm();
+            cluster.heal_all();
         }
         cluster.sleep_ms(700).await;
-        work.finish(CALM_MS).await
+        work.finish(SETTLE_MS).await
     })
 }
 
@@ -229,7 +229,7 @@ const JOIN_MS: u64 = 60;
 
 fn joins(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_15_joins", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let mut client = cluster.client(coordinator);
@@ -257,7 +257,7 @@ fn joins(seed: u64) -> Run {
                     ),
                     "A server that starts should announce itself, and the coordinator should send it the \
                      missing entries immediately, not with its next retry.",
-                    cluster.last_of(&all),
+                    cluster.witnesses(&all),
                 ));
             }
         }
@@ -268,7 +268,7 @@ fn joins(seed: u64) -> Run {
 
 fn speed(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_16_speed", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let mut client = cluster.client(cluster.others(&[coordinator])[0]);
         ok("get a", client.get("a").await)?;
@@ -297,19 +297,20 @@ fn speed(seed: u64) -> Run {
 
 fn crashes(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_17_crashes", 5), async |cluster| {
-        work(&cluster, 5, Mix { pause_ms: 200, ..Mix::default() }, &[Fault::Crash], 8, 200).await
+        run_workload(&cluster, 5, Mix { pause_ms: 200, ..Mix::default() }, &[Fault::Crash], 8, 200).await
     })
 }
 
 fn one_way(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_18_one_way", 3), async |cluster| {
-        work(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::OneWay], 6, 200).await
+        run_workload(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::OneWay], 6, 200).await
     })
 }
 
 fn pauses(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_19_pauses", 3), async |cluster| {
-        work(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::Pause, Fault::Slow], 6, 200).await
+        run_workload(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::Pause, Fault::Slow], 6, 200)
+            .await
     })
 }
 
@@ -317,5 +318,5 @@ fn everything(seed: u64) -> Run {
     let link = Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
     let setup = Setup { link, ..Setup::new("lab3a_20_everything", 7) };
     let mix = Mix { keys: 10, pause_ms: 400, ..Mix::default() };
-    simulate(seed, setup, async move |cluster| work(&cluster, 15, mix, ALL, 7, 500).await)
+    simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, mix, ALL, 7, 500).await)
 }

@@ -1,6 +1,6 @@
 //! Lab 3B: snapshots of the service.
 
-use crate::check::{finds, ok};
+use crate::check::{check_value, ok};
 use crate::cluster::{Cluster, RawClient};
 use crate::faults::{ALL, Fault};
 use crate::harness::simulate;
@@ -9,14 +9,14 @@ use crate::workload::{Mix, Workload};
 use kvclient::protocol::{KvCall, Request, Response};
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Done, Run, Scenario, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 
 /// The log size in bytes above which a snapshot is due.
 const LOG_BYTES: u64 = 1_000;
 /// The maximum number of snapshots in `lab3b_02_small`: five times as many as needed.
 const MAX_SNAPSHOTS: u64 = 600;
 /// The time that clients have to finish after the last fault, in virtual milliseconds.
-const CALM_MS: u64 = 15_000;
+const SETTLE_MS: u64 = 15_000;
 
 /// The scenarios, from easy to hard.
 #[rustfmt::skip]
@@ -29,8 +29,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The log stays below eight times its limit while five clients read and write, and then while \
              ten clients write heavily.", true, trimmed),
         scenario("lab3b_02_small", 4, "§7", &["K5"],
-            "After 800 operations on two permanent and 200 deleted keys, the snapshot has at most 500 \
-             bytes.", false, small),
+            "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most 500 bytes.", false, small),
         scenario("lab3b_03_recovery", 5, "§7", &["K5", "L12"],
             "All servers restart from their snapshots without losing data.", true, recovery),
         scenario("lab3b_04_laggard", 5, "§7", &["K5", "L10"],
@@ -54,13 +53,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn snapshots(name: &'static str, servers: u8) -> Setup {
+fn setup_with_snapshots(name: &'static str, servers: u8) -> Setup {
     Setup::new(name, servers).with_snapshots(LOG_BYTES)
 }
 
 fn trimmed(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_01_trimmed", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_01_trimmed", 3), async |cluster| {
+        cluster.await_ready().await?;
         let work = Workload::start(
             &cluster,
             5,
@@ -68,17 +67,17 @@ fn trimmed(seed: u64) -> Run {
         );
         for _ in 0..24 {
             cluster.sleep_ms(50).await;
-            cluster.all().into_iter().try_for_each(|server| is_short(&cluster, server))?;
+            cluster.all().into_iter().try_for_each(|server| check_log_size(&cluster, server))?;
         }
-        work.finish(CALM_MS).await?;
+        work.finish(SETTLE_MS).await?;
         // Uncommitted commands alone exceed the limit, so no snapshot makes the log short enough.
         let busy = Mix { keys: 3, gets: 0, appends: 0, swaps: 0, pause_ms: 1, bytes: 150 };
         let work = Workload::start(&cluster, 10, busy);
         for _ in 0..8 {
             cluster.sleep_ms(50).await;
-            cluster.all().into_iter().try_for_each(|server| is_short(&cluster, server))?;
+            cluster.all().into_iter().try_for_each(|server| check_log_size(&cluster, server))?;
         }
-        work.finish(CALM_MS).await
+        work.finish(SETTLE_MS).await
     })
 }
 
@@ -87,25 +86,25 @@ fn live_bytes(cluster: &Cluster, server: Server) -> u64 {
 }
 
 /// Checks that a server's log was compacted in time.
-fn is_short(cluster: &Cluster, server: Server) -> Done {
+fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     let bytes = live_bytes(cluster, server);
     if bytes <= 8 * LOG_BYTES {
         return Ok(());
     }
     Err(unmet(
         "§7",
-        format!("The log of {server} has {bytes} bytes."),
+        format!("The log of {server} is {bytes} bytes."),
         format!(
-            "It should have at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes.",
+            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes.",
             8 * LOG_BYTES
         ),
-        cluster.last_of(&[server]),
+        cluster.witnesses(&[server]),
     ))
 }
 
 fn small(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_02_small", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_02_small", 3), async |cluster| {
+        cluster.await_ready().await?;
         let mut client = cluster.client(cluster.all()[0]);
         for n in 0..800 {
             let (key, value) = (format!("k{}", n / 4), n.to_string());
@@ -125,8 +124,8 @@ fn small(seed: u64) -> Run {
                 "§7",
                 format!("Three servers took {taken} snapshots during 800 writes."),
                 format!(
-                    "They should take a snapshot only when the log has more than {LOG_BYTES} bytes, even if \
-                     the last snapshot was small."
+                    "They should take a snapshot only when the log exceeds {LOG_BYTES} bytes, even if the last \
+                     snapshot was small."
                 ),
                 Vec::new(),
             ));
@@ -139,9 +138,9 @@ fn small(seed: u64) -> Run {
             if taken == 0 {
                 "No snapshot was taken.".to_owned()
             } else {
-                format!("A snapshot has {most} bytes.")
+                format!("A snapshot is {most} bytes.")
             },
-            "It should have at most 500 bytes: it contains two keys and the last operation of one client.",
+            "It should be at most 500 bytes: it contains two keys and the last operation of one client.",
             Vec::new(),
         ))
     })
@@ -161,32 +160,32 @@ async fn fill(cluster: &Cluster, through: Server, count: u32) -> Result<String, 
 }
 
 /// Checks that clients read this value through each of these servers.
-async fn found(cluster: &Cluster, through: &[Server], wanted: &str) -> Done {
+async fn check_reads(cluster: &Cluster, through: &[Server], wanted: &str) -> ScenarioResult {
     for server in through {
         let mut client = cluster.client(*server);
-        finds("get a", &ok("get a", client.get("a").await)?, wanted)?;
+        check_value("get a", &ok("get a", client.get("a").await)?, wanted)?;
         client.stop();
     }
     Ok(())
 }
 
 fn recovery(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_03_recovery", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_03_recovery", 3), async |cluster| {
+        cluster.await_ready().await?;
         let all = cluster.all();
         for round in 0..3 {
             let held = fill(&cluster, all[round], 100).await?;
             all.iter().for_each(|server| cluster.crash(*server));
             all.iter().for_each(|server| cluster.start_server(*server));
-            found(&cluster, &all, &held).await?;
+            check_reads(&cluster, &all, &held).await?;
         }
         Ok(())
     })
 }
 
 fn laggard(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_04_laggard", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_04_laggard", 3), async |cluster| {
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let late = cluster.others(&[coordinator])[0];
@@ -196,20 +195,20 @@ fn laggard(seed: u64) -> Run {
         cluster.sleep_ms(1_000).await;
         // Now the quorum requires the server that was cut off, which may also become the coordinator.
         cluster.crash(coordinator);
-        found(&cluster, &cluster.others(&[coordinator]), &held).await
+        check_reads(&cluster, &cluster.others(&[coordinator]), &held).await
     })
 }
 
 fn executed_once(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_05_executed_once", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_05_executed_once", 3), async |cluster| {
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let raw = cluster.raw_client();
         let request = raw.invoke(KvCall::Append { key: "a".to_owned(), value: "once ".to_owned() });
         // The client does not wait for the response.
         raw.send(&request, coordinator, 1).await;
-        // The session of a swap must also contain its result.
+        // The session must also store the result of a swap.
         let swapping = cluster.raw_client();
         let swap = KvCall::Cas { key: "b".to_owned(), from: String::new(), to: "swapped".to_owned() };
         let swap = swapping.invoke(swap);
@@ -228,22 +227,21 @@ fn executed_once(seed: u64) -> Run {
                 "§7",
                 format!("Three servers took {} snapshots in total.", cluster.counts.snapshots.get()),
                 format!(
-                    "They should have taken at least 3, because the log of each has exceeded \
-                    {LOG_BYTES} bytes."
+                    "They should have taken at least 3, because each server's log has exceeded {LOG_BYTES} bytes."
                 ),
-                cluster.last_of(&all),
+                cluster.witnesses(&all),
             ));
         }
         all.iter().for_each(|server| cluster.crash(*server));
         all.iter().for_each(|server| cluster.start_server(*server));
-        send_again(&cluster, raw, &request).await;
-        send_again(&cluster, swapping, &swap).await;
-        found(&cluster, &all, &held).await
+        retry_until_done(&cluster, raw, &request).await;
+        retry_until_done(&cluster, swapping, &swap).await;
+        check_reads(&cluster, &all, &held).await
     })
 }
 
 /// Sends a request to one server after another until it succeeds, then stops the client.
-async fn send_again(cluster: &Cluster, raw: RawClient, request: &Request) {
+async fn retry_until_done(cluster: &Cluster, raw: RawClient, request: &Request) {
     let mut response = None;
     for server in cluster.all().iter().cycle().take(9) {
         response = raw.send(request, *server, 3_500).await;
@@ -252,20 +250,20 @@ async fn send_again(cluster: &Cluster, raw: RawClient, request: &Request) {
         }
         cluster.sleep_ms(50).await;
     }
-    raw.give_back(request, &response);
+    raw.complete(request, &response);
     raw.stop();
 }
 
 fn unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..snapshots("lab3b_06_unreliable", 5) };
-    simulate(seed, setup, async |cluster| work(&cluster, 5, &[Fault::Crash], 6).await)
+    let setup = Setup { link: Link::unreliable(), ..setup_with_snapshots("lab3b_06_unreliable", 5) };
+    simulate(seed, setup, async |cluster| run_workload(&cluster, 5, &[Fault::Crash], 6).await)
 }
 
-/// Within this time without faults, in virtual milliseconds, the clients write several times the log's limit.
-const LATEST_SNAPSHOT_MS: u64 = 20_000;
+/// The time, in virtual milliseconds, that clients need without faults to write several times the log's limit.
+const SNAPSHOT_TIMEOUT_MS: u64 = 20_000;
 
-async fn work(cluster: &Cluster, clients: u32, faults: &[Fault], rounds: u32) -> Done {
-    cluster.ready().await?;
+async fn run_workload(cluster: &Cluster, clients: u32, faults: &[Fault], rounds: u32) -> ScenarioResult {
+    cluster.await_ready().await?;
     // Mostly puts on few keys, so that snapshots stay small. The delay grows with the number of clients, so that the
     // total write rate stays the same.
     let pause_ms = 30 * u64::from(clients);
@@ -274,28 +272,28 @@ async fn work(cluster: &Cluster, clients: u32, faults: &[Fault], rounds: u32) ->
         clients,
         Mix { keys: 8, gets: 400, appends: 150, swaps: 200, pause_ms, bytes: 0 },
     );
-    cluster.suffer(faults, rounds).await;
+    cluster.inject_faults(faults, rounds).await;
     cluster.sleep_ms(500).await;
-    // If there was often no quorum, the clients may not have written enough for a snapshot yet.
-    for _ in 0..LATEST_SNAPSHOT_MS / 100 {
+    // If the quorum was often lost, the clients may not have written enough for a snapshot yet.
+    for _ in 0..SNAPSHOT_TIMEOUT_MS / 100 {
         if cluster.counts.snapshots.get() > 0 {
             break;
         }
         cluster.sleep_ms(100).await;
     }
-    work.finish(CALM_MS).await
+    work.finish(SETTLE_MS).await
 }
 
 fn everything(seed: u64) -> Run {
     let link = Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
-    let setup = Setup { link, ..snapshots("lab3b_07_everything", 7) };
-    simulate(seed, setup, async move |cluster| work(&cluster, 15, ALL, 7).await)
+    let setup = Setup { link, ..setup_with_snapshots("lab3b_07_everything", 7) };
+    simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, ALL, 7).await)
 }
 
 fn large(seed: u64) -> Run {
-    let setup = Setup { max_chunk: 512, ..snapshots("lab3b_08_large", 3) };
+    let setup = Setup { max_chunk: 512, ..setup_with_snapshots("lab3b_08_large", 3) };
     simulate(seed, setup, async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let mut client = cluster.client(coordinator);
@@ -325,16 +323,16 @@ fn large(seed: u64) -> Run {
                 ),
                 "The transfer of a snapshot should finish before the next one replaces it. This is why a \
                  log may grow to the size of the last snapshot.",
-                cluster.last_of(&[late]),
+                cluster.witnesses(&[late]),
             ));
         }
-        work.finish(CALM_MS).await
+        work.finish(SETTLE_MS).await
     })
 }
 
 fn cut_at_its_end(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_09_cut_at_its_end", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_09_cut_at_its_end", 3), async |cluster| {
+        cluster.await_ready().await?;
         let all = cluster.all();
         // This value exceeds the log's limit, so it is moved to a snapshot and the log becomes empty.
         let value = "x".repeat(9 * LOG_BYTES as usize);
@@ -342,13 +340,13 @@ fn cut_at_its_end(seed: u64) -> Run {
         ok("put a", client.put("a", &value).await)?;
         client.stop();
         cluster.sleep_ms(300).await;
-        found(&cluster, &all, &value).await
+        check_reads(&cluster, &all, &value).await
     })
 }
 
 fn many_sessions(seed: u64) -> Run {
-    simulate(seed, snapshots("lab3b_10_many_sessions", 3), async |cluster| {
-        cluster.ready().await?;
+    simulate(seed, setup_with_snapshots("lab3b_10_many_sessions", 3), async |cluster| {
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let mut asked = Vec::new();
@@ -366,7 +364,7 @@ fn many_sessions(seed: u64) -> Run {
         all.iter().for_each(|server| cluster.crash(*server));
         all.iter().for_each(|server| cluster.start_server(*server));
         for (raw, request) in asked {
-            send_again(&cluster, raw, &request).await;
+            retry_until_done(&cluster, raw, &request).await;
         }
         let mut client = cluster.client(coordinator);
         let found = ok("get b", client.get("b").await)?;
@@ -385,7 +383,7 @@ fn many_sessions(seed: u64) -> Run {
             ),
             "Each value should occur once: it was appended before the restart, and the snapshot should \
              contain the last operation of each client.",
-            cluster.last_of(&all),
+            cluster.witnesses(&all),
         )
         .losing_data())
     })

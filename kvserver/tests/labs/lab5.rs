@@ -8,11 +8,11 @@ mod servers;
 pub(crate) use processes::with_processes;
 
 use crate::setup::Setup;
-use disk::{Disk, Trial, commands, segment_with_batches};
+use disk::{Disk, RecoveryResult, random_commands, segment_mut};
 use labrpc_sim::Stream;
 use raft::core::Durability;
-use raft_wal::specimen::Specimen;
-use scenario::{Done, Run, Scenario};
+use raft_wal::specimen::SimulatedLog;
+use scenario::{Run, Scenario, ScenarioResult};
 use std::collections::BTreeMap;
 
 /// The scenarios, from easy to hard.
@@ -44,34 +44,34 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Runs a disk scenario. Recovery runs as code of s1.
-fn play<F>(name: &'static str, seed: u64, story: F) -> Run
+/// Runs a disk scenario. Recovery runs as s1's code.
+fn run_disk_scenario<F>(name: &'static str, seed: u64, story: F) -> Run
 where
-    F: AsyncFnOnce(Disk) -> Done + 'static,
+    F: AsyncFnOnce(Disk) -> ScenarioResult + 'static,
 {
     let setting = Setup::new(name, 1).setting(seed, Durability::Assumed, &[]);
     scenario::judged(setting, |_| {}, |sim| async move { story(Disk::new(sim)).await })
 }
 
-/// Writes this many batches of various sizes.
-fn write(log: &mut Specimen, chance: &mut Stream, batches: u64) {
+/// Writes `batches` batches of various sizes.
+fn write_batches(log: &mut SimulatedLog, chance: &mut Stream, batches: u64) {
     for _ in 0..batches {
-        let commands = commands(chance, 1..=4, 0..=300);
+        let commands = random_commands(chance, 1..=4, 0..=300);
         log.write(&commands).expect("an in-memory disk does not fail");
     }
 }
 
-fn specimen(seed: u64, fsync: bool) -> Specimen {
-    Specimen::new(seed, fsync).expect("an in-memory disk does not fail")
+fn specimen(seed: u64, fsync: bool) -> SimulatedLog {
+    SimulatedLog::new(seed, fsync).expect("an in-memory disk does not fail")
 }
 
 fn whole(seed: u64) -> Run {
-    play("lab5_01_whole", seed, async move |disk| {
+    run_disk_scenario("lab5_01_whole", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
         for _ in 0..5 {
-            write(&mut log, &mut chance, 15);
+            write_batches(&mut log, &mut chance, 15);
             let left = log.power_cut(log.changes(), |_| true);
-            disk.recover(&left).await.is_lawful(&left, "The log is intact")?;
+            disk.recover(&left).await.check_crash_recovery(&left, "The log is intact")?;
             log.release(log.last() / 2).expect("an in-memory disk does not fail");
         }
         Ok(())
@@ -79,34 +79,40 @@ fn whole(seed: u64) -> Run {
 }
 
 fn cut(seed: u64) -> Run {
-    play("lab5_02_cut", seed, async move |disk| {
+    run_disk_scenario("lab5_02_cut", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
-        write(&mut log, &mut chance, 30);
-        every_moment(&disk, &log, async |moment| {
+        write_batches(&mut log, &mut chance, 30);
+        for_each_crash_point(&disk, &log, async |moment| {
             let whole = log.power_cut(moment, |_| true);
             let last = whole.written.last().map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
             let end = chance.draw(*last.start() as u64..=*last.end() as u64) as usize;
             let left = log.power_cut(moment, |byte| byte < end);
-            disk.recover(&left).await.is_lawful(&left, "The power failed")
+            disk.recover(&left).await.check_crash_recovery(&left, "The power failed")
         })
         .await
     })
 }
 
 fn sectors(seed: u64) -> Run {
-    play("lab5_03_sectors", seed, async move |disk| {
+    run_disk_scenario("lab5_03_sectors", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
-        write(&mut log, &mut chance, 30);
-        every_moment(&disk, &log, async |moment| {
-            let left = log.power_cut(moment, torn(&mut chance));
-            disk.recover(&left).await.is_lawful(&left, "A power failure interrupted the last write")
+        write_batches(&mut log, &mut chance, 30);
+        for_each_crash_point(&disk, &log, async |moment| {
+            let left = log.power_cut(moment, random_sectors(&mut chance));
+            disk.recover(&left)
+                .await
+                .check_crash_recovery(&left, "A power failure interrupted the last write")
         })
         .await
     })
 }
 
-/// Tests every moment from the first batch on, some of them twice.
-async fn every_moment(disk: &Disk, log: &Specimen, mut attempt: impl AsyncFnMut(usize) -> Done) -> Done {
+/// Tests every crash point from the first batch onwards, some of them twice.
+async fn for_each_crash_point(
+    disk: &Disk,
+    log: &SimulatedLog,
+    mut attempt: impl AsyncFnMut(usize) -> ScenarioResult,
+) -> ScenarioResult {
     let mut chance = disk.sim.stream("moments");
     let begun = (0..log.changes()).find(|moment| {
         let left = log.power_cut(*moment, |_| false);
@@ -120,108 +126,108 @@ async fn every_moment(disk: &Disk, log: &Specimen, mut attempt: impl AsyncFnMut(
     Ok(())
 }
 
-/// Keeps sectors at random.
-fn torn(chance: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
+/// Randomly chooses which sectors survive a torn write.
+fn random_sectors(chance: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
     let mut kept = BTreeMap::new();
     move |byte| *kept.entry(byte / 512).or_insert_with(|| chance.chance(500))
 }
 
 fn used_before(seed: u64) -> Run {
-    play("lab5_04_used_before", seed, async move |disk| {
+    run_disk_scenario("lab5_04_used_before", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
         for _ in 0..20 {
-            write(&mut log, &mut chance, 5);
+            write_batches(&mut log, &mut chance, 5);
             log.release(log.last()).expect("an in-memory disk does not fail");
             let moment = log.changes() - chance.draw(0..=3) as usize;
-            let left = log.power_cut(moment, torn(&mut chance));
+            let left = log.power_cut(moment, random_sectors(&mut chance));
             disk.recover(&left)
                 .await
-                .is_lawful(&left, "The power failed while a reused file was being written")?;
+                .check_crash_recovery(&left, "The power failed while a reused file was being written")?;
         }
         Ok(())
     })
 }
 
 fn missing_segment(seed: u64) -> Run {
-    play("lab5_05_missing_segment", seed, async move |disk| {
+    run_disk_scenario("lab5_05_missing_segment", seed, async move |disk| {
         let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
-        write(&mut log, &mut chance, 60);
+        write_batches(&mut log, &mut chance, 60);
         let whole = log.power_cut(log.changes(), |_| true);
         let last = whole.written.last().map_or(1, |batch| batch.segment);
         for missing in whole.segments[0].number + 1..=last {
             let mut left = whole.clone();
             // The kit reads segments up to the first gap.
             left.segments.retain(|segment| segment.number < missing);
-            disk.recover(&left).await.misses_segment(&left, missing)?;
+            disk.recover(&left).await.check_missing_segment(&left, missing)?;
         }
         Ok(())
     })
 }
 
 fn rot(seed: u64) -> Run {
-    play("lab5_06_rot", seed, async move |disk| {
+    run_disk_scenario("lab5_06_rot", seed, async move |disk| {
         let mut chance = disk.sim.stream("log");
-        // If a server does not wait for its disk, the evidence that a batch was durable is not in the next batch but in
-        // a later one.
+        // If a server does not sync its writes, the evidence that a batch was durable is not in the next batch but in a
+        // later one.
         for fsync in [true, false] {
             let mut log = specimen(seed, fsync);
             // Start with a server that has not written any commands yet.
             for batches in [0, 40] {
-                write(&mut log, &mut chance, batches);
+                write_batches(&mut log, &mut chance, batches);
                 let whole = log.power_cut(log.changes(), |_| true);
                 for batch in &whole.written {
                     let inside = chance.draw(0..=batch.bytes.len() as u64 - 1) as usize;
                     let mut left = whole.clone();
-                    let bytes = segment_with_batches(&mut left, batch.segment);
+                    let bytes = segment_mut(&mut left, batch.segment);
                     bytes[batch.begin + inside] ^= 1 << chance.draw(0..=7);
-                    disk.recover(&left).await.names_damage(&left, batch)?;
+                    disk.recover(&left).await.check_damage_reported(&left, batch)?;
                 }
             }
-            behind_the_end(&disk, &log, &mut chance).await?;
+            flip_bits_past_end(&disk, &log, &mut chance).await?;
         }
         Ok(())
     })
 }
 
 /// Flips bits after the end of a log, where they do no harm.
-async fn behind_the_end(disk: &Disk, log: &Specimen, chance: &mut Stream) -> Done {
+async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, chance: &mut Stream) -> ScenarioResult {
     let whole = log.power_cut(log.changes(), |_| true);
     let Some(last) = whole.written.last() else { return Ok(()) };
     let end = last.begin + last.bytes.len().next_multiple_of(8);
     for _ in 0..20 {
         let mut left = whole.clone();
-        let bytes = segment_with_batches(&mut left, last.segment);
+        let bytes = segment_mut(&mut left, last.segment);
         if end < bytes.len() {
             let place = chance.draw(end as u64..=bytes.len() as u64 - 1) as usize;
             bytes[place] ^= 1 << chance.draw(0..=7);
         }
-        disk.recover(&left).await.is_lawful(&left, "A bit flipped after the end of the log")?;
+        disk.recover(&left).await.check_crash_recovery(&left, "A bit flipped after the end of the log")?;
     }
     Ok(())
 }
 
 fn leftovers(seed: u64) -> Run {
-    play("lab5_07_leftovers", seed, async move |disk| {
+    run_disk_scenario("lab5_07_leftovers", seed, async move |disk| {
         let mut chance = disk.sim.stream("log");
         for round in 0..40 {
             let mut log = specimen(seed + 1_000 * round, false);
-            // All batches have the length of the first batch after a restart, so leftovers are exactly where recovery
-            // looks for the next batch.
-            let mut write = |log: &mut Specimen, count: u64| {
+            // Every batch is the same length as the first batch after a restart, so leftovers sit exactly where
+            // recovery looks for the next batch.
+            let mut write = |log: &mut SimulatedLog, count: u64| {
                 for _ in 0..count {
-                    let commands = commands(&mut chance, 1..=1, 24..=31);
+                    let commands = random_commands(&mut chance, 1..=1, 24..=31);
                     log.write(&commands).expect("an in-memory disk does not fail");
                 }
             };
             write(&mut log, 30);
             let mut torn_by = disk.sim.stream(&format!("sectors {round}"));
-            let left = log.power_cut(log.changes(), torn(&mut torn_by));
-            let first: Trial = disk.recover(&left).await;
-            first.is_lawful(&left, "The power failed before all writes had reached the disk")?;
-            let mut log = first.go_on(&left)?;
+            let left = log.power_cut(log.changes(), random_sectors(&mut torn_by));
+            let first: RecoveryResult = disk.recover(&left).await;
+            first.check_crash_recovery(&left, "The power failed before all writes had reached the disk")?;
+            let mut log = first.resume(&left)?;
             write(&mut log, 1 + round % 4);
             let after = log.power_cut(log.changes(), |_| true);
-            disk.recover(&after).await.has_nothing_old(&first, &after)?;
+            disk.recover(&after).await.check_no_stale_batches(&first, &after)?;
         }
         Ok(())
     })

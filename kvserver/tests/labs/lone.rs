@@ -16,44 +16,44 @@ use std::time::Duration;
 /// The server's ID.
 pub(crate) const SERVER: Server = Server(1);
 
-/// A server and its clients. Clones are handles to the same ones.
+/// A server and its clients. Clones share the same state.
 #[derive(Clone)]
-pub(crate) struct Lone {
+pub(crate) struct LoneWorld {
     pub(crate) sim: Sim,
     host: Rc<dyn Host>,
     pub(crate) server: LoneServer,
     clients: Rc<Cell<u32>>,
 }
 
-impl Lone {
+impl LoneWorld {
     pub(crate) fn start(sim: Sim) -> Self {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
-        let lone = Lone { sim, host, server, clients: Rc::default() };
-        lone.answers_with(lone.server.clone());
+        let lone = LoneWorld { sim, host, server, clients: Rc::default() };
+        lone.set_handlers(lone.server.clone());
         lone
     }
 
-    /// Makes these handlers answer all requests from now on.
-    pub(crate) fn answers_with<H: Handlers + 'static>(&self, handlers: H) {
+    /// Installs handlers that answer all requests from now on.
+    pub(crate) fn set_handlers<H: Handlers + 'static>(&self, handlers: H) {
         let recorder = self.host.recorder().clone();
         let last = Rc::new(move || recorder.last());
         let recorded = Recorded::new(self.host.clone(), handlers);
         self.sim.serve(SERVER.into(), SERVICE, Rc::new(Served::new(SERVER.into(), last, recorded.serve())));
     }
 
-    /// From now on, the server executes nothing: it never answers the first request, and refuses all others. Returns a
-    /// cell with the position of the first request in the trace, once it has arrived.
-    pub(crate) fn refuses_after_the_first(&self) -> Rc<Cell<Option<Stamp>>> {
+    /// Stops executing requests: the server never answers the first one, and refuses all others. Returns a cell that is
+    /// set to the first request's position in the trace when it arrives.
+    pub(crate) fn ignore_first_then_refuse(&self) -> Rc<Cell<Option<Stamp>>> {
         let first: Rc<Cell<Option<Stamp>>> = Rc::default();
-        self.answers_with(Refusing { host: self.host.clone(), first: first.clone() });
+        self.set_handlers(RefusingServer { host: self.host.clone(), first: first.clone() });
         first
     }
 
     /// Makes the server refuse every request immediately from now on.
-    pub(crate) fn refuses(&self) {
+    pub(crate) fn refuse_all(&self) {
         let first = Rc::new(Cell::new(self.host.recorder().last()));
-        self.answers_with(Refusing { host: self.host.clone(), first });
+        self.set_handlers(RefusingServer { host: self.host.clone(), first });
     }
 
     /// Starts the next client.
@@ -64,15 +64,15 @@ impl Lone {
     }
 
     /// Changes the links between the server and all existing clients, in both directions.
-    pub(crate) fn links(&self, change: impl Fn(&mut Link)) {
-        self.requests(&change);
+    pub(crate) fn update_links(&self, change: impl Fn(&mut Link)) {
+        self.update_request_links(&change);
         for client in 1..=self.clients.get() {
             self.sim.link(SERVER.into(), Node::Client(client), &change);
         }
     }
 
     /// Changes the links from all existing clients to the server.
-    pub(crate) fn requests(&self, change: impl Fn(&mut Link)) {
+    pub(crate) fn update_request_links(&self, change: impl Fn(&mut Link)) {
         for client in 1..=self.clients.get() {
             self.sim.link(Node::Client(client), SERVER.into(), &change);
         }
@@ -83,14 +83,14 @@ impl Lone {
     }
 }
 
-/// A server simulated by the test, which executes nothing.
+/// A fake server that never executes a request.
 #[derive(Clone)]
-struct Refusing {
+struct RefusingServer {
     host: Rc<dyn Host>,
     first: Rc<Cell<Option<Stamp>>>,
 }
 
-impl Handlers for Refusing {
+impl Handlers for RefusingServer {
     async fn request(&self, Request { op, call }: Request) -> Response {
         let record = |event| self.host.recorder().record(event, None, None);
         let came = record(if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });

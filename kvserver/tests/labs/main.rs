@@ -1,4 +1,5 @@
-//! The graded tests of labs 1, 3 and 5, in one program: `cargo test -p kvserver lab1` runs those of one part.
+//! The graded tests of labs 1, 3 and 5, in one test binary. `cargo test -p kvserver lab1` runs the tests for a single
+//! part.
 
 // The benchmark includes this program as a module.
 pub(crate) mod check;
@@ -22,7 +23,7 @@ fn main() -> ExitCode {
     scenario::main(&scenarios(), lab5::with_processes(kit::tests()))
 }
 
-/// All scenarios of labs 1, 3 and 5, part by part, from easy to hard.
+/// All scenarios of labs 1, 3 and 5, grouped by part and ordered by difficulty.
 fn scenarios() -> Vec<scenario::Scenario> {
     [lab1::scenarios(), lab3a::scenarios(), lab3b::scenarios(), lab5::scenarios()].concat()
 }

@@ -24,7 +24,7 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
-    /// Servers with empty disks, on reliable links.
+    /// Creates a setup with empty disks and reliable links.
     pub(crate) fn new(name: &'static str, servers: u8) -> Self {
         Setup {
             name,
@@ -37,7 +37,7 @@ impl Setup {
         }
     }
 
-    /// Enables snapshots, due when the log has more than `log_bytes` bytes.
+    /// Enables snapshots, which are taken when the log exceeds `log_bytes` bytes.
     pub(crate) fn with_snapshots(self, log_bytes: u64) -> Self {
         Setup { limits: Limits { log_bytes: Some(log_bytes), ..self.limits }, ..self }
     }

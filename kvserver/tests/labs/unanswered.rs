@@ -1,5 +1,5 @@
-//! Tracks operations without a response and the servers at which they wait, so that a report can name the server that
-//! failed to respond.
+//! Tracks pending operations and the servers that are handling them, so that a report can name the server that failed
+//! to respond.
 
 use kvclient::protocol::Op;
 use labrpc::schema::{Event, Index, KvKind, Record, Server, Stamp};
@@ -7,13 +7,13 @@ use scenario::{Expectation, unmet};
 use std::collections::BTreeMap;
 use tracecheck::Witness;
 
-/// The operations without a response.
+/// The operations that have not received a response yet.
 #[derive(Default)]
-pub(crate) struct Unanswered(BTreeMap<Op, Asked>);
+pub(crate) struct Unanswered(BTreeMap<Op, PendingOp>);
 
-/// An operation whose client is waiting.
+/// An operation whose client is still waiting for a response.
 #[derive(Default)]
-struct Asked {
+struct PendingOp {
     /// The servers that received it and have not answered, in the order of arrival.
     waits_at: Vec<(Server, Stamp)>,
     /// The log index at which each server executed it.
@@ -21,7 +21,7 @@ struct Asked {
 }
 
 impl Unanswered {
-    pub(crate) fn count(&mut self, record: &Record) {
+    pub(crate) fn observe(&mut self, record: &Record) {
         if let Event::Return { op, .. } = &record.event {
             self.0.remove(op);
             return;
@@ -46,10 +46,11 @@ impl Unanswered {
         }
     }
 
-    /// Describes the failure if a server has not answered an operation. Names the last server that received it, because
-    /// the others are waiting for that one.
-    pub(crate) fn owed(&self, within_ms: u64) -> Option<Expectation> {
-        let owes = |(op, asked): (&Op, &Asked)| Some((*op, *asked.waits_at.last()?, asked.executed.clone()));
+    /// Describes the failure if a server has not answered an operation. Blames the last server that received the
+    /// operation, because the others are waiting for its reply.
+    pub(crate) fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
+        let owes =
+            |(op, asked): (&Op, &PendingOp)| Some((*op, *asked.waits_at.last()?, asked.executed.clone()));
         let (op, (server, at), executed) = self.0.iter().find_map(owes)?;
         let all = self.0.len();
         let others = if all > 1 {

@@ -2,12 +2,12 @@
 
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::lone::Lone;
+use crate::lone::LoneWorld;
 use crate::unanswered::Unanswered;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, KvOutcome};
 use labrpc_sim::{Sim, Stream};
-use scenario::{Done, unmet};
+use scenario::{ScenarioResult, unmet};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use std::time::Duration;
 pub(crate) struct Mix {
     /// The number of keys that the clients share.
     pub(crate) keys: u64,
-    /// The number of gets per 1,000 operations, and of appends per 1,000 other operations. The rest are puts.
+    /// The number of gets per 1,000 operations. `appends` is per 1,000 of the remaining operations; the rest are puts.
     pub(crate) gets: u16,
     pub(crate) appends: u16,
     /// The number of swaps per 1,000 operations that follow a get. A swap expects the value that the get returned.
     pub(crate) swaps: u16,
-    /// The maximum delay between two operations of a client, in virtual milliseconds.
+    /// The maximum delay between a client's consecutive operations, in virtual milliseconds.
     pub(crate) pause_ms: u64,
     /// The minimum length of a value, in bytes.
     pub(crate) bytes: usize,
@@ -34,7 +34,7 @@ impl Default for Mix {
     }
 }
 
-/// Running clients. Clones are handles to the same ones.
+/// A set of running clients. Clones share the same clients.
 #[derive(Clone)]
 pub(crate) struct Workload {
     sim: Sim,
@@ -46,22 +46,22 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    /// Starts clients of a cluster. Each starts with a different server.
+    /// Starts clients for a cluster. Each client contacts a different server first.
     pub(crate) fn start(cluster: &Cluster, clients: u32, mix: Mix) -> Self {
         let unanswered = cluster.counts.unanswered.clone();
         let workload = Workload { unanswered, ..Workload::new(&cluster.sim) };
         let all = cluster.all();
         for n in 0..clients {
-            workload.work(cluster.client(all[n as usize % all.len()]), n, mix);
+            workload.spawn_client(cluster.client(all[n as usize % all.len()]), n, mix);
         }
         workload
     }
 
-    /// Starts clients of the single server of lab 1.
-    pub(crate) fn start_lone(lone: &Lone, clients: u32, mix: Mix) -> Self {
+    /// Starts clients for the single server of lab 1.
+    pub(crate) fn start_lone(lone: &LoneWorld, clients: u32, mix: Mix) -> Self {
         let workload = Workload::new(&lone.sim);
         for n in 0..clients {
-            workload.work(lone.client(Patience::default()), n, mix);
+            workload.spawn_client(lone.client(Patience::default()), n, mix);
         }
         workload
     }
@@ -76,7 +76,7 @@ impl Workload {
         }
     }
 
-    fn work(&self, mut client: Client, n: u32, mix: Mix) {
+    fn spawn_client(&self, mut client: Client, n: u32, mix: Mix) {
         let mut chance = self.sim.stream(&format!("client {n}"));
         let (workload, sim) = (self.clone(), self.sim.clone());
         self.working.set(self.working.get() + 1);
@@ -91,7 +91,7 @@ impl Workload {
                 let found_before = found.take().filter(|_| mix.swaps > 0 && chance.chance(mix.swaps));
                 let call = match found_before {
                     Some((key, from)) => KvCall::Cas { key, from, to: format!("{n}.{count} ") },
-                    None => call(&mut chance, mix, n, count),
+                    None => random_call(&mut chance, mix, n, count),
                 };
                 // If an operation fails, the client continues with the next one. The trace contains the result.
                 let result = client.operate(call.clone()).await;
@@ -113,8 +113,8 @@ impl Workload {
         self.done.get()
     }
 
-    /// Stops all clients. Each must finish its current operation within this time.
-    pub(crate) async fn finish(&self, within_ms: u64) -> Done {
+    /// Stops all clients. Each must finish its current operation within `within_ms`.
+    pub(crate) async fn finish(&self, within_ms: u64) -> ScenarioResult {
         self.going.set(false);
         for _ in 0..within_ms / 10 {
             if self.working.get() == 0 {
@@ -122,7 +122,7 @@ impl Workload {
             }
             self.sim.sleep(Duration::from_millis(10)).await;
         }
-        if let Some(owed) = self.unanswered.borrow().owed(within_ms) {
+        if let Some(owed) = self.unanswered.borrow().missing_response(within_ms) {
             return Err(owed);
         }
         Err(unmet(
@@ -138,7 +138,7 @@ impl Workload {
     }
 }
 
-fn call(chance: &mut Stream, mix: Mix, n: u32, count: u32) -> KvCall {
+fn random_call(chance: &mut Stream, mix: Mix, n: u32, count: u32) -> KvCall {
     let key = format!("k{}", chance.draw(0..=mix.keys - 1));
     let value = format!("{:<1$}", format!("{n}.{count} "), mix.bytes);
     if chance.chance(mix.gets) {

@@ -1,20 +1,20 @@
 //! Wraps the system allocator and counts the bytes that protected threads allocate.
 
-use crate::state::{STATE, Stuck, park_for_ever};
+use crate::state::{STATE, Stuck, park_forever};
 use std::alloc::{GlobalAlloc, Layout, System};
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// The system allocator is only called with at least this much stack left, although it needs only a few hundred bytes.
 const MIN_STACK_BYTES: usize = 32 << 10;
 
-/// Calls the system allocator through `act`, and adds `bytes` to the count.
+/// Runs `act`, which calls the system allocator, and adds `bytes` to the count.
 fn counted<T>(bytes: isize, act: impl FnOnce() -> T) -> T {
     STATE.with(|state| {
-        if !state.on.get() {
+        if !state.enabled.get() {
             return act();
         }
         let here = 0_u8;
@@ -26,7 +26,7 @@ fn counted<T>(bytes: isize, act: impl FnOnce() -> T) -> T {
         let allocated = state.allocated.get() + bytes;
         state.allocated.set(allocated);
         if allocated > state.memory_limit.get() {
-            park_for_ever(Stuck::Memory);
+            park_forever(Stuck::Memory);
         }
         state.allocating.set(true);
         let result = act();
@@ -35,8 +35,8 @@ fn counted<T>(bytes: isize, act: impl FnOnce() -> T) -> T {
     })
 }
 
-// A layout's size fits into an isize. SAFETY: every call is forwarded to the system allocator unchanged.
-unsafe impl GlobalAlloc for Counting {
+// A layout's size always fits in an isize. SAFETY: every call is forwarded to the system allocator unchanged.
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.
         counted(layout.size() as isize, || unsafe { System.alloc(layout) })

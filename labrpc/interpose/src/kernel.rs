@@ -1,4 +1,4 @@
-//! Constants of Linux's interfaces: clocks, waits and signals.
+//! Linux-specific constants and helpers for clocks, futex waits and signals.
 
 use libc::{c_int, timespec};
 
@@ -6,18 +6,18 @@ use libc::{c_int, timespec};
 pub(crate) const EPOCH: u64 = 1_767_225_600;
 pub(crate) const UPTIME: u64 = 86_400;
 
-/// Signals with which code can terminate the whole program, and a description of the cause.
-pub(crate) const FATAL: [(c_int, &str); 5] = [
+/// Signals that terminate the whole program, each with a description of its cause.
+pub(crate) const FATAL_SIGNALS: [(c_int, &str); 5] = [
     (libc::SIGSEGV, "it accesses invalid memory"),
     (libc::SIGBUS, "it accesses invalid memory"),
-    (libc::SIGABRT, "it aborts, as after a panic in a destructor"),
-    (libc::SIGILL, "it aborts, as after a panic in a destructor"),
+    (libc::SIGABRT, "it aborts, for example after a panic in a destructor"),
+    (libc::SIGILL, "it aborts, for example after a panic in a destructor"),
     (libc::SIGFPE, "it raises an arithmetic exception, such as a division by zero"),
 ];
 
-/// Returns the virtual time in nanoseconds at which a futex wait ends. `FUTEX_WAIT` takes a relative timeout,
-/// `FUTEX_WAIT_BITSET` an absolute time of the clock that the operation selects.
-pub(crate) fn end_of_wait(operation: c_int, time: &timespec, now: u64) -> u64 {
+/// Returns the virtual time in nanoseconds at which a futex wait times out. `FUTEX_WAIT` takes a relative timeout;
+/// `FUTEX_WAIT_BITSET` takes an absolute time on the clock that the operation selects.
+pub(crate) fn futex_deadline(operation: c_int, time: &timespec, now: u64) -> u64 {
     let nanoseconds = |from| (time.tv_sec as u64).saturating_sub(from) * 1_000_000_000 + time.tv_nsec as u64;
     match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => now.saturating_add(nanoseconds(0)),

@@ -1,12 +1,13 @@
 //! Makes a simulated run depend only on its seed, whatever its code calls, and detects code that is stuck.
 //!
 //! The standard library calls the C library for the time, random bytes (and thus the order of a `HashMap`), sleep,
-//! locks and threads. Functions with the same names in this crate replace those, but only on threads that called
-//! [`protect`]. Students can therefore write ordinary Rust. Rejected: patched crates; lints alone; a process for each
-//! run, which takes 3 ms to start and still has a real clock.
+//! locks and threads. This crate overrides those functions, but only on threads that have called [`protect`]. Students
+//! can therefore write ordinary Rust. Rejected: patched crates; lints alone; one process per run, which takes 3 ms to
+//! start and still has a real clock.
 //!
-//! Code that is stuck or tries to terminate the program is reported, and its thread is parked for ever, so that all
-//! other tests continue. It is detected by a signal, the allocator, the wait for a lock, `exit`, or the fault handler.
+//! Code that is stuck or tries to terminate the program is reported, and its thread is parked forever, so that all
+//! other tests continue. Such code is caught by a signal, in the allocator, while it waits for a lock, in `exit`, or in
+//! the fault handler.
 //! Rejected: terminating the process; a process for each test; unwinding out of a signal handler, which is undefined
 //! behaviour.
 //!
@@ -27,10 +28,10 @@ mod platform;
 mod protect;
 mod state;
 
-/// A test searches for these bytes to determine which programs link this crate.
+/// Marker that a test searches for to determine which programs link this crate.
 #[used]
 static LINKED: [u8; 36] = *b"labrpc-interpose is part of this one";
 
 pub use platform::{ThreadMonitor, divert_output, end_program, fork};
-pub use protect::{Guarantee, Limits, Protected, protect};
+pub use protect::{Guarantee, Limits, ProtectionGuard, protect};
 pub use state::{Misuse, OnStuck, Stuck, allocated, forbid_blocking, hide_first_hash, set_now, take_misuse};

@@ -1,8 +1,8 @@
 //! Linux with the GNU C library. The linker prefers the functions defined here to those of the same name in the
 //! library.
 
-use crate::kernel::{EPOCH, FATAL, UPTIME, end_of_wait};
-use crate::state::{Misuse, STATE, State, Stuck, draw, note_misuse, park_for_ever, with_blocking_allowed};
+use crate::kernel::{EPOCH, FATAL_SIGNALS, UPTIME, futex_deadline};
+use crate::state::{Misuse, STATE, State, Stuck, draw, note_misuse, park_forever, with_blocking_allowed};
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec};
 use std::backtrace::Backtrace;
 use std::io::Write;
@@ -15,13 +15,14 @@ use std::time::Duration;
 /// Size of the stack on which signals are handled, including those caused by a stack overflow.
 const SIGNAL_STACK_BYTES: usize = 1 << 20;
 
-/// Returns the address of the library's own function. Every version of the GNU C library has the functions used here.
+/// Returns the address of the C library's original function. Every version of the GNU C library has the functions used
+/// here.
 fn library_function(name: &std::ffi::CStr) -> usize {
     // SAFETY: the name is null-terminated.
     unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) as usize }
 }
 
-/// The library's own function. Unsafe, because the type must match the function's.
+/// The C library's original function. Unsafe, because the given type must match the function's signature.
 ///
 /// The address is not protected by a lock, because locks themselves wait with these functions. If two threads look it
 /// up at the same time, both find the same address.
@@ -36,7 +37,7 @@ macro_rules! real {
 }
 
 fn forbids_blocking(state: &State) -> bool {
-    state.on.get() && state.blocking_forbidden.get()
+    state.enabled.get() && state.blocking_forbidden.get()
 }
 
 // SAFETY (for all functions below): the signatures match the library's, and the caller's guarantees are passed on.
@@ -48,7 +49,7 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
         libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_BOOTTIME => Some(UPTIME),
         _ => None,
     };
-    let now = STATE.with(|state| state.on.get().then(|| state.now.get()));
+    let now = STATE.with(|state| state.enabled.get().then(|| state.now.get()));
     match (base, now) {
         (Some(base), Some(now)) => {
             let seconds = (base + now / 1_000_000_000) as libc::time_t;
@@ -67,7 +68,7 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(to: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
     STATE.with(|state| {
-        if !state.on.get() {
+        if !state.enabled.get() {
             type Real = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
             // SAFETY: guaranteed by the caller.
             return unsafe { real!(c"getrandom" as Real)(to, length, flags) };
@@ -141,7 +142,7 @@ unsafe extern "C" fn syscall(
     type Real = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
     // SAFETY: this is the function's type.
     let real = unsafe { real!(c"syscall" as Real) };
-    if number == libc::SYS_getrandom && STATE.with(|state| state.on.get()) {
+    if number == libc::SYS_getrandom && STATE.with(|state| state.enabled.get()) {
         // SAFETY: guaranteed by the caller.
         return unsafe { getrandom(a as *mut c_void, b as size_t, c as c_uint) as c_long };
     }
@@ -155,13 +156,14 @@ unsafe extern "C" fn syscall(
         // The thread's clock must show that the time has elapsed, or the caller would wait again. SAFETY: the caller
         // provides a valid `timespec`.
         let time = unsafe { &*(d as *const timespec) };
-        STATE
-            .with(|state| state.now.set(state.now.get().max(end_of_wait(b as c_int, time, state.now.get()))));
+        STATE.with(|state| {
+            state.now.set(state.now.get().max(futex_deadline(b as c_int, time, state.now.get())))
+        });
         // SAFETY: this is the thread's own error number.
         unsafe { *libc::__errno_location() = libc::ETIMEDOUT };
         return -1;
     }
-    // Another run's thread may hold the lock briefly, for example to print, so this waits for it in real time.
+    // Another run's thread may hold the lock briefly, for example to print, so wait for it in real time.
     let wait = c_long::from(b as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
     let limit = STATE.with(|state| state.lock_wait.get());
     let limit = timespec { tv_sec: limit.as_secs() as libc::time_t, tv_nsec: limit.subsec_nanos() as c_long };
@@ -174,7 +176,7 @@ unsafe extern "C" fn syscall(
         }
         // Writing to standard output can take arbitrarily long if the reader is slow.
         if !with_blocking_allowed(|| Backtrace::force_capture().to_string()).contains("io::stdio") {
-            park_for_ever(Stuck::Lock);
+            park_forever(Stuck::Lock);
         }
     }
 }
@@ -182,27 +184,28 @@ unsafe extern "C" fn syscall(
 /// Terminates the program. Code under test must not do that, because the remaining tests would count as passed.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn exit(code: c_int) -> ! {
-    if STATE.with(|state| state.on.get()) {
-        park_for_ever(Stuck::Exit);
+    if STATE.with(|state| state.enabled.get()) {
+        park_forever(Stuck::Exit);
     }
     // SAFETY: this is the function's type.
     unsafe { real!(c"exit" as unsafe extern "C" fn(c_int) -> !)(code) }
 }
 
-/// When several threads exit, the standard library lets the first one terminate the program, and makes the others pause
-/// for ever.
+/// When several threads exit, the standard library lets the first one terminate the program, and blocks the others
+/// forever in `pause`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pause() -> c_int {
-    if STATE.with(|state| state.on.get()) {
-        park_for_ever(Stuck::Exit);
+    if STATE.with(|state| state.enabled.get()) {
+        park_forever(Stuck::Exit);
     }
     // SAFETY: this is the function's type.
     unsafe { real!(c"pause" as unsafe extern "C" fn() -> c_int)() }
 }
 
-/// Terminates the program, even after a protected thread has tried to: the standard library would wait for that thread.
+/// Terminates the program. Works even after a protected thread has tried to exit, when the standard library would wait
+/// for that thread forever.
 pub fn end_program(code: u8) -> ! {
-    // A failure is ignored, because there may be no reader any more.
+    // Ignore errors: the reader may already be gone.
     let _ = std::io::stdout().flush();
     // SAFETY: this thread is not protected, so the library's own function terminates the program.
     unsafe { exit(c_int::from(code)) }
@@ -210,11 +213,11 @@ pub fn end_program(code: u8) -> ! {
 
 /// Redirects standard output to standard error.
 pub fn divert_output() {
-    // SAFETY: both are open; otherwise the call fails without changing anything.
+    // SAFETY: both file descriptors are open; if not, the call fails without changing anything.
     unsafe { libc::dup2(libc::STDERR_FILENO, libc::STDOUT_FILENO) };
 }
 
-/// Monitors a thread from another one: measures its CPU time, and can stop it.
+/// Lets another thread measure this thread's CPU time and stop it.
 #[derive(Debug)]
 pub struct ThreadMonitor {
     clock: clockid_t,
@@ -223,7 +226,7 @@ pub struct ThreadMonitor {
 
 impl ThreadMonitor {
     /// Creates a monitor for the current thread, or returns `None` if that is not supported.
-    pub fn of_this_thread() -> Option<ThreadMonitor> {
+    pub fn for_current_thread() -> Option<ThreadMonitor> {
         let mut clock = 0;
         // SAFETY: a thread may query its own clock and id.
         let (found, thread) =
@@ -240,7 +243,7 @@ impl ThreadMonitor {
         (result == 0).then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
     }
 
-    /// Reports the thread as stuck in a loop, and parks it for ever. Does nothing if the thread is not protected. This
+    /// Reports the thread as stuck in a loop, and parks it forever. Does nothing if the thread is not protected. This
     /// can take several attempts, because the thread may be inside the allocator.
     pub fn stop_loop(&self) {
         // SAFETY: a thread that is not protected ignores the signal, and one that has ended does not receive it.
@@ -250,13 +253,13 @@ impl ThreadMonitor {
 
 extern "C" fn on_stop(_: c_int) {
     // The report allocates memory, which is impossible inside the allocator. The monitor will send another signal.
-    if STATE.with(|state| state.on.get() && !state.allocating.get()) {
-        park_for_ever(Stuck::Loop);
+    if STATE.with(|state| state.enabled.get() && !state.allocating.get()) {
+        park_forever(Stuck::Loop);
     }
 }
 
-/// The previous handlers of these signals.
-static FORMER_ACTIONS: OnceLock<[libc::sigaction; FATAL.len()]> = OnceLock::new();
+/// The previous handlers for the fatal signals.
+static PREVIOUS_ACTIONS: OnceLock<[libc::sigaction; FATAL_SIGNALS.len()]> = OnceLock::new();
 
 /// Reports that this thread's stack is almost exhausted, and parks the thread. This raises a signal, because signal
 /// handlers have a separate stack.
@@ -268,14 +271,13 @@ pub(crate) fn stack_is_full() {
 extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // SAFETY: the kernel fills in this structure.
     let (raised, place) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
-    let number = FATAL.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
-    if let Some(stack) = STATE.with(|state| state.on.get().then(|| state.stack.get())) {
+    let number = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
+    if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack.get())) {
         let is_stack = signal == libc::SIGSEGV && (raised || place.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
-        park_for_ever(if is_stack { Stuck::Stack } else { Stuck::Signal(FATAL[number].1) });
+        park_forever(if is_stack { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[number].1) });
     }
-    // The fault did not occur in a run. Once the previous handler is restored, it happens again and that handler
-    // receives it.
-    if let Some(before) = FORMER_ACTIONS.get() {
+    // The fault did not occur in a run. Restore the previous handler, which receives the signal when the fault recurs.
+    if let Some(before) = PREVIOUS_ACTIONS.get() {
         // SAFETY: this action was returned by the system.
         unsafe { libc::sigaction(signal, &before[number], null_mut()) };
     }
@@ -291,15 +293,15 @@ fn install_handlers() {
             action.sa_sigaction = on_stop as extern "C" fn(c_int) as usize;
             action.sa_flags = libc::SA_RESTART;
             libc::sigaction(libc::SIGURG, &action, null_mut());
-            let mut before: [libc::sigaction; FATAL.len()] = zeroed();
+            let mut before: [libc::sigaction; FATAL_SIGNALS.len()] = zeroed();
             action.sa_sigaction =
                 on_fault as extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) as usize;
             action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
-            for ((signal, _), before) in FATAL.iter().zip(&mut before) {
+            for ((signal, _), before) in FATAL_SIGNALS.iter().zip(&mut before) {
                 libc::sigaction(*signal, null(), before);
             }
-            let _ = FORMER_ACTIONS.set(before);
-            for (signal, _) in FATAL {
+            let _ = PREVIOUS_ACTIONS.set(before);
+            for (signal, _) in FATAL_SIGNALS {
                 libc::sigaction(signal, &action, null_mut());
             }
         }

@@ -5,13 +5,13 @@ use crate::state::{OnStuck, STATE, forbid_blocking, set_now, take_misuse};
 use std::marker::PhantomData;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Protects a thread until it is dropped.
+/// A guard that protects the current thread until the guard is dropped.
 #[derive(Debug)]
-pub struct Protected(PhantomData<*const ()>);
+pub struct ProtectionGuard(PhantomData<*const ()>);
 
-impl Drop for Protected {
+impl Drop for ProtectionGuard {
     fn drop(&mut self) {
-        STATE.with(|state| state.on.set(false));
+        STATE.with(|state| state.enabled.set(false));
         platform::end();
     }
 }
@@ -19,15 +19,15 @@ impl Drop for Protected {
 /// The limits beyond which a protected thread counts as stuck.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Maximum number of bytes it may allocate.
+    /// Maximum number of bytes that the thread may allocate.
     pub memory: usize,
     /// Maximum time to wait for a lock or for a message from another thread, in real time; at least one microsecond.
     pub lock_wait: Duration,
 }
 
-/// Protects the current thread, which must be new. From now on, its random bytes are determined by the seed, and its
-/// clocks show the time set by [`set_now`]. If the thread gets stuck, `on_stuck` is called.
-pub fn protect(seed: u64, limits: Limits, on_stuck: OnStuck) -> Protected {
+/// Protects the current thread, which must be freshly spawned. From now on, its random bytes are determined by the
+/// seed, and its clocks report the time set by [`set_now`]. If the thread gets stuck, `on_stuck` is called.
+pub fn protect(seed: u64, limits: Limits, on_stuck: OnStuck) -> ProtectionGuard {
     platform::begin();
     STATE.with(|state| {
         state.now.set(0);
@@ -36,15 +36,15 @@ pub fn protect(seed: u64, limits: Limits, on_stuck: OnStuck) -> Protected {
         state.memory_limit.set(isize::try_from(limits.memory).unwrap_or(isize::MAX));
         state.lock_wait.set(limits.lock_wait);
         state.on_stuck.set(Some(on_stuck));
-        state.on.set(true);
+        state.enabled.set(true);
     });
-    Protected(PhantomData)
+    ProtectionGuard(PhantomData)
 }
 
 /// What this process can protect a run from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Guarantee {
-    /// `Instant` and `SystemTime` show virtual time.
+    /// `Instant` and `SystemTime` report virtual time.
     pub clock: bool,
     /// The operating system's random bytes are determined by the seed.
     pub randomness: bool,
@@ -55,12 +55,12 @@ pub struct Guarantee {
 }
 
 impl Guarantee {
-    /// Tests each of them.
+    /// Tests which guarantees hold in this process.
     pub fn test() -> Guarantee {
         std::thread::spawn(test_this_thread).join().unwrap_or_default()
     }
 
-    /// Returns whether all of them hold.
+    /// Returns whether all guarantees hold.
     pub fn is_complete(&self) -> bool {
         self.clock && self.randomness && self.hash_order && self.threads
     }

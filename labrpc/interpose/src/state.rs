@@ -5,7 +5,7 @@ use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-/// A call with which a node's code would block or leave its thread.
+/// A call that would block a node's thread or start a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Misuse {
     /// Blocks the thread for this duration.
@@ -19,55 +19,55 @@ pub enum Misuse {
 /// Why a thread cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stuck {
-    /// It is in an endless loop.
+    /// The thread is in an infinite loop.
     Loop,
-    /// It waits for a lock or message that no other thread can provide.
+    /// The thread is waiting for a lock or message that no other thread can provide.
     Lock,
-    /// It exceeds its memory limit.
+    /// The thread has exceeded its memory limit.
     Memory,
-    /// Its stack is exhausted.
+    /// The thread has overflowed its stack.
     Stack,
-    /// It terminates the whole program.
+    /// The thread tried to terminate the whole program.
     Exit,
-    /// It raised a fatal signal, for example by aborting or by executing an invalid instruction.
+    /// The thread raised a fatal signal, for example by aborting or by executing an invalid instruction.
     Signal(&'static str),
 }
 
-/// Called on a stuck thread, at the place where it is stuck, before the thread is parked for ever.
+/// Called on a stuck thread, at the point where it is stuck, before the thread is parked forever.
 pub type OnStuck = fn(Stuck, Backtrace);
 
 pub(crate) struct State {
     /// Whether this thread is protected.
-    pub(crate) on: Cell<bool>,
+    pub(crate) enabled: Cell<bool>,
     /// Whether blocking the thread or starting another one counts as misuse.
     pub(crate) blocking_forbidden: Cell<bool>,
-    /// The time that its clocks show, in virtual nanoseconds.
+    /// The time that the thread's clocks report, in virtual nanoseconds.
     pub(crate) now: Cell<u64>,
-    /// The state of its random number generator, and how many numbers it has drawn.
+    /// The state of the thread's random number generator, and how many numbers it has drawn.
     pub(crate) random: Cell<u64>,
     pub(crate) draws: Cell<u64>,
     /// The amount to subtract from the next random number.
-    pub(crate) less: Cell<u64>,
+    pub(crate) next_random_offset: Cell<u64>,
     /// Bytes allocated and not yet freed, and the limit.
     pub(crate) allocated: Cell<isize>,
     pub(crate) memory_limit: Cell<isize>,
     /// Maximum time to wait for a lock.
     pub(crate) lock_wait: Cell<Duration>,
-    /// Whether it is inside the system allocator.
+    /// Whether the thread is inside the system allocator.
     pub(crate) allocating: Cell<bool>,
     pub(crate) on_stuck: Cell<Option<OnStuck>>,
-    /// The lowest address of its stack.
+    /// The lowest address of the thread's stack.
     pub(crate) stack: Cell<usize>,
 }
 
 thread_local! {
     pub(crate) static STATE: State = const { State {
-        on: Cell::new(false),
+        enabled: Cell::new(false),
         blocking_forbidden: Cell::new(false),
         now: Cell::new(0),
         random: Cell::new(0),
         draws: Cell::new(0),
-        less: Cell::new(0),
+        next_random_offset: Cell::new(0),
         allocated: Cell::new(0),
         memory_limit: Cell::new(isize::MAX),
         lock_wait: Cell::new(Duration::MAX),
@@ -75,8 +75,8 @@ thread_local! {
         on_stuck: Cell::new(None),
         stack: Cell::new(0),
     } };
-    /// The first misuse that has not been taken yet.
-    static MISUSED: RefCell<Option<(Misuse, Backtrace)>> = const { RefCell::new(None) };
+    /// The first misuse since the last call to `take_misuse`.
+    static FIRST_MISUSE: RefCell<Option<(Misuse, Backtrace)>> = const { RefCell::new(None) };
 }
 
 /// Returns how many bytes this protected thread has allocated and not yet freed.
@@ -84,23 +84,23 @@ pub fn allocated() -> usize {
     STATE.with(|state| usize::try_from(state.allocated.get()).unwrap_or(0))
 }
 
-/// Sets the time that this thread's clocks show, in virtual nanoseconds.
+/// Sets the time that this thread's clocks report, in virtual nanoseconds.
 pub fn set_now(ns: u64) {
     STATE.with(|state| state.now.set(ns));
 }
 
-/// Sets whether blocking this thread or starting another one counts as misuse, as it does in the code of nodes.
+/// Sets whether blocking this thread or starting another one counts as misuse, as it does in node code.
 pub fn forbid_blocking(forbidden: bool) {
     STATE.with(|state| state.blocking_forbidden.set(forbidden));
 }
 
 /// Returns the first misuse since the last call, and where it happened.
 pub fn take_misuse() -> Option<(Misuse, Backtrace)> {
-    MISUSED.take()
+    FIRST_MISUSE.take()
 }
 
 pub(crate) fn note_misuse(misuse: Misuse) {
-    MISUSED.with_borrow_mut(|first| {
+    FIRST_MISUSE.with_borrow_mut(|first| {
         first.get_or_insert_with(|| (misuse, with_blocking_allowed(Backtrace::force_capture)));
     });
 }
@@ -114,11 +114,11 @@ pub(crate) fn with_blocking_allowed<T>(act: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Reports that this thread is stuck, and parks it for ever.
-pub(crate) fn park_for_ever(why: Stuck) -> ! {
+/// Reports that this thread is stuck, and parks it forever.
+pub(crate) fn park_forever(why: Stuck) -> ! {
     let on_stuck = STATE.with(|state| {
-        // Like any other thread, the reporting code needs memory and locks.
-        state.on.set(false);
+        // Turn protection off, because the reporting code needs memory and locks.
+        state.enabled.set(false);
         state.on_stuck.take()
     });
     if let Some(on_stuck) = on_stuck {
@@ -136,21 +136,21 @@ pub(crate) fn draw(state: &State) -> u64 {
     state.draws.set(state.draws.get() + 1);
     let mixed = (next ^ (next >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    (mixed ^ (mixed >> 31)).wrapping_sub(state.less.take())
+    (mixed ^ (mixed >> 31)).wrapping_sub(state.next_random_offset.take())
 }
 
 /// Calls `act`, which creates this thread's first `RandomState`, without affecting the code under test: the next
-/// `RandomState` gets the keys that the first one would have had, and the random bytes start again.
+/// `RandomState` gets the keys that the first one would have had, and the random byte stream is reset.
 ///
-/// The standard library draws two keys per thread, and adds 1 to the first for each further `RandomState`.
+/// The standard library draws two keys per thread, and increments the first key for each subsequent `RandomState`.
 pub fn hide_first_hash(act: impl FnOnce()) {
     let random = STATE.with(|state| {
-        state.less.set(1);
+        state.next_random_offset.set(1);
         state.random.get()
     });
     act();
     STATE.with(|state| {
-        state.less.set(0);
+        state.next_random_offset.set(0);
         state.random.set(random);
     });
 }

@@ -1,5 +1,5 @@
-//! Fallback for platforms without the GNU C library, where its functions cannot be replaced. It protects nothing, which
-//! [`Guarantee::test`](crate::Guarantee::test) detects.
+//! Fallback for platforms without the GNU C library, where C library functions cannot be overridden. It provides no
+//! protection, which [`Guarantee::test`](crate::Guarantee::test) detects.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ pub struct ThreadMonitor;
 
 impl ThreadMonitor {
     /// Creates a monitor for the current thread, or returns `None` if that is not supported.
-    pub fn of_this_thread() -> Option<ThreadMonitor> {
+    pub fn for_current_thread() -> Option<ThreadMonitor> {
         None
     }
 

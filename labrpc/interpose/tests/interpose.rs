@@ -14,28 +14,30 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Set for a process that only runs [`first_waits`].
-const FIRST: &str = "RAFTLAB_FIRST_WAITS";
+const FIRST_WAITS_VAR: &str = "RAFTLAB_FIRST_WAITS";
 
 fn main() -> ExitCode {
-    if std::env::var_os(FIRST).is_some() {
+    if std::env::var_os(FIRST_WAITS_VAR).is_some() {
         first_waits();
         return ExitCode::SUCCESS;
     }
-    let everywhere: [(&str, fn()); 2] =
-        [("other_threads_notice_nothing", other_threads), ("threads_may_wait_at_once", at_once)];
+    let everywhere: [(&str, fn()); 2] = [
+        ("other_threads_are_unaffected", other_threads),
+        ("threads_can_wait_concurrently", concurrent_first_waits),
+    ];
     let promised: [(&str, fn()); 12] = [
-        ("the_end_of_the_program_is_refused", an_exit),
+        ("exit_is_intercepted", process_exit),
         ("the_guarantee_is_complete", guarantee),
         ("clocks_show_virtual_time", clocks),
-        ("random_bytes_follow_from_the_seed", randomness),
-        ("a_sleep_is_noticed_and_takes_no_time", sleeping),
-        ("no_thread_can_be_started", a_thread),
-        ("a_misuse_while_other_threads_take_backtraces", while_others_trace),
-        ("waiting_with_a_limit_is_noticed", waiting),
-        ("a_lock_that_nobody_releases", a_lock),
+        ("the_seed_determines_random_bytes", randomness),
+        ("a_sleep_is_detected_and_takes_no_time", sleeping),
+        ("no_thread_can_be_started", thread_spawn),
+        ("a_misuse_while_other_threads_take_backtraces", concurrent_backtraces),
+        ("a_timed_wait_is_detected", waiting),
+        ("a_deadlock_is_detected", deadlock),
         ("memory_is_counted", memory),
-        ("a_loop_and_a_stack_without_end", a_loop),
-        ("a_stack_that_ends_in_the_allocator", in_the_allocator),
+        ("infinite_loops_and_recursion_are_detected", infinite_loop_and_recursion),
+        ("a_stack_overflow_in_the_allocator_is_detected", overflow_in_allocator),
     ];
     let here = cfg!(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")));
     let trial = |(name, test): (&str, fn())| {
@@ -65,11 +67,11 @@ fn first_waits() {
     other.join().expect("the thread ends");
 }
 
-/// Locks wait with the library's functions, so the code that looks these up must not take a lock.
-fn at_once() {
+/// Locks are built on the C library's functions, so the code that looks up those functions must not take a lock.
+fn concurrent_first_waits() {
     let program = std::env::current_exe().expect("a running program has a path");
     for _ in 0..100 {
-        let out = Command::new(&program).env(FIRST, "1").output().expect("the program starts");
+        let out = Command::new(&program).env(FIRST_WAITS_VAR, "1").output().expect("the program starts");
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     }
 }
@@ -85,21 +87,21 @@ fn protected<T: Send + 'static>(seed: u64, act: impl FnOnce() -> T + Send + 'sta
     thread::spawn(act).join().expect("the thread does not panic")
 }
 
-/// Runs `act` on a new thread until it is stuck. Returns why and where.
-fn stuck(act: impl FnOnce() + Send + 'static) -> (Stuck, String) {
+/// Runs `act` on a new thread until it gets stuck. Returns the reason and the backtrace.
+fn run_until_stuck(act: impl FnOnce() + Send + 'static) -> (Stuck, String) {
     static REPORT: Mutex<Option<mpsc::Sender<(Stuck, String)>>> = Mutex::new(None);
-    static ONE: Mutex<()> = Mutex::new(());
+    static SERIAL: Mutex<()> = Mutex::new(());
     fn report(why: Stuck, backtrace: Backtrace) {
         let to = REPORT.lock().expect("the lock is not poisoned").take().expect("a test is listening");
         to.send((why, backtrace.to_string())).expect("a test is listening");
     }
-    let _one = ONE.lock();
+    let _one = SERIAL.lock();
     let (to, from) = mpsc::channel();
     *REPORT.lock().expect("the lock is not poisoned") = Some(to);
     let (started, monitor) = mpsc::channel();
     thread::spawn(move || {
         started
-            .send(ThreadMonitor::of_this_thread().expect("a thread has a clock"))
+            .send(ThreadMonitor::for_current_thread().expect("a thread has a clock"))
             .expect("the receiver exists");
         let _protected = protect(1, LIMITS, report);
         forbid_blocking(true);
@@ -130,14 +132,14 @@ fn clocks() {
 }
 
 /// Returns the iteration order of a map, and a random number.
-fn drawn() -> (Vec<u32>, u64) {
+fn sample_randomness() -> (Vec<u32>, u64) {
     let map: HashMap<u32, ()> = (0..64).map(|key| (key, ())).collect();
     (map.into_keys().collect(), rand::rng().random())
 }
 
 fn randomness() {
-    assert_eq!(protected(5, drawn), protected(5, drawn));
-    let (one, other) = (protected(5, drawn), protected(6, drawn));
+    assert_eq!(protected(5, sample_randomness), protected(5, sample_randomness));
+    let (one, other) = (protected(5, sample_randomness), protected(6, sample_randomness));
     assert!(one.0 != other.0 && one.1 != other.1);
 }
 
@@ -154,7 +156,7 @@ fn sleeping() {
     assert!(at.contains("interpose.rs") && real.elapsed() < Duration::from_secs(3_000), "{at}");
 }
 
-fn a_thread() {
+fn thread_spawn() {
     let noticed = protected(1, || {
         let outside = thread::Builder::new().spawn(|| 7).map(thread::JoinHandle::join);
         forbid_blocking(true);
@@ -165,22 +167,22 @@ fn a_thread() {
     assert_eq!(noticed, (true, true, Some(Misuse::Thread)));
 }
 
-fn traced(depth: u64) -> usize {
+fn backtrace_at_depth(depth: u64) -> usize {
     if std::hint::black_box(depth) == 0 {
         Backtrace::force_capture().to_string().len()
     } else {
-        traced(depth - 1) + 1
+        backtrace_at_depth(depth - 1) + 1
     }
 }
 
 /// Recording a misuse takes a lock that all threads share. A thread that waits for it is not stuck.
-fn while_others_trace() {
-    static OVER: AtomicBool = AtomicBool::new(false);
+fn concurrent_backtraces() {
+    static DONE: AtomicBool = AtomicBool::new(false);
     static STUCK: AtomicBool = AtomicBool::new(false);
     let others = [0; 2].map(|_| {
         thread::spawn(|| {
-            while !OVER.load(Ordering::SeqCst) {
-                std::hint::black_box(traced(20));
+            while !DONE.load(Ordering::SeqCst) {
+                std::hint::black_box(backtrace_at_depth(20));
             }
         })
     });
@@ -205,7 +207,7 @@ fn while_others_trace() {
             None
         })
         .collect();
-    OVER.store(true, Ordering::SeqCst);
+    DONE.store(true, Ordering::SeqCst);
     others.into_iter().for_each(|other| other.join().expect("the thread does not panic"));
     assert_eq!(told, [Some(Misuse::Sleep(Duration::from_secs(1))); 10]);
 }
@@ -219,7 +221,7 @@ fn waiting() {
         (late, take_misuse().map(|(what, _)| what))
     });
     assert_eq!(noticed, (true, Some(Misuse::Wait)));
-    // The standard library waits until an absolute time, this crate for a duration.
+    // The standard library waits with an absolute deadline, whereas this crate uses a relative timeout.
     let noticed = protected(1, || {
         forbid_blocking(true);
         let nobody = (parking_lot::Mutex::new(()), parking_lot::Condvar::new());
@@ -232,18 +234,18 @@ fn waiting() {
 }
 
 /// Covers the first thread that terminates the program, and a later one, for which the standard library would wait.
-fn an_exit() {
+fn process_exit() {
     for _ in 0..2 {
-        let (why, at) = stuck(|| std::process::exit(0));
+        let (why, at) = run_until_stuck(|| std::process::exit(0));
         assert_eq!(why, Stuck::Exit);
         assert!(at.contains("an_exit"), "{at}");
     }
-    let (why, _) = stuck(|| std::process::abort());
+    let (why, _) = run_until_stuck(|| std::process::abort());
     assert!(matches!(why, Stuck::Signal(_)), "{why:?}");
 }
 
-fn a_lock() {
-    let (why, at) = stuck(|| {
+fn deadlock() {
+    let (why, at) = run_until_stuck(|| {
         let nobody = (Mutex::new(()), Condvar::new());
         drop(nobody.1.wait(nobody.0.lock().expect("the lock is not poisoned")));
     });
@@ -252,7 +254,7 @@ fn a_lock() {
 }
 
 fn memory() {
-    let (why, at) = stuck(|| {
+    let (why, at) = run_until_stuck(|| {
         let mut all = Vec::new();
         loop {
             all.push(vec![1_u8; 4096]);
@@ -264,21 +266,21 @@ fn memory() {
     protected(1, || (0..1_000).for_each(|_| drop(std::hint::black_box(vec![1_u8; 1 << 20]))));
 }
 
-fn deeper(number: u64) -> u64 {
-    if std::hint::black_box(number) == 0 { 0 } else { deeper(number + 1) + 1 }
+fn recurse_forever(number: u64) -> u64 {
+    if std::hint::black_box(number) == 0 { 0 } else { recurse_forever(number + 1) + 1 }
 }
 
-fn a_loop() {
-    let (why, at) = stuck(|| {
+fn infinite_loop_and_recursion() {
+    let (why, at) = run_until_stuck(|| {
         loop {
-            // It allocates, so the signal may arrive inside the allocator.
+            // The loop allocates, so the signal may arrive inside the allocator.
             drop(std::hint::black_box(vec![1_u8; 16]));
         }
     });
     assert_eq!(why, Stuck::Loop);
     assert!(at.contains("interpose.rs"), "{at}");
-    let (why, at) = stuck(|| {
-        std::hint::black_box(deeper(1));
+    let (why, at) = run_until_stuck(|| {
+        std::hint::black_box(recurse_forever(1));
     });
     assert_eq!(why, Stuck::Stack);
     assert!(at.contains("deeper"));
@@ -294,17 +296,17 @@ fn holding(depth: u64) -> u64 {
     holding(depth + 1) + kept.len() as u64
 }
 
-/// Does the same after some small stack frames.
-fn after(frames: u64) -> u64 {
-    if std::hint::black_box(frames) == 0 { holding(1) } else { after(frames - 1) + 1 }
+/// Starts the same recursion below `frames` small stack frames.
+fn recurse_after_frames(frames: u64) -> u64 {
+    if std::hint::black_box(frames) == 0 { holding(1) } else { recurse_after_frames(frames - 1) + 1 }
 }
 
 /// Where the stack overflows depends on where the recursion starts; in some of these runs, that is inside the
 /// allocator.
-fn in_the_allocator() {
+fn overflow_in_allocator() {
     for frames in 0..32 {
-        let (why, at) = stuck(move || {
-            std::hint::black_box(after(frames));
+        let (why, at) = run_until_stuck(move || {
+            std::hint::black_box(recurse_after_frames(frames));
         });
         assert_eq!(why, Stuck::Stack);
         assert!(at.contains("holding"), "{at}");
@@ -319,6 +321,6 @@ fn other_threads() {
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970")
             > Duration::from_secs(1)
     );
-    let fresh = || thread::spawn(drawn).join().expect("the thread does not panic");
+    let fresh = || thread::spawn(sample_randomness).join().expect("the thread does not panic");
     assert_ne!(fresh(), fresh());
 }

@@ -1,7 +1,7 @@
-//! Measures the speed of simulated calls against the least that any simulation must do.
+//! Benchmarks simulated calls against a baseline that does only the work any simulation must do.
 //!
-//! Three kinds of call over links of 1–5 ms take turns within one run, so that a busy machine slows all of them alike.
-//! The best round of each counts:
+//! Three kinds of call over 1–5 ms links are interleaved within one run, so that a busy machine slows all of them
+//! equally. The best round of each kind is reported:
 //! - *bare* (the baseline): a message passes through the delay heap into a `tokio` mpsc channel, and the answer comes
 //!   back through a oneshot channel and the heap; nothing is serialized or counted, and no faults are possible.
 //! - *rpc*: a call through a tarpc client, [`labrpc::End`], the simulated network and the tarpc service.
@@ -10,7 +10,8 @@
 //! The last two also run on a *protected* thread (`labrpc-interpose`), as all runs of the labs do. The benchmark
 //! measures the thread's CPU time where the system provides it.
 //!
-//! Run it with `cargo bench -p labrpc-sim`. Goals: rpc reaches at least 0.3 of bare, and judged at least half of rpc.
+//! Run it with `cargo bench -p labrpc-sim`. Goals: rpc reaches at least 30% of the throughput of bare, and judged at
+//! least 50% of rpc.
 
 use labrpc::schema::{Durability, Event, Header, Kind, Role, RunId, SCHEMA, Server, State};
 use labrpc::{End, Host, Recorder, ServiceHandler, context, incoming};
@@ -51,9 +52,9 @@ pub trait Service {
 }
 
 #[derive(Clone)]
-struct Answering(Option<Recorder>);
+struct BenchServer(Option<Recorder>);
 
-impl Service for Answering {
+impl Service for BenchServer {
     async fn append(self, _: tarpc::context::Context, message: Message) -> u64 {
         if let (Some(recorder), Some(incoming)) = (&self.0, incoming()) {
             let from = incoming.from.server().unwrap_or(Server(1));
@@ -80,15 +81,15 @@ fn sent(kind: Kind, to: Server) -> Event {
     Event::Send { kind, to, term: 3, votes_for: None, match_index: None, says: None }
 }
 
-type Measured = (fn(u64) -> Duration, bool);
+type Benchmark = (fn(u64) -> Duration, bool);
 
 fn main() {
-    let kinds: [Measured; 5] = [(bare, false), (rpc, false), (judged, false), (rpc, true), (judged, true)];
+    let kinds: [Benchmark; 5] = [(bare, false), (rpc, false), (judged, false), (rpc, true), (judged, true)];
     let mut best = [Duration::MAX; 5];
     for round in 0..ROUNDS {
         eprint!("\rround {} of {ROUNDS}", round + 1);
         for (best, kind) in best.iter_mut().zip(kinds) {
-            *best = (*best).min(apart(kind, round as u64));
+            *best = (*best).min(run_on_new_thread(kind, round as u64));
         }
     }
     eprintln!("\r                 ");
@@ -107,17 +108,17 @@ fn main() {
 }
 
 /// Runs on a fresh thread, protected or not.
-fn apart((run, protected): Measured, seed: u64) -> Duration {
+fn run_on_new_thread((run, protected): Benchmark, seed: u64) -> Duration {
     let thread = std::thread::spawn(move || {
         let limits = Limits { memory: 1 << 30, lock_wait: Duration::from_secs(1) };
         let _protected = protected.then(|| labrpc_interpose::protect(seed, limits, |_, _| ()));
         run(seed)
     });
-    thread.join().expect("no run panics")
+    thread.join().expect("the benchmark thread should not panic")
 }
 
 fn timed(sim: &Sim, main: impl Future<Output = ()> + 'static) -> Duration {
-    let (monitor, begin) = (ThreadMonitor::of_this_thread(), Instant::now());
+    let (monitor, begin) = (ThreadMonitor::for_current_thread(), Instant::now());
     let used = || monitor.as_ref().and_then(ThreadMonitor::cpu_time);
     let before = used();
     let (outcome, _) = sim.run(main);
@@ -128,7 +129,7 @@ fn timed(sim: &Sim, main: impl Future<Output = ()> + 'static) -> Duration {
     }
 }
 
-/// Runs `one_call` the same number of times for each client, with all clients running concurrently.
+/// Runs the same number of calls for each client, with all clients running concurrently.
 async fn clients<F, T>(hosts: Vec<Rc<dyn Host>>, one_client: F)
 where
     F: Fn(Rc<dyn Host>) -> T,
@@ -156,7 +157,7 @@ fn bare(seed: u64) -> Duration {
         let (to_server, mut requests) = mpsc::unbounded_channel::<(Message, oneshot::Sender<u64>)>();
         server.spawn(Box::pin(async move {
             while let Some((message, answer)) = requests.recv().await {
-                // A caller that is gone needs no answer.
+                // Ignore the error if the caller is gone.
                 let _ = answer.send(message.commit);
             }
         }));
@@ -215,7 +216,8 @@ fn calls(seed: u64, judged: bool) -> Duration {
             let recorder = recorder.clone();
             Rc::new(move || recorder.last())
         };
-        let handler = ServiceHandler::new(server.into(), last, Answering(judged.then_some(recorder)).serve());
+        let handler =
+            ServiceHandler::new(server.into(), last, BenchServer(judged.then_some(recorder)).serve());
         world.serve(server.into(), "bench", Rc::new(handler));
         let hosts = (1..=CLIENTS).map(|n| start(Server(n))).collect();
         clients(hosts, move |host| {

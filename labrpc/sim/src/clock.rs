@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 /// An action scheduled for an instant.
-pub(crate) enum Due {
+pub(crate) enum Action {
     /// Wakes a sleeper.
     Wake(Rc<Sleeper>),
     /// Changes the world, for example by delivering a message.
@@ -19,7 +19,7 @@ pub(crate) enum Due {
 struct Scheduled {
     at: u64,
     order: u64,
-    due: Due,
+    due: Action,
 }
 
 impl PartialEq for Scheduled {
@@ -53,7 +53,7 @@ impl Clock {
     }
 
     /// Schedules an action for `at`, after everything already scheduled for that instant.
-    pub(crate) fn schedule(&self, at: u64, due: Due) {
+    pub(crate) fn schedule(&self, at: u64, due: Action) {
         let order = self.order.get();
         self.order.set(order + 1);
         let at = at.max(self.now());
@@ -62,10 +62,10 @@ impl Clock {
 
     /// Advances to the next action and returns it. Sleeps that have been dropped are skipped without advancing the
     /// clock; otherwise they would delay or hide a deadlock.
-    pub(crate) fn next(&self) -> Option<Due> {
+    pub(crate) fn next(&self) -> Option<Action> {
         loop {
             let Reverse(next) = self.heap.borrow_mut().pop()?;
-            let abandoned = matches!(&next.due, Due::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
+            let abandoned = matches!(&next.due, Action::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
             if !abandoned {
                 self.now.set(next.at);
                 labrpc_interpose::set_now(next.at);
@@ -85,7 +85,7 @@ impl Clock {
         if at <= self.now() {
             sleeper.fired.set(true);
         } else {
-            self.schedule(at, Due::Wake(sleeper.clone()));
+            self.schedule(at, Action::Wake(sleeper.clone()));
         }
         Sleep(sleeper)
     }
@@ -106,7 +106,7 @@ impl Sleeper {
     }
 }
 
-/// Completes at its instant.
+/// A future that completes at its deadline.
 pub(crate) struct Sleep(Rc<Sleeper>);
 
 impl Future for Sleep {

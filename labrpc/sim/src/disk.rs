@@ -27,7 +27,7 @@ pub(crate) struct SimDisk {
     written: Cell<u64>,
     /// Number of the last durable record.
     durable: Cell<u64>,
-    /// Records below the first number are dropped once `durable` has reached the second.
+    /// Records numbered below the first value are dropped once `durable` reaches the second.
     forget: Cell<(u64, u64)>,
     points: Cell<u64>,
     crash_at: Cell<Option<u64>>,
@@ -68,7 +68,7 @@ impl SimDisk {
         self.keep.set(Some(records));
     }
 
-    /// Loses the unsynced records, except for a random prefix or the number set by [`keep`](Self::keep). A partially
+    /// Discards the unsynced records, except for a random prefix or the number set by [`keep`](Self::keep). A partially
     /// written record counts as lost, because no reader would accept it.
     pub(crate) fn crash(&self) {
         let unsynced = self.written.get() - self.durable.get();
@@ -84,24 +84,24 @@ impl SimDisk {
         self.crash_at.set(None);
     }
 
-    fn pass_point(&self) {
+    fn pass_crash_point(&self) {
         self.points.set(self.points.get() + 1);
         if self.crash_at.get() == Some(self.points.get()) {
             (self.crash_node)();
         }
     }
 
-    fn synced(&self, upto: u64) {
+    fn mark_synced(&self, upto: u64) {
         self.durable.set(self.durable.get().max(upto));
         let (below, once) = self.forget.get();
         if self.durable.get() >= once {
             self.records.borrow_mut().retain(|(number, _)| *number >= below);
         }
-        self.pass_point();
+        self.pass_crash_point();
     }
 }
 
-/// The disk as seen by one incarnation. Once that has ended, the handle changes nothing.
+/// The disk as seen by one incarnation. Once the incarnation has ended, the handle has no effect.
 pub(crate) struct DiskHandle {
     pub(crate) disk: Rc<SimDisk>,
     pub(crate) incarnation: Incarnation,
@@ -110,18 +110,18 @@ pub(crate) struct DiskHandle {
 impl Disk for DiskHandle {
     fn write(&self, record: &[u8]) -> u64 {
         let disk = &self.disk;
-        if !self.incarnation.lives() {
+        if !self.incarnation.is_alive() {
             return disk.written.get();
         }
         let number = disk.written.get() + 1;
         disk.written.set(number);
         disk.records.borrow_mut().push_back((number, record.to_vec()));
-        disk.pass_point();
+        disk.pass_crash_point();
         number
     }
 
     fn sync(&self) -> LocalBoxFuture<'static, io::Result<()>> {
-        if !self.incarnation.lives() {
+        if !self.incarnation.is_alive() {
             return Box::pin(std::future::pending());
         }
         let disk = self.disk.clone();
@@ -131,7 +131,7 @@ impl Disk for DiskHandle {
         let sleep = disk.clock.sleep_until(disk.clock.now() + took);
         Box::pin(async move {
             sleep.await;
-            disk.synced(upto);
+            disk.mark_synced(upto);
             Ok(())
         })
     }
@@ -141,7 +141,7 @@ impl Disk for DiskHandle {
     }
 
     fn forget_before(&self, number: u64) {
-        if self.incarnation.lives() {
+        if self.incarnation.is_alive() {
             self.disk.forget.set((number, self.disk.written.get()));
         }
     }

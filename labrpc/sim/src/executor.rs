@@ -1,15 +1,15 @@
 //! The executor: runs the tasks of all nodes in the order in which they were woken.
 //!
-//! We use our own, so that a node is a set of tasks: a crash drops the set, and a deadlock is a state in which nothing
-//! is scheduled. Nothing depends on tokio's internals. Rejected: a paused tokio runtime, which only has millisecond
-//! resolution and does not expose its next timer; turmoil, which is slow while nothing happens.
+//! With a custom executor, a node is simply a set of tasks: a crash drops the set, and a deadlock is a state in which
+//! nothing is scheduled. Nothing depends on tokio's internals. Rejected: a paused tokio runtime, which only has
+//! millisecond resolution and does not expose its next timer; turmoil, which is slow during idle periods.
 //!
-//! The tasks of a paused node wait. When it resumes, they run in the order in which they were woken, like those of a
-//! process that was not scheduled for a while: messages are waiting, and timers are late. Rejected: delaying only its
-//! messages, because its timers would then fire on time.
+//! A paused node's tasks are held back. When the node resumes, they run in the order in which they were woken, as in a
+//! process that was not scheduled for a while: messages have queued up, and timers are late. Rejected: delaying only
+//! the node's messages, because its timers would then fire on time.
 
 use crate::incarnation::Incarnation;
-use crate::{place, turn};
+use crate::{location, turn};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::Node;
 use std::backtrace::Backtrace;
@@ -21,7 +21,7 @@ use std::task::{Wake, Waker};
 
 struct Task {
     owner: Incarnation,
-    /// `None` while it is being polled.
+    /// `None` while the task is being polled.
     future: Option<LocalBoxFuture<'static, ()>>,
     wake: Arc<TaskWaker>,
 }
@@ -29,7 +29,7 @@ struct Task {
 #[derive(Default)]
 pub(crate) struct Executor {
     tasks: RefCell<Slots>,
-    ready: Arc<Ready>,
+    ready: Arc<ReadyQueue>,
     paused: RefCell<BTreeSet<Node>>,
     /// Tasks of paused nodes that were woken, in order.
     woken_while_paused: RefCell<Vec<Arc<TaskWaker>>>,
@@ -43,7 +43,7 @@ struct Slots {
 
 /// The queue of woken tasks. Wakers must be `Send`, hence the locks, although only one thread uses them.
 #[derive(Default)]
-struct Ready {
+struct ReadyQueue {
     queue: Mutex<VecDeque<Arc<TaskWaker>>>,
     /// Whether to capture the next wake-up.
     capture: AtomicBool,
@@ -56,7 +56,7 @@ const MAX_CAPTURED_WAKE_UPS: usize = 20;
 /// The node whose code woke a task, and the backtrace.
 type WakeUp = (Option<Node>, Backtrace);
 
-impl Ready {
+impl ReadyQueue {
     fn queue(&self) -> MutexGuard<'_, VecDeque<Arc<TaskWaker>>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -69,7 +69,7 @@ impl Ready {
 struct TaskWaker {
     slot: usize,
     queued: AtomicBool,
-    ready: Arc<Ready>,
+    ready: Arc<ReadyQueue>,
 }
 
 impl Wake for TaskWaker {
@@ -85,7 +85,7 @@ impl Wake for TaskWaker {
 }
 
 /// A task that was taken out of the table to be polled.
-pub(crate) struct Running {
+pub(crate) struct RunningTask {
     pub(crate) node: Node,
     pub(crate) future: LocalBoxFuture<'static, ()>,
     pub(crate) waker: Waker,
@@ -106,8 +106,8 @@ impl Executor {
         wake.wake();
     }
 
-    /// Takes out the next woken task that still exists.
-    pub(crate) fn next(&self) -> Option<Running> {
+    /// Removes and returns the next woken task that still exists.
+    pub(crate) fn next(&self) -> Option<RunningTask> {
         loop {
             let wake = self.ready.queue().pop_front()?;
             wake.queued.store(false, Ordering::Relaxed);
@@ -119,13 +119,13 @@ impl Executor {
             };
             let node = task.owner.node;
             if self.paused.borrow().contains(&node) {
-                // Marked as queued, so that it is stored only once.
+                // Mark the task as queued, so that it is stored only once.
                 wake.queued.store(true, Ordering::Relaxed);
                 self.woken_while_paused.borrow_mut().push(wake.clone());
                 continue;
             }
             if let Some(future) = task.future.take() {
-                return Some(Running { node, future, waker: Waker::from(wake.clone()), wake });
+                return Some(RunningTask { node, future, waker: Waker::from(wake.clone()), wake });
             }
         }
     }
@@ -147,7 +147,7 @@ impl Executor {
     }
 
     /// Puts a pending task back, unless it was dropped while it ran.
-    pub(crate) fn put_back(&self, running: Running) {
+    pub(crate) fn put_back(&self, running: RunningTask) {
         let mut tasks = self.tasks.borrow_mut();
         if let Some(task) =
             tasks.slots[running.wake.slot].as_mut().filter(|task| Arc::ptr_eq(&task.wake, &running.wake))
@@ -157,7 +157,7 @@ impl Executor {
     }
 
     /// Removes a task that has ended.
-    pub(crate) fn remove(&self, running: Running) {
+    pub(crate) fn remove(&self, running: RunningTask) {
         let mut tasks = self.tasks.borrow_mut();
         let slot = running.wake.slot;
         if tasks.slots[slot].as_ref().is_some_and(|task| Arc::ptr_eq(&task.wake, &running.wake)) {
@@ -171,7 +171,7 @@ impl Executor {
 
     /// Drops the tasks of incarnations that have ended.
     pub(crate) fn drop_dead_tasks(&self) {
-        self.drop_tasks(|owner| !owner.lives());
+        self.drop_tasks(|owner| !owner.is_alive());
     }
 
     pub(crate) fn drop_all_tasks(&self) {
@@ -198,13 +198,14 @@ impl Executor {
         }
     }
 
-    /// Returns the node and the place found by [`Executor::capture_wake_up`]. If students' code and the kit's code wake
-    /// each other, it returns the student's.
+    /// Returns the node and source location recorded by [`Executor::capture_wake_up`]. If student code and kit code
+    /// wake each other, the student's location is preferred.
     pub(crate) fn captured_wake_up(&self) -> (Option<Node>, Option<String>) {
         let captured = std::mem::take(&mut *self.ready.captured());
         let places: Vec<_> =
-            captured.iter().map(|(node, backtrace)| (*node, place::find_place(backtrace))).collect();
-        let written = |found: &&(_, Option<String>)| found.1.as_deref().is_some_and(place::is_written);
+            captured.iter().map(|(node, backtrace)| (*node, location::find_location(backtrace))).collect();
+        let written =
+            |found: &&(_, Option<String>)| found.1.as_deref().is_some_and(location::is_student_location);
         places.iter().find(written).or(places.first()).cloned().unwrap_or_default()
     }
 

@@ -1,13 +1,13 @@
-//! Functions with which a test injects faults and heals them.
+//! Fault injection and healing, for use by tests.
 //!
 //! Invariant: every call that injects a fault first requests a number ([`FaultCounter::next_fault`]), so that the run's
-//! [`Plan`](crate::Plan) can leave it out. Calls that heal do not.
+//! [`Plan`](crate::Plan) can skip the fault. Calls that heal a fault are not numbered.
 //!
 //! [`FaultCounter::next_fault`]: crate::plan::FaultCounter::next_fault
 
 use crate::disk::SimDisk;
 use crate::link::Link;
-use crate::plan::{Group, describe_worsening};
+use crate::plan::{Group, describe_degradation};
 use crate::sim::Sim;
 use crate::world::World;
 use labrpc::schema::{Event, Node, Server};
@@ -19,7 +19,7 @@ impl Sim {
         self.crash_with(node, "", |_| {});
     }
 
-    /// Crashes a node that keeps exactly this many of its unsynced records, or all if there are fewer.
+    /// Crashes a node, preserving exactly `records` of its unsynced records, or all of them if there are fewer.
     pub fn crash_keeping(&self, node: Node, records: u64) {
         let how = format!(", which keeps {records} unsynced records");
         self.crash_with(node, &how, |disk| disk.keep(records));
@@ -32,7 +32,7 @@ impl Sim {
         }
     }
 
-    /// Crashes a node after calling `prepare` with its disk. Returns false if the plan leaves the crash out.
+    /// Crashes a node after calling `prepare` with its disk. Returns false if the plan skips the crash.
     fn crash_with(&self, node: Node, how: &str, prepare: impl FnOnce(&SimDisk)) -> bool {
         let World { nodes, faults, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return false };
@@ -51,13 +51,13 @@ impl Sim {
         let World { nodes, faults, .. } = &*self.world;
         if point > 0 {
             let Some(number) = faults.next_fault(None) else { return };
-            faults.record_fault(number, "crash", &format!("{node} at its write or sync {point}"));
+            faults.record_fault(number, "crash", &format!("{node} at write or sync {point}"));
         }
         nodes.read(node, |state| state.disk.crash_at(point));
     }
 
-    /// Pauses a server, like a process that is not scheduled: it executes nothing and none of its timers fires, but
-    /// messages sent to it arrive and wait. Does nothing if it is down or paused.
+    /// Pauses a server, like a process that is not being scheduled: it executes nothing and none of its timers fire,
+    /// but incoming messages are queued. Does nothing if it is down or already paused.
     pub fn pause(&self, server: Server) {
         let World { nodes, faults, executor, fault_recorder, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return };
@@ -79,13 +79,14 @@ impl Sim {
         self.world.network.links.change_all(link);
     }
 
-    /// Changes one direction between two nodes. To cut it, use [`cut`](Sim::cut), which is recorded.
+    /// Changes the link from one node to another, in this direction only. To cut it, use [`cut`](Sim::cut), which is
+    /// recorded in the trace.
     pub fn link(&self, from: Node, to: Node, change: impl FnOnce(&mut Link)) {
         let World { network, faults, .. } = &*self.world;
         let before = network.links.read(from, to, Link::clone);
         let mut after = before.clone();
         change(&mut after);
-        if let Some(what) = describe_worsening(&before, &after) {
+        if let Some(what) = describe_degradation(&before, &after) {
             let Some(number) = faults.next_fault(Some(Group::Links)) else { return };
             faults.record_fault(number, "link", &format!("{from}→{to} {what}"));
         }
@@ -106,7 +107,7 @@ impl Sim {
         self.set_cut(from, to, false);
     }
 
-    /// Cuts or heals one direction. Returns false if that changes nothing.
+    /// Cuts or heals one direction of a link. Returns false if nothing changed.
     fn set_cut(&self, from: Server, to: Server, cut: bool) -> bool {
         let World { network, fault_recorder, .. } = &*self.world;
         let changes = network.links.is_cut(from.into(), to.into()) != cut;
@@ -134,7 +135,7 @@ impl Sim {
         let mut changed = false;
         for (from, to) in pairs() {
             if !apart(from, to) {
-                // Done even if the plan leaves the partition out, because healing never is.
+                // Do this even if the plan skips the partition, because healing is never skipped.
                 self.set_cut(*from, *to, false);
             } else if number.is_some() {
                 changed |= self.set_cut(*from, *to, true);

@@ -30,7 +30,7 @@ impl Runtime {
     }
 
     pub(crate) fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
-        if self.incarnation.lives() {
+        if self.incarnation.is_alive() {
             self.executor.spawn(self.incarnation.clone(), task);
         }
     }
@@ -41,7 +41,7 @@ pub(crate) struct SimHost {
     pub(crate) recorder: Recorder,
     pub(crate) disk: Rc<dyn Disk>,
     pub(crate) random: RefCell<Stream>,
-    /// How many numbers it has drawn.
+    /// How many random numbers this host has drawn.
     pub(crate) draws: Cell<u32>,
     pub(crate) seed: u64,
     /// See [`crate::Options::equal_draws`].

@@ -5,11 +5,11 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// Identifies an incarnation. Everything that acts for a node holds a clone: its tasks, disk and calls. Once the
-/// incarnation has ended, they have no effect.
+/// incarnation has ended, none of them has any effect.
 #[derive(Clone)]
 pub(crate) struct Incarnation {
     pub(crate) node: Node,
-    /// 1 at the node's first start.
+    /// Starts at 1 and increases with each restart.
     pub(crate) number: u32,
     lives: Rc<Cell<bool>>,
 }
@@ -19,7 +19,7 @@ impl Incarnation {
         Incarnation { node, number, lives: Rc::new(Cell::new(true)) }
     }
 
-    pub(crate) fn lives(&self) -> bool {
+    pub(crate) fn is_alive(&self) -> bool {
         self.lives.get()
     }
 

@@ -18,7 +18,6 @@
 //! This crate never reads the real clock or starts a thread, and contains nothing specific to Raft or the key/value
 //! service.
 
-mod apart;
 mod clock;
 mod disk;
 mod executor;
@@ -26,28 +25,29 @@ mod faults;
 mod host;
 mod incarnation;
 mod link;
+mod location;
 mod network;
 mod nodes;
 mod outcome;
 mod panics;
-mod place;
 mod plan;
 mod printed;
 mod random;
 mod sim;
+mod standalone;
 mod trace;
 mod turn;
 mod world;
 
-pub use apart::apart;
 pub use link::{Link, Ms};
+pub use location::{IsStudentFile, find_functions, find_location, is_user_file, prefer_student_files};
 pub use network::{Counters, Describe};
 pub use outcome::{Abort, Misuse, Outcome};
-pub use place::{IsStudentFile, find_functions, find_place, is_own_file, prefer_student_files};
-pub use plan::{Fault, Loss, Plan, Trouble};
+pub use plan::{Fault, FaultLog, Loss, Plan};
 pub use random::Stream;
 pub use sim::Sim;
+pub use standalone::run_standalone;
 pub use tokio::world::{Budget, Refused, with_budget};
-pub use trace::Finished;
+pub use trace::FinishedTrace;
 pub use turn::{Turn, count_turns, current_turn, report_progress};
 pub use world::Options;

@@ -10,21 +10,22 @@ pub type Ms = u64;
 
 pub(crate) const MS: u64 = 1_000_000;
 
-/// One direction of a link. It applies to requests and replies that travel this way, except for fields that name only
-/// one of them.
+/// One direction of a link. Its settings apply to both requests and replies in this direction, unless a field's name
+/// says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// Delay of a message in nanoseconds, chosen at random for each message.
     pub delay_ns: RangeInclusive<u64>,
     /// Bandwidth in bytes per second; messages queue up. `None` means unlimited.
     pub bytes_per_s: Option<u64>,
-    /// How many in 1,000 requests are lost.
+    /// Number of requests lost per 1,000.
     pub lose_requests: u16,
-    /// How many in 1,000 replies are lost.
+    /// Number of replies lost per 1,000.
     pub lose_replies: u16,
-    /// How many in 1,000 requests are duplicated.
+    /// Number of requests duplicated per 1,000.
     pub duplicate_requests: u16,
-    /// How many in 1,000 replies are delayed further, and by how many nanoseconds. This reorders them.
+    /// Number of replies per 1,000 that get an extra delay, and the range of that delay in nanoseconds. This reorders
+    /// replies.
     pub late_replies: (u16, RangeInclusive<u64>),
     /// Time in nanoseconds after which a caller learns that its call failed.
     pub failure_ns: RangeInclusive<u64>,
@@ -47,7 +48,7 @@ impl Link {
         }
     }
 
-    /// Returns a link with 0–26 ms of delay each way that loses 10 % of the requests and 10 % of the replies.
+    /// Returns a link with 0–26 ms of delay each way that loses 10% of requests and 10% of replies.
     pub fn unreliable() -> Self {
         Link { delay_ns: 0..=26 * MS, lose_requests: 100, lose_replies: 100, ..Link::reliable() }
     }
@@ -58,21 +59,21 @@ impl Link {
     }
 
     /// Returns the same link with a delay of exactly `ms` for every message.
-    pub fn exactly(self, ms: Ms) -> Self {
+    pub fn with_fixed_delay(self, ms: Ms) -> Self {
         Link { delay_ns: ms * MS..=ms * MS, ..self }
     }
 
-    /// Returns the same link with a bandwidth of this many megabits per second.
+    /// Returns the same link with a bandwidth of `per_s` megabits per second.
     pub fn megabits(self, per_s: u64) -> Self {
         Link { bytes_per_s: Some(per_s * 1_000_000 / 8), ..self }
     }
 
-    /// Returns the same link, on which callers learn of failed calls only after up to 7 s.
+    /// Returns the same link, except that callers can take up to 7 s to learn of a failed call.
     pub fn long_delays(self) -> Self {
         Link { failure_ns: 0..=7000 * MS, ..self }
     }
 
-    /// Returns the same link, which duplicates `per_mille` in 1,000 requests.
+    /// Returns the same link, except that it duplicates `per_mille` out of every 1,000 requests.
     pub fn duplicating(self, per_mille: u16) -> Self {
         Link { duplicate_requests: per_mille, ..self }
     }
@@ -87,7 +88,7 @@ impl Default for Link {
 /// The links between all nodes.
 #[derive(Default)]
 pub(crate) struct Links {
-    /// Links that were changed; all others equal `default`.
+    /// Links with custom settings; all others use `default`.
     changed: RefCell<BTreeMap<(Node, Node), Link>>,
     default: RefCell<Link>,
     /// When each direction will have sent its queued messages; only used if `bytes_per_s` limits it.
@@ -95,7 +96,7 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Changes one direction between two nodes.
+    /// Changes the link from one node to another, in this direction only.
     pub(crate) fn change(&self, from: Node, to: Node, change: impl FnOnce(&mut Link)) {
         let mut links = self.changed.borrow_mut();
         change(links.entry((from, to)).or_insert_with(|| self.default.borrow().clone()));
@@ -117,9 +118,9 @@ impl Links {
         }
     }
 
-    /// Queues a message on the link. Returns how many nanoseconds pass until its last byte has been sent, after all
-    /// earlier messages.
-    pub(crate) fn load(&self, from: Node, to: Node, bytes: usize, now: u64) -> u64 {
+    /// Queues a message on the link, behind all earlier messages. Returns the number of nanoseconds until its last byte
+    /// has been sent.
+    pub(crate) fn enqueue(&self, from: Node, to: Node, bytes: usize, now: u64) -> u64 {
         let Some(rate) = self.read(from, to, |link| link.bytes_per_s) else { return 0 };
         let mut busy = self.busy_until.borrow_mut();
         let until = busy.entry((from, to)).or_default();

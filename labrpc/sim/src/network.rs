@@ -1,6 +1,6 @@
 //! The network: carries calls over links that delay, lose, duplicate and reorder messages.
 
-use crate::clock::{Clock, Due};
+use crate::clock::{Action, Clock};
 use crate::incarnation::Incarnation;
 use crate::link::{Link, Links};
 use crate::nodes::Nodes;
@@ -18,7 +18,8 @@ use std::task::{Poll, Waker};
 use tarpc::ServerError;
 use tarpc::client::RpcError;
 
-/// Returns the kind of a serialized message, so that the trace can name a lost one. The flag is true for replies.
+/// Returns the kind of a serialized message, so that the trace can identify lost messages. The flag is true for
+/// replies.
 pub type Describe = fn(&[u8], bool) -> Option<Kind>;
 
 /// Network traffic since the start of the run.
@@ -94,11 +95,11 @@ impl Network {
     }
 
     fn schedule(&self, delay: u64, action: impl FnOnce() + 'static) {
-        self.clock.schedule(self.clock.now() + delay, Due::Do(Box::new(action)));
+        self.clock.schedule(self.clock.now() + delay, Action::Do(Box::new(action)));
     }
 }
 
-/// How one incarnation calls one service of one node.
+/// The connection from one incarnation to a service on another node.
 #[derive(Clone)]
 pub(crate) struct SimWire {
     pub(crate) network: Rc<Network>,
@@ -110,7 +111,7 @@ pub(crate) struct SimWire {
 
 type Answer = Result<Packet<Vec<u8>>, RpcError>;
 
-/// Receives the answer of a call, and wakes the caller.
+/// Receives the reply to a call, and wakes the caller.
 #[derive(Default)]
 struct Slot {
     answer: RefCell<Option<Answer>>,
@@ -118,7 +119,7 @@ struct Slot {
 }
 
 impl Slot {
-    /// Stores the first answer. A duplicated request has a second one, which is ignored.
+    /// Stores the first reply. The second reply to a duplicated request is ignored.
     fn fill(&self, answer: Answer) {
         self.answer.borrow_mut().get_or_insert(answer);
         if let Some(waker) = self.waker.borrow_mut().take() {
@@ -129,7 +130,7 @@ impl Slot {
 
 impl Wire for SimWire {
     fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Answer> {
-        if !self.caller.lives() {
+        if !self.caller.is_alive() {
             return Box::pin(std::future::pending());
         }
         let slot = Rc::new(Slot::default());
@@ -167,7 +168,7 @@ impl Call {
         }
         if network.chance(lose_requests) {
             if network.faults.next_loss(from, to, "lose a request") {
-                return self.lose(&request.body, false, "lost by chance");
+                return self.lose(&request.body, false, "dropped at random");
             }
             let delay = self.delay_without_loss(&delay_ns);
             return self.clone().arrive_after(delay, request);
@@ -183,25 +184,25 @@ impl Call {
     }
 
     fn arrive_after(self: Rc<Self>, delay: u64, request: Packet<Vec<u8>>) {
-        let delay = delay + self.time_to_leave(request.body.len(), false);
+        let delay = delay + self.transmission_time(request.body.len(), false);
         self.wire.network.clone().schedule(delay, move || self.arrive(request));
     }
 
-    /// Returns how long the link needs to send all bytes of a message.
-    fn time_to_leave(&self, bytes: usize, reply: bool) -> u64 {
+    /// Returns how long the link takes to transmit a message.
+    fn transmission_time(&self, bytes: usize, reply: bool) -> u64 {
         let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(reply));
-        network.links.load(from, to, bytes, network.clock.now())
+        network.links.enqueue(from, to, bytes, network.clock.now())
     }
 
     fn arrive(self: Rc<Self>, request: Packet<Vec<u8>>) {
         let (network, (from, to)) = (&self.wire.network, self.sender_and_receiver(false));
         if network.links.is_cut(from, to) {
-            return self.lose(&request.body, false, "the link was cut while it was under way");
+            return self.lose(&request.body, false, "the link was cut while the message was in flight");
         }
         let Some((server, handler)) = network.nodes.handler(to, self.wire.service) else {
-            return self.lose(&request.body, false, "its receiver is down");
+            return self.lose(&request.body, false, "the receiver is down");
         };
-        let mut unanswered = Unanswered(Some(self.clone()));
+        let mut unanswered = ReplyGuard(Some(self.clone()));
         let serving = async move {
             let response = handler.handle(request).await;
             if let Some(call) = unanswered.0.take() {
@@ -222,7 +223,7 @@ impl Call {
         }
         let delay = if network.chance(lose_replies) {
             if network.faults.next_loss(from, to, "lose a reply") {
-                return self.lose(body, true, "lost by chance");
+                return self.lose(body, true, "dropped at random");
             }
             self.delay_without_loss(&delay_ns)
         } else {
@@ -236,21 +237,21 @@ impl Call {
             }
             delay
         };
-        let delay = delay + self.time_to_leave(body.len(), true);
-        network.clone().schedule(delay, move || self.reply_arrives(response));
+        let delay = delay + self.transmission_time(body.len(), true);
+        network.clone().schedule(delay, move || self.deliver_reply(response));
     }
 
-    fn reply_arrives(&self, response: Result<Packet<Vec<u8>>, ServerError>) {
+    fn deliver_reply(&self, response: Result<Packet<Vec<u8>>, ServerError>) {
         let (from, to) = self.sender_and_receiver(true);
         if self.wire.network.links.is_cut(from, to) {
             let body = response.as_ref().map_or(&[][..], |packet| &packet.body);
-            return self.lose(body, true, "the link was cut while it was under way");
+            return self.lose(body, true, "the link was cut while the message was in flight");
         }
         self.slot.fill(response.map_err(RpcError::Server));
     }
 
-    /// Returns the minimum delay for a message that would be lost if the plan did not leave that loss out. Draws as
-    /// many random numbers as a loss does, so that the rest of the run changes as little as possible.
+    /// Returns the minimum delay, for a message whose loss the plan skips. Draws as many random numbers as a loss does,
+    /// so that the rest of the run changes as little as possible.
     fn delay_without_loss(&self, delay: &RangeInclusive<u64>) -> u64 {
         self.draw_time_to_failure();
         *delay.start()
@@ -287,9 +288,9 @@ impl Call {
 }
 
 /// Held by the task that serves a request. If the task is dropped before it answers, the call fails.
-struct Unanswered(Option<Rc<Call>>);
+struct ReplyGuard(Option<Rc<Call>>);
 
-impl Drop for Unanswered {
+impl Drop for ReplyGuard {
     fn drop(&mut self) {
         if let Some(call) = self.0.take() {
             call.fail();

@@ -1,4 +1,4 @@
-//! The nodes of a run: starts and crashes them, and stores which services each one provides.
+//! Starts and crashes the nodes of a run, and tracks which services each one provides.
 
 use crate::clock::Clock;
 use crate::disk::{DiskHandle, SimDisk};
@@ -23,11 +23,11 @@ pub(crate) struct Nodes {
     /// Records crashes.
     recorder: Recorder,
     states: RefCell<BTreeMap<Node, NodeState>>,
-    /// Whether an incarnation has ended whose tasks still exist.
+    /// Whether any ended incarnation still has tasks to drop.
     dead_tasks: Cell<bool>,
-    /// The unsupported tokio call made by any node or by the test.
+    /// An unsupported tokio call made by a node or by the test, if any.
     pub(crate) refused: Rc<RefusedCall>,
-    /// The test itself, which never ends.
+    /// The tokio context of the test itself, which never crashes.
     pub(crate) test: Rc<TokioNode>,
 }
 
@@ -115,7 +115,7 @@ impl Nodes {
     /// later by [`Nodes::drop_dead_tasks`], because one of them may be running. Does nothing if the node is down.
     pub(crate) fn crash(&self, node: Node) {
         let mut states = self.states.borrow_mut();
-        let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.lives()) else { return };
+        let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) else { return };
         state.incarnation.end();
         let last = state.recorder.last();
         state.recorder.close();
@@ -128,7 +128,8 @@ impl Nodes {
         drop(handlers);
         disk.crash();
         if let Some(server_id) = node.server() {
-            // The crash follows everything that its incarnation recorded, so its cause is the last of these records.
+            // The crash happens after everything that the incarnation recorded, so its cause is the last of those
+            // records.
             self.recorder.record(Event::Crash { server_id }, None, last);
         }
     }
@@ -140,7 +141,7 @@ impl Nodes {
     }
 
     pub(crate) fn is_up(&self, node: Node) -> bool {
-        self.read(node, |state| state.incarnation.lives()).unwrap_or(false)
+        self.read(node, |state| state.incarnation.is_alive()).unwrap_or(false)
     }
 
     /// Reads a node's state. Returns `None` if it was never started.
@@ -151,7 +152,7 @@ impl Nodes {
     /// Registers a running node's handler for calls to `service`.
     pub(crate) fn serve(&self, node: Node, service: &'static str, handler: Rc<dyn Handler>) {
         let mut states = self.states.borrow_mut();
-        if let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.lives()) {
+        if let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) {
             state.handlers.insert(service, handler);
         }
     }
@@ -159,16 +160,16 @@ impl Nodes {
     /// Returns the handler for calls to `service` at this node, if the node is running and provides the service.
     pub(crate) fn handler(&self, node: Node, service: &str) -> Option<(Incarnation, Rc<dyn Handler>)> {
         let states = self.states.borrow();
-        let state = states.get(&node).filter(|state| state.incarnation.lives())?;
+        let state = states.get(&node).filter(|state| state.incarnation.is_alive())?;
         Some((state.incarnation.clone(), state.handlers.get(service)?.clone()))
     }
 
-    /// Returns what implements tokio's functions while this node's code runs.
+    /// Returns the implementation of tokio's functions for this node's code.
     pub(crate) fn tokio(&self, node: Node) -> Rc<TokioNode> {
         self.read(node, |state| state.tokio.clone()).unwrap_or_else(|| self.test.clone())
     }
 
-    /// Returns the node's latest incarnation, or one that has ended if the node was never started.
+    /// Returns the node's latest incarnation, or an already ended one if the node was never started.
     pub(crate) fn incarnation(&self, node: Node) -> Incarnation {
         if node == Node::Run {
             return self.test.runtime.incarnation.clone();

@@ -9,7 +9,7 @@ use tokio::world::Refused;
 pub enum Outcome {
     /// The test's own task completed.
     Completed,
-    /// A watcher of the trace stopped the run.
+    /// A trace watcher stopped the run.
     Stopped,
     /// The run could not continue.
     Aborted(Abort),
@@ -20,9 +20,9 @@ pub enum Outcome {
 pub enum Abort {
     /// A function was called that the student has not implemented yet.
     NotImplemented(NotImplemented),
-    /// Code of a node panicked.
+    /// A node's code panicked.
     Panic {
-        /// The node whose code it was.
+        /// The node that was running.
         node: Node,
         /// When, in virtual nanoseconds since the start of the run.
         t_ns: u64,
@@ -31,9 +31,9 @@ pub enum Abort {
         /// File and line.
         place: String,
     },
-    /// A node's code blocked its thread or started another one, which no server may do.
+    /// A node's code blocked its thread or started another one, which servers must not do.
     Misused {
-        /// The node whose code it was.
+        /// The node that was running.
         node: Node,
         /// When, in virtual nanoseconds since the start of the run.
         t_ns: u64,
@@ -42,19 +42,19 @@ pub enum Abort {
         /// File and line in the user's own code, if known.
         place: Option<String>,
     },
-    /// Nothing can happen any more, but the test is still waiting. The sentence says which nodes are waiting.
+    /// No further event is possible, but the test is still waiting. The message lists the nodes that are waiting.
     Deadlock(String),
-    /// Tasks keep waking each other while no virtual time passes. The sentence says where.
+    /// Tasks keep waking each other while no virtual time passes. The message gives the location.
     Livelock(String),
     /// The run's virtual time limit was reached, but the test is still waiting.
     TimeUp(String),
 }
 
-/// Something that no node's code may do.
+/// Something that a node's code must not do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Misuse {
-    /// It blocked its thread, or started another.
-    OfThread(labrpc_interpose::Misuse),
-    /// It called a tokio function that requires another thread.
-    OfTokio(Refused),
+    /// The code blocked its thread or started another one.
+    Thread(labrpc_interpose::Misuse),
+    /// The code called a tokio function that requires another thread.
+    Tokio(Refused),
 }

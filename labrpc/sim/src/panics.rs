@@ -1,6 +1,6 @@
-//! Catches panics of simulated code with their message and place, and keeps them off the terminal.
+//! Catches panics in simulated code, records their message and location, and keeps them off the terminal.
 
-use crate::place::without_root;
+use crate::location::without_root;
 use labrpc::{NotImplemented, STILL_BORROWED, panic_message, with_handled};
 use std::cell::{Cell, RefCell};
 use std::panic::{self, AssertUnwindSafe};
@@ -9,17 +9,17 @@ use std::sync::Once;
 thread_local! {
     /// Whether panics on this thread are being caught.
     static CATCHING: Cell<bool> = const { Cell::new(false) };
-    /// Message and place of the last panic.
-    static LAST: RefCell<Option<(String, String)>> = const { RefCell::new(None) };
+    /// Message and location of the last panic.
+    static LAST_PANIC: RefCell<Option<(String, String)>> = const { RefCell::new(None) };
 }
 
-pub(crate) enum Caught {
+pub(crate) enum CaughtPanic {
     NotImplemented(NotImplemented),
     Panic { message: String, place: String },
 }
 
 /// Runs `f` and catches its panic.
-pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, Caught> {
+pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let previous = panic::take_hook();
@@ -28,24 +28,24 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, Caught> {
                 return previous(info);
             }
             let place = info.location().map_or_else(String::new, |at| format!("{}:{}", at.file(), at.line()));
-            LAST.set(Some((panic_message(info.payload()).to_owned(), place)));
+            LAST_PANIC.set(Some((panic_message(info.payload()).to_owned(), place)));
         }));
     });
     let outer = CATCHING.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(f));
     CATCHING.set(outer);
     result.map_err(|payload| match payload.downcast::<NotImplemented>() {
-        Ok(stub) => Caught::NotImplemented(*stub),
+        Ok(stub) => CaughtPanic::NotImplemented(*stub),
         Err(payload) => {
             let (message, place) =
-                LAST.take().unwrap_or_else(|| (panic_message(&*payload).to_owned(), String::new()));
+                LAST_PANIC.take().unwrap_or_else(|| (panic_message(&*payload).to_owned(), String::new()));
             match message.strip_suffix(STILL_BORROWED) {
-                // The code that failed to borrow is not at fault.
-                Some(place) => Caught::Panic {
+                // Blame the code that holds the borrow, not the code that failed to borrow.
+                Some(place) => CaughtPanic::Panic {
                     message: STILL_BORROWED[2..].to_owned(),
                     place: without_root(place).to_owned(),
                 },
-                None => Caught::Panic { message: with_handled(message), place },
+                None => CaughtPanic::Panic { message: with_handled(message), place },
             }
         }
     })

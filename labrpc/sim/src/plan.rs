@@ -1,9 +1,9 @@
 //! Plans: which faults, losses and clients are left out of a run. Shrinking a failing run means finding such a plan.
 //!
-//! A plan removes things from the run of the same seed, and no scenario knows about it. What it suppresses still draws
+//! A plan removes events from the run with the same seed, without the scenario knowing. A suppressed event still draws
 //! as many random numbers as before, so that the rest of the run changes as little as possible. Rejected: replaying a
-//! list of faults instead of the scenario's code, because faults depend on which server leads; using fewer seeds, which
-//! does not shrink a run.
+//! list of faults instead of the scenario's code, because faults depend on which server is the leader; using fewer
+//! seeds, which does not shrink a run.
 //!
 //! Invariants: the default plan changes nothing. Any other plan produces a run that the same test could have had under
 //! better conditions. Healing is never left out.
@@ -21,22 +21,22 @@ use std::rc::Rc;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Plan {
-    /// The numbers of the faults that happen; all of them if missing. A fault is a crash, a pause, a partition, an
-    /// isolation, or all cuts or all degraded links of one instant together. Faults are numbered from 1 in the order of
-    /// the calls; a call that changes nothing also has a number.
+    /// The numbers of the faults to inject, or `None` for all of them. A fault is a crash, a pause, a partition, an
+    /// isolation, or all links that are cut (or degraded) at the same instant. Faults are numbered from 1 in call
+    /// order; a call that changes nothing still gets a number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub faults: Option<BTreeSet<u64>>,
-    /// The numbers of the losses that happen; all of them if missing. A loss is a message that is randomly lost,
+    /// The numbers of the losses to inject, or `None` for all of them. A loss is a message that is randomly lost,
     /// duplicated or delayed. Losses are numbered from 1 in chronological order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<BTreeSet<u64>>,
-    /// Every message has the minimum delay of its link.
+    /// Whether every message gets the minimum delay of its link.
     #[serde(skip_serializing_if = "is_false")]
     pub prompt: bool,
     /// These clients never run.
     #[serde(rename = "rest", skip_serializing_if = "BTreeSet::is_empty")]
     pub idle_clients: BTreeSet<u32>,
-    /// Maximum time in virtual milliseconds for which the test waits at once.
+    /// Maximum duration of a single wait by the test, in virtual milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
 }
@@ -46,7 +46,7 @@ fn is_false(value: &bool) -> bool {
 }
 
 impl Plan {
-    /// Returns whether it leaves out nothing.
+    /// Returns whether the plan leaves the run unchanged.
     pub fn is_default(&self) -> bool {
         *self == Plan::default()
     }
@@ -56,7 +56,7 @@ impl Plan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
-    /// Its number.
+    /// The fault's number.
     pub number: u64,
     /// When, in virtual nanoseconds since the start of the run.
     pub t_ns: u64,
@@ -66,7 +66,7 @@ pub struct Fault {
 
 /// Everything in a run that a plan can remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Trouble {
+pub struct FaultLog {
     /// The faults that happened, in order.
     pub faults: Vec<Fault>,
     /// The losses that happened, in order.
@@ -78,7 +78,7 @@ pub struct Trouble {
 /// A message that was randomly lost, duplicated or delayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// Its number.
+    /// The loss's number.
     pub number: u64,
     /// When, in virtual nanoseconds since the start of the run.
     pub t_ns: u64,
@@ -86,14 +86,14 @@ pub struct Loss {
     pub from: Node,
     /// The recipient.
     pub to: Node,
-    /// What happened to it, such as `lose a request`.
-    pub done: &'static str,
+    /// What happened to the message, such as `lose a request`.
+    pub action: &'static str,
 }
 
 impl Loss {
-    /// Converts it to a [`Fault`].
+    /// Converts the loss to a [`Fault`].
     pub fn as_fault(&self) -> Fault {
-        let what = format!("{} {}→{}", self.done, self.from, self.to);
+        let what = format!("{} {}→{}", self.action, self.from, self.to);
         Fault { number: self.number, t_ns: self.t_ns, what }
     }
 }
@@ -105,7 +105,7 @@ pub(crate) enum Group {
     Links,
 }
 
-/// Numbers the faults and losses of a run, checks each against the plan, and lists those that happen.
+/// Numbers the faults and losses of a run, checks each against the plan, and records those that happen.
 pub(crate) struct FaultCounter {
     clock: Rc<Clock>,
     plan: Plan,
@@ -113,7 +113,7 @@ pub(crate) struct FaultCounter {
     losses: Cell<u64>,
     /// The group of the last fault, and when it happened.
     last_group: Cell<Option<(Group, u64)>>,
-    trouble: RefCell<Trouble>,
+    trouble: RefCell<FaultLog>,
 }
 
 impl FaultCounter {
@@ -132,7 +132,7 @@ impl FaultCounter {
         &self.plan
     }
 
-    pub(crate) fn trouble(&self) -> Trouble {
+    pub(crate) fn fault_log(&self) -> FaultLog {
         self.trouble.borrow().clone()
     }
 
@@ -148,7 +148,7 @@ impl FaultCounter {
         wanted.then_some(number)
     }
 
-    /// Lists a fault that had an effect, as `verb what`. Further calls with the same number extend its description.
+    /// Records a fault that had an effect, as `verb what`. Further calls with the same number extend its description.
     pub(crate) fn record_fault(&self, number: u64, verb: &str, what: &str) {
         let faults = &mut self.trouble.borrow_mut().faults;
         match faults.last_mut().filter(|last| last.number == number) {
@@ -157,19 +157,19 @@ impl FaultCounter {
         }
     }
 
-    /// Counts and lists a loss. Returns false if the plan leaves it out.
+    /// Counts and records a loss. Returns false if the plan skips it.
     pub(crate) fn next_loss(&self, from: Node, to: Node, done: &'static str) -> bool {
         let number = self.losses.get() + 1;
         self.losses.set(number);
         let wanted = self.plan.losses.as_ref().is_none_or(|losses| losses.contains(&number));
         if wanted {
-            let loss = Loss { number, t_ns: self.clock.now(), from, to, done };
+            let loss = Loss { number, t_ns: self.clock.now(), from, to, action: done };
             self.trouble.borrow_mut().losses.push(loss);
         }
         wanted
     }
 
-    /// Lists a client that starts. Returns false if the plan leaves it out.
+    /// Records that a client is starting. Returns false if the plan skips it.
     pub(crate) fn next_client(&self, number: u32) -> bool {
         let wanted = !self.plan.idle_clients.contains(&number);
         if wanted {
@@ -179,8 +179,8 @@ impl FaultCounter {
     }
 }
 
-/// Briefly describes in what way a link got worse, or returns `None` if it did not.
-pub(crate) fn describe_worsening(before: &Link, after: &Link) -> Option<String> {
+/// Briefly describes how a link was degraded, or returns `None` if it was not.
+pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String> {
     let mut words = Vec::new();
     let mut note = |worse: bool, what: String| worse.then(|| words.push(what));
     let ms = |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
@@ -192,11 +192,11 @@ pub(crate) fn describe_worsening(before: &Link, after: &Link) -> Option<String> 
     note(after.lose_replies > before.lose_replies, format!("loses {} of 1000 replies", after.lose_replies));
     note(
         after.duplicate_requests > before.duplicate_requests,
-        format!("repeats {} of 1000 requests", after.duplicate_requests),
+        format!("duplicates {} of 1000 requests", after.duplicate_requests),
     );
     note(
         after.late_replies.0 > before.late_replies.0,
-        format!("{} of 1000 replies {} late", after.late_replies.0, ms(&after.late_replies.1)),
+        format!("delays {} of 1000 replies by {}", after.late_replies.0, ms(&after.late_replies.1)),
     );
     note(after.delay_ns.end() > before.delay_ns.end(), format!("takes {}", ms(&after.delay_ns)));
     note(

@@ -1,6 +1,6 @@
 //! Records what a node's code prints during a run, line by line, at the virtual time at which it was printed.
 //!
-//! The network's recorder creates these records, so printing does not change the numbers of a node's own records.
+//! These records come from the network's recorder, so printing does not affect the numbering of a node's own records.
 
 use crate::turn;
 use labrpc::Recorder;
@@ -10,7 +10,7 @@ use std::fmt::Arguments;
 
 /// Maximum number of lines per run, and of characters per line.
 const MAX_LINES: usize = 10_000;
-const CHARACTERS: usize = 500;
+const MAX_LINE_CHARS: usize = 500;
 
 /// Records the lines printed by this thread.
 struct Printer {
@@ -27,8 +27,8 @@ thread_local! {
 }
 
 /// Captures what this thread prints from now on. Without a recorder, it is discarded.
-pub(crate) fn take_prints(recorder: Option<Recorder>) {
-    labrpc::offer_prints(take);
+pub(crate) fn start_capture(recorder: Option<Recorder>) {
+    labrpc::offer_prints(capture);
     // An incomplete line was already recorded at the end of its turn.
     PRINTER.set(Some(Printer { recorder, lines: 0, unfinished: String::new() }));
 }
@@ -38,16 +38,16 @@ pub(crate) fn end_line() {
     let is_open =
         || PRINTER.with_borrow(|printer| printer.as_ref().is_some_and(|one| !one.unfinished.is_empty()));
     if is_open() {
-        take(format_args!("\n"));
+        capture(format_args!("\n"));
     }
 }
 
-/// Captures a text, unless this thread does not run a simulation.
-fn take(text: Arguments<'_>) -> bool {
+/// Captures printed text, unless this thread is not running a simulation.
+fn capture(text: Arguments<'_>) -> bool {
     let wanted = |printer: &Printer| printer.recorder.is_some() && printer.lines <= MAX_LINES;
     match PRINTER.with_borrow(|printer| printer.as_ref().map(wanted)) {
         None => return false,
-        // Formatting the text would be the most expensive step.
+        // Skip formatting, which is the most expensive step.
         Some(false) => return true,
         Some(true) => {}
     }
@@ -56,7 +56,7 @@ fn take(text: Arguments<'_>) -> bool {
     PRINTER.with_borrow_mut(|printer| {
         let Some(printer) = printer else { return false };
         for part in text.split_inclusive('\n') {
-            let room = CHARACTERS.saturating_sub(printer.unfinished.chars().count());
+            let room = MAX_LINE_CHARS.saturating_sub(printer.unfinished.chars().count());
             printer.unfinished.extend(part.trim_end_matches('\n').chars().take(room));
             if part.ends_with('\n') {
                 let line = std::mem::take(&mut printer.unfinished);

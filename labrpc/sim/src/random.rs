@@ -1,6 +1,6 @@
 //! Seeded randomness, with an independent stream for each purpose.
 //!
-//! An additional random number for one purpose therefore does not affect the others: a run with one fault fewer stays
+//! Drawing an extra number for one purpose therefore does not affect the others: a run with one fewer fault stays
 //! similar to the original.
 
 use rand::{RngExt, SeedableRng};

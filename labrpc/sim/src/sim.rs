@@ -1,12 +1,12 @@
-//! The functions with which a test controls nodes and time, and inspects the world. Those that inject and heal faults
-//! are in `faults`.
+//! The test's API for controlling nodes and time, and for inspecting the world. Fault injection and healing are in
+//! `faults`.
 
 use crate::network::{Counters, Describe, SimWire};
 use crate::outcome::Outcome;
-use crate::plan::Trouble;
+use crate::plan::FaultLog;
 use crate::printed;
 use crate::random::Stream;
-use crate::trace::Finished;
+use crate::trace::FinishedTrace;
 use crate::world::{Options, World};
 use labrpc::schema::{Event, Node, Record};
 use labrpc::{Handler, Host, Recorder, Wire};
@@ -38,10 +38,10 @@ impl Sim {
 
     /// Runs `main` as the test's own task, together with the world around it, until the run ends; then closes the
     /// trace. The world cannot run again.
-    pub fn run(&self, main: impl Future<Output = ()> + 'static) -> (Outcome, Finished) {
-        printed::take_prints(Some(self.world.fault_recorder.clone()));
+    pub fn run(&self, main: impl Future<Output = ()> + 'static) -> (Outcome, FinishedTrace) {
+        printed::start_capture(Some(self.world.fault_recorder.clone()));
         let outcome = self.world.run(Box::pin(main));
-        printed::take_prints(None);
+        printed::start_capture(None);
         let completed = outcome == Outcome::Completed;
         let trace = &self.world.trace;
         trace.reopen();
@@ -53,7 +53,7 @@ impl Sim {
     }
 
     /// Returns the records of a run that is stuck, or `None` if it got stuck while accessing them.
-    pub fn salvage(&self) -> Option<Finished> {
+    pub fn salvage(&self) -> Option<FinishedTrace> {
         printed::end_line();
         self.world.trace.salvage()
     }
@@ -70,8 +70,8 @@ impl Sim {
         self.world.clock.sleep_until(self.world.clock.now() + time).await;
     }
 
-    /// Runs `code` as code of this node, although the test waits for it in its own task. A panic, blocking call or
-    /// endless loop is therefore attributed to the node, with its place. Rejected: a separate task for each such call,
+    /// Runs `code` on behalf of `node`, although the test awaits it in its own task. A panic, blocking call or infinite
+    /// loop is therefore attributed to the node, along with its location. Rejected: a separate task for each such call,
     /// which would end later than the call and change every run.
     pub async fn on<T>(&self, node: Node, code: impl Future<Output = T>) -> T {
         let mut code = std::pin::pin!(code);
@@ -79,7 +79,7 @@ impl Sim {
     }
 
     /// Works like [`on`](Self::on), for synchronous code.
-    pub fn on_at_once<T>(&self, node: Node, code: impl FnOnce() -> T) -> T {
+    pub fn on_sync<T>(&self, node: Node, code: impl FnOnce() -> T) -> T {
         self.world.run_as(node, code)
     }
 
@@ -90,12 +90,12 @@ impl Sim {
 
     /// Starts a node, or the next incarnation of one that is down.
     ///
-    /// If the plan left out the node's last crash, the node is still running although the test assumes that it is down.
+    /// If the plan skipped the node's last crash, the node is still running although the test assumes that it is down.
     /// In that case, it crashes now and keeps everything it wrote. Rejected: refusing to start it; making every
     /// scenario check.
     ///
     /// # Panics
-    /// Panics if the node is running and no plan explains that, which is a bug in the test.
+    /// Panics if the node is running for any other reason, which is a bug in the test.
     pub fn start(&self, node: Node) -> Rc<dyn Host> {
         let World { nodes, faults, executor, .. } = &*self.world;
         if !faults.plan().is_default() && nodes.is_up(node) {
@@ -117,7 +117,7 @@ impl Sim {
         self.world.nodes.serve(node, service, handler);
     }
 
-    /// Returns how the current incarnation of `from` calls a service of `to`.
+    /// Returns a connection from the current incarnation of `from` to a service on `to`.
     pub fn wire(&self, from: Node, to: Node, service: &'static str, describe: Describe) -> Rc<dyn Wire> {
         let World { nodes, network, .. } = &*self.world;
         let caller = nodes.incarnation(from);
@@ -140,8 +140,8 @@ impl Sim {
     }
 
     /// Returns the faults and losses so far, and the clients that ran.
-    pub fn trouble(&self) -> Trouble {
-        self.world.faults.trouble()
+    pub fn fault_log(&self) -> FaultLog {
+        self.world.faults.fault_log()
     }
 
     /// Returns the network traffic so far.

@@ -22,7 +22,7 @@ pub(crate) struct Trace {
 
 /// The records of a finished run.
 #[derive(Debug)]
-pub struct Finished {
+pub struct FinishedTrace {
     /// Every record, in an order consistent with happens-before; the last one is `RunEnd`.
     pub records: Vec<Record>,
 }
@@ -52,14 +52,14 @@ impl Trace {
     }
 
     /// Returns the records, and drops the watcher.
-    pub(crate) fn finish(&self) -> Finished {
+    pub(crate) fn finish(&self) -> FinishedTrace {
         *self.watcher.borrow_mut() = None;
-        Finished { records: std::mem::take(&mut *self.records.borrow_mut()) }
+        FinishedTrace { records: std::mem::take(&mut *self.records.borrow_mut()) }
     }
 
     /// Returns the records of a run that is stuck, or `None` if it got stuck while accessing them.
-    pub(crate) fn salvage(&self) -> Option<Finished> {
-        Some(Finished { records: std::mem::take(&mut *self.records.try_borrow_mut().ok()?) })
+    pub(crate) fn salvage(&self) -> Option<FinishedTrace> {
+        Some(FinishedTrace { records: std::mem::take(&mut *self.records.try_borrow_mut().ok()?) })
     }
 
     /// Accepts the closing record, even after a watcher stopped the run.
@@ -91,8 +91,8 @@ impl Sink for Trace {
     }
 }
 
-/// Vector clocks, computed in the simplest way: one clock per record. The judge computes them differently, so each
-/// checks the other.
+/// Vector clocks, computed in the simplest way: one clock per record. The judge computes them differently, so the two
+/// implementations cross-check each other.
 #[derive(Default)]
 pub(crate) struct Clocks {
     latest: BTreeMap<Node, BTreeMap<Node, u64>>,

@@ -1,11 +1,11 @@
-//! Tracks which node's code runs on this thread, and at which virtual time.
+//! Tracks which node's code is running on this thread, and at what virtual time.
 
 use labrpc::schema::Node;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The node whose code runs, and the virtual time in nanoseconds.
+/// The node whose code is running, and the virtual time in nanoseconds.
 pub type Turn = (Node, u64);
 
 thread_local! {
@@ -57,7 +57,7 @@ pub(crate) fn end() {
 }
 
 /// Assigns the rest of this turn to another node. Returns the previous node, or `None` if there is no turn.
-pub(crate) fn hand_to(node: Node) -> Option<Node> {
+pub(crate) fn switch_node(node: Node) -> Option<Node> {
     let (former, ns) = TURN.get()?;
     TURN.set(Some((node, ns)));
     Some(former)

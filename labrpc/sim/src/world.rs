@@ -1,13 +1,13 @@
 //! The world: everything that makes up a simulated run, and the loop that runs it.
 
-use crate::clock::{Clock, Due};
-use crate::executor::{Executor, Running};
+use crate::clock::{Action, Clock};
+use crate::executor::{Executor, RunningTask};
 use crate::host::RefusedCall;
+use crate::location::{file_and_line, find_location};
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::outcome::{Abort, Misuse, Outcome};
-use crate::panics::{self, Caught};
-use crate::place::{file_and_line, find_place};
+use crate::panics::{self, CaughtPanic};
 use crate::plan::{FaultCounter, Plan};
 use crate::trace::Trace;
 use crate::{printed, turn};
@@ -18,16 +18,16 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// Maximum number of polls within one instant before the run counts as a livelock. A correct step of a cluster takes a
-/// few dozen.
+/// Maximum number of polls within one instant before the run counts as a livelock. A normal cluster step takes a few
+/// dozen.
 const MAX_POLLS_PER_INSTANT: u64 = 100_000;
-/// Number of further polls that are used to find out which code wakes the tasks.
+/// Number of extra polls used to find out which code is waking the tasks.
 const CAPTURED_POLLS: u64 = 100;
 
 /// Settings of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Whether to store the records. Only disabled to measure the cost of recording.
+    /// Whether to store the records. Disabled only to measure the cost of recording.
     pub record: bool,
     /// Whether to write vector clocks into the records. They are computed independently of the judge's, which is slow.
     pub clocks: bool,
@@ -59,12 +59,12 @@ pub(crate) struct World {
     pub(crate) fault_recorder: Recorder,
     /// Records the test's actions.
     pub(crate) test_recorder: Recorder,
-    /// A node's misuse in a turn that the test assigned to it.
-    misused: Cell<Option<Misused>>,
+    /// A misuse committed by a node while it was running on the test's turn.
+    misused: Cell<Option<MisuseReport>>,
 }
 
 /// The node, what its code did to its thread, and where.
-type Misused = (Node, Misuse, Option<String>);
+type MisuseReport = (Node, Misuse, Option<String>);
 
 impl World {
     pub(crate) fn new(seed: u64, options: Options) -> World {
@@ -105,8 +105,8 @@ impl World {
             match self.clock.next() {
                 None => return Outcome::Aborted(self.deadlock()),
                 Some(_) if self.clock.now() > limit => return Outcome::Aborted(self.time_up()),
-                Some(Due::Wake(sleeper)) => sleeper.fire(),
-                Some(Due::Do(action)) => action(),
+                Some(Action::Wake(sleeper)) => sleeper.fire(),
+                Some(Action::Do(action)) => action(),
             }
         }
     }
@@ -136,7 +136,7 @@ impl World {
         None
     }
 
-    fn poll(&self, mut running: Running) -> Option<Abort> {
+    fn poll(&self, mut running: RunningTask) -> Option<Abort> {
         let owner = running.node;
         let mut cx = Context::from_waker(&running.waker);
         let outer = tokio::world::enter(Some(self.nodes.tokio(owner)));
@@ -156,17 +156,17 @@ impl World {
         match polled {
             Ok(Poll::Pending) => self.executor.put_back(running),
             Ok(Poll::Ready(())) => self.executor.remove(running),
-            Err(Caught::NotImplemented(stub)) => return Some(Abort::NotImplemented(stub)),
-            Err(Caught::Panic { message, place }) => {
+            Err(CaughtPanic::NotImplemented(stub)) => return Some(Abort::NotImplemented(stub)),
+            Err(CaughtPanic::Panic { message, place }) => {
                 return Some(Abort::Panic { node, t_ns, message, place });
             }
         }
         None
     }
 
-    /// Runs `code` as that node's code, within the turn of another one.
+    /// Runs `code` on behalf of `node`, within another node's turn.
     pub(crate) fn run_as<T>(&self, node: Node, code: impl FnOnce() -> T) -> T {
-        let Some(former) = turn::hand_to(node) else { return code() };
+        let Some(former) = turn::switch_node(node) else { return code() };
         let outer = tokio::world::enter(Some(self.nodes.tokio(node)));
         labrpc_interpose::forbid_blocking(true);
         let result = code();
@@ -177,18 +177,18 @@ impl World {
             let first = self.misused.take().unwrap_or(misused);
             self.misused.set(Some(first));
         }
-        turn::hand_to(former);
+        turn::switch_node(former);
         result
     }
 
-    /// Returns the misuse by the code that ran last, if any. The code belongs to this node.
-    fn misuse_by(&self, node: Node) -> Option<Misused> {
+    /// Returns the misuse by the code that ran last, if any, and attributes it to `node`.
+    fn misuse_by(&self, node: Node) -> Option<MisuseReport> {
         let refused: &RefusedCall = &self.nodes.refused;
         if let Some((what, at)) = refused.take() {
-            return Some((node, Misuse::OfTokio(what), Some(file_and_line(at))));
+            return Some((node, Misuse::Tokio(what), Some(file_and_line(at))));
         }
         let (what, backtrace) = labrpc_interpose::take_misuse()?;
-        Some((node, Misuse::OfThread(what), find_place(&backtrace)))
+        Some((node, Misuse::Thread(what), find_location(&backtrace)))
     }
 
     /// Breaks the reference cycles between tasks, handlers and the network.
@@ -224,8 +224,8 @@ impl World {
         let whose = node.map_or_else(|| "tasks".to_owned(), |node| format!("tasks of {node}"));
         let place = place.map_or_else(String::new, |place| format!(", at {place}"));
         Abort::Livelock(format!(
-            "At {} {whose} were woken {MAX_POLLS_PER_INSTANT} times although no time passed: some code polls in \
-             a loop instead of waiting for a message or a timer{place}.",
+            "At {} {whose} were woken {MAX_POLLS_PER_INSTANT} times although no time passed: some code is polling \
+             in a loop instead of waiting for a message or a timer{place}.",
             self.seconds()
         ))
     }

@@ -5,14 +5,14 @@
 //!
 //! Invariants
 //! - The journal is synced when the disk is opened, so that everything read at that time is durable.
-//! - After the first failure, nothing is written and every later sync fails, because it is unknown what the system
-//!   preserves after a failed sync.
+//! - After the first failure, nothing is written and every later sync fails, because the state of the file is unknown
+//!   after a failed sync.
 //! - If the file `incarnation` exists, so does the journal.
 //! - Two processes never use the directory at the same time.
 //!
 //! Writing and dropping old records block the thread; a sync does not.
 
-use super::journal::{self, Damage, Place};
+use super::journal::{self, Damage, RecordPosition};
 use crate::{Disk, LocalBoxFuture};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// Why a directory cannot be used as a node's disk.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process uses it.
+    /// Another process is using the directory.
     #[error(
         "{} is in use by another process, but every server needs its own data directory: stop the other \
          process, or choose another directory", .0.display()
@@ -40,19 +40,19 @@ pub enum OpenError {
     Damaged {
         /// The file.
         file: PathBuf,
-        /// The position in the file.
+        /// The byte offset in the file.
         offset: u64,
         /// The problem.
         what: String,
     },
-    /// The system reported an error.
+    /// An I/O error occurred.
     #[error("cannot {doing} {}: {why}", path.display())]
     Io {
         /// The operation that failed.
         doing: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying error.
         #[source]
         why: io::Error,
     },
@@ -80,7 +80,7 @@ struct Inner {
 struct State {
     file: Arc<File>,
     /// The records in the file.
-    places: VecDeque<Place>,
+    positions: VecDeque<RecordPosition>,
     /// The number of the last record.
     last: u64,
     /// The highest record number that a completed sync covers.
@@ -89,7 +89,7 @@ struct State {
     end: u64,
     /// Total size of the records without their frames.
     size: u64,
-    /// Records below the first number are dropped once `durable` has reached the second.
+    /// Records numbered below the first value are dropped once `durable` reaches the second.
     forget: Option<(u64, u64)>,
     failed: Option<(io::ErrorKind, String)>,
     buffer: Vec<u8>,
@@ -110,7 +110,7 @@ impl FileDisk {
             sync_folder(parent.unwrap_or(Path::new(".")))
                 .map_err(while_trying_to("sync the parent of", &folder))?;
         }
-        let lock = take_lock(&folder)?;
+        let lock = acquire_lock(&folder)?;
         let counter = folder.join("incarnation");
         let before = read_counter(&counter)?;
         let state = open_journal(&folder, before.is_some())?;
@@ -130,11 +130,11 @@ impl FileDisk {
     }
 }
 
-fn take_lock(folder: &Path) -> Result<File, OpenError> {
+fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
     let path = folder.join("lock");
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(while_trying_to("open", &path))?;
-    // Called with the trait's name, because newer standard libraries also have a method `try_lock`.
+    // Use the fully qualified name, because newer standard libraries also have a `try_lock` method.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(OpenError::Locked(folder.to_owned())),
@@ -157,7 +157,7 @@ fn read_counter(path: &Path) -> Result<Option<u32>, OpenError> {
     }
 }
 
-/// Opens the journal, or creates an empty one. Truncates an incomplete end, and makes the rest durable.
+/// Opens the journal, or creates an empty one. Truncates a torn tail, and makes the rest durable.
 fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
     let path = folder.join("journal");
     let damaged = |offset, what| OpenError::Damaged { file: path.clone(), offset, what };
@@ -165,7 +165,7 @@ fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
         if must_exist {
             return Err(damaged(0, "it does not exist, but the server has run before".to_owned()));
         }
-        replace(folder, "journal", &[&journal::head(1)]).map_err(while_trying_to("write", &path))?;
+        replace(folder, "journal", &[&journal::encode_header(1)]).map_err(while_trying_to("write", &path))?;
     }
     let bytes = fs::read(&path).map_err(while_trying_to("read", &path))?;
     let scan = journal::scan(&bytes).map_err(|Damage { offset, what }| damaged(offset, what))?;
@@ -180,7 +180,7 @@ fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
     Ok(State {
         file: Arc::new(file),
         size: scan.places.iter().map(|place| u64::from(place.length)).sum(),
-        places: scan.places.into(),
+        positions: scan.places.into(),
         last,
         durable: last,
         end: scan.end,
@@ -204,7 +204,7 @@ fn replace(folder: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
     sync_folder(folder)
 }
 
-/// Makes the names in a directory durable, on systems that support it.
+/// Makes a directory's entries durable, on systems that support it.
 fn sync_folder(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
@@ -212,11 +212,11 @@ fn sync_folder(folder: &Path) -> io::Result<()> {
 impl State {
     fn append(&mut self, record: &[u8]) -> io::Result<()> {
         self.buffer.clear();
-        journal::frame(self.last, self.durable, record, &mut self.buffer);
+        journal::encode_frame(self.last, self.durable, record, &mut self.buffer);
         // One call per record, so that killing the process leaves only the last record incomplete.
         self.file.as_ref().write_all(&self.buffer)?;
-        let length = u32::try_from(record.len()).expect("the frame was created, which checks the length");
-        self.places.push_back(Place { number: self.last, offset: self.end, length });
+        let length = u32::try_from(record.len()).expect("the length was checked when the frame was created");
+        self.positions.push_back(RecordPosition { number: self.last, offset: self.end, length });
         self.end += self.buffer.len() as u64;
         self.size += u64::from(length);
         Ok(())
@@ -231,26 +231,26 @@ impl State {
         self.failed.as_ref().map_or(Ok(()), |(kind, why)| Err(io::Error::new(*kind, why.clone())))
     }
 
-    /// Drops old records if they are due, by writing a new journal with the others.
-    fn forget(&mut self, folder: &Path) -> io::Result<()> {
+    /// Drops old records if they are due, by rewriting the journal without them.
+    fn compact(&mut self, folder: &Path) -> io::Result<()> {
         let Some((below, _)) = self.forget.take_if(|(_, once)| *once <= self.durable) else { return Ok(()) };
-        let dropped = self.places.partition_point(|place| place.number < below);
+        let dropped = self.positions.partition_point(|place| place.number < below);
         if dropped == 0 {
             return Ok(());
         }
-        let from = self.places.get(dropped).map_or(self.end, |place| place.offset);
+        let from = self.positions.get(dropped).map_or(self.end, |place| place.offset);
         let mut file = self.file.as_ref();
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(from))?;
         file.read_to_end(&mut rest)?;
-        let first = self.places.get(dropped).map_or(self.last + 1, |place| place.number);
-        replace(folder, "journal", &[&journal::head(first), &rest])?;
+        let first = self.positions.get(dropped).map_or(self.last + 1, |place| place.number);
+        replace(folder, "journal", &[&journal::encode_header(first), &rest])?;
         self.file = Arc::new(append(&folder.join("journal"))?);
-        for place in self.places.drain(..dropped) {
+        for place in self.positions.drain(..dropped) {
             self.size -= u64::from(place.length);
         }
-        let shift = from - journal::HEAD as u64;
-        self.places.iter_mut().for_each(|place| place.offset -= shift);
+        let shift = from - journal::HEADER_BYTES as u64;
+        self.positions.iter_mut().for_each(|place| place.offset -= shift);
         self.end -= shift;
         // `replace` has synced the whole file.
         self.durable = self.last;
@@ -284,7 +284,7 @@ impl Disk for FileDisk {
             let done = synced.unwrap_or_else(|ended| Err(io::Error::other(ended)));
             let done = done.and_then(|()| {
                 state.durable = state.durable.max(upto);
-                state.forget(&inner.folder)
+                state.compact(&inner.folder)
             });
             if let Err(error) = &done {
                 state.fail(error);
@@ -298,12 +298,12 @@ impl Disk for FileDisk {
         let state = self.0.state.borrow();
         state.failure()?;
         let bytes = fs::read(self.0.folder.join("journal"))?;
-        let record = |place: &Place| {
-            let begin = place.offset as usize + journal::FRAME;
+        let record = |place: &RecordPosition| {
+            let begin = place.offset as usize + journal::FRAME_HEADER_BYTES;
             let record = bytes.get(begin..begin + place.length as usize);
             Ok((place.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
         };
-        state.places.iter().map(record).collect()
+        state.positions.iter().map(record).collect()
     }
 
     fn forget_before(&self, number: u64) {

@@ -1,38 +1,38 @@
 //! The journal's file format: how records are written, and which of them can be read after a crash.
 //!
-//! A file consists of a header and frames; all numbers are little-endian. Header: 8 bytes of magic, the number of the
+//! A file consists of a header and frames; all numbers are little-endian. Header: magic bytes (8), the number of the
 //! first record (8), a checksum of these 16 bytes (8). Frame: the record's length (4), its number (8), the highest
 //! number covered by a completed sync at the time of writing (8), a checksum of these 20 bytes and the record (8), the
 //! record. The checksums are xxh3.
 //!
-//! Invariant: a synced record is either returned, or its loss is an error. An invalid frame is treated as the end of
-//! the file, left incomplete by a crash, unless a later frame states that it had been durable.
+//! Invariant: a synced record is either returned, or its loss is reported as an error. An invalid frame is treated as a
+//! torn tail left by a crash, unless a later frame shows that it was already durable.
 
 use std::hash::Hasher;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 const MAGIC: [u8; 8] = *b"raftlab1";
 /// Size of the header.
-pub(super) const HEAD: usize = 24;
+pub(super) const HEADER_BYTES: usize = 24;
 /// Size of a frame without its record.
-pub(super) const FRAME: usize = 28;
+pub(super) const FRAME_HEADER_BYTES: usize = 28;
 
 /// The position of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct RecordPosition {
     pub(super) number: u64,
-    /// The position of its frame.
+    /// The offset of the record's frame.
     pub(super) offset: u64,
-    /// The size of the record alone.
+    /// The size of the record, excluding the frame header.
     pub(super) length: u32,
 }
 
-/// The content of a file.
+/// The result of scanning a journal file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Scan {
     /// The number of the first record, or of the next one if there is none.
     pub(super) first: u64,
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<RecordPosition>,
     /// The end of the last complete record.
     pub(super) end: u64,
 }
@@ -45,8 +45,8 @@ pub(super) struct Damage {
 }
 
 /// Returns the header of a file whose first record has this number.
-pub(super) fn head(first: u64) -> [u8; HEAD] {
-    let mut head = [0; HEAD];
+pub(super) fn encode_header(first: u64) -> [u8; HEADER_BYTES] {
+    let mut head = [0; HEADER_BYTES];
     head[..8].copy_from_slice(&MAGIC);
     head[8..16].copy_from_slice(&first.to_le_bytes());
     let checksum = xxh3_64(&head[..16]);
@@ -57,8 +57,8 @@ pub(super) fn head(first: u64) -> [u8; HEAD] {
 /// Appends the frame of a record.
 ///
 /// # Panics
-/// Panics if the record has 4 GiB or more.
-pub(super) fn frame(number: u64, durable: u64, record: &[u8], out: &mut Vec<u8>) {
+/// Panics if the record is 4 GiB or larger.
+pub(super) fn encode_frame(number: u64, durable: u64, record: &[u8], out: &mut Vec<u8>) {
     let length = u32::try_from(record.len()).expect("a record is smaller than 4 GiB");
     let begin = out.len();
     out.extend_from_slice(&length.to_le_bytes());
@@ -89,26 +89,27 @@ fn complete_frame(bytes: &[u8], at: usize, plausible: impl Fn(u64, u64) -> bool)
     if !plausible(number, durable) {
         return None;
     }
-    let record = bytes.get(FRAME..FRAME + length as usize)?;
+    let record = bytes.get(FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + length as usize)?;
     (checksum(&bytes[..20], record) == sum).then_some((number, durable, length))
 }
 
-/// Finds the records of a file, up to an end that a crash may have left incomplete.
+/// Finds the records in a file, stopping at a torn tail if a crash left one.
 pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
-    // A file is renamed only after its header was written, so a crash cannot damage the header.
-    let first = read_u64(bytes, 8).filter(|first| *first > 0 && bytes.get(..HEAD) == Some(&head(*first)));
+    // A file is renamed only after its header has been written, so a crash cannot damage the header.
+    let first = read_u64(bytes, 8)
+        .filter(|first| *first > 0 && bytes.get(..HEADER_BYTES) == Some(&encode_header(*first)));
     let Some(first) = first else {
         return Err(Damage { offset: 0, what: "its header is damaged".to_owned() });
     };
-    let mut found = Scan { first, places: Vec::new(), end: HEAD as u64 };
-    let (mut at, mut next) = (HEAD, first);
+    let mut found = Scan { first, places: Vec::new(), end: HEADER_BYTES as u64 };
+    let (mut at, mut next) = (HEADER_BYTES, first);
     while let Some((number, _, length)) = complete_frame(bytes, at, |number, _| number == next) {
-        found.places.push(Place { number, offset: at as u64, length });
-        at += FRAME + length as usize;
+        found.places.push(RecordPosition { number, offset: at as u64, length });
+        at += FRAME_HEADER_BYTES + length as usize;
         next += 1;
     }
     found.end = at as u64;
-    // Later frames may be complete, because a disk can write in any order. That is damage only if one of them states
+    // Later frames may be complete, because a disk can reorder writes. This counts as damage only if one of them shows
     // that `next` was durable.
     let rest = (bytes.len() - at) as u64;
     let says_so = |number: u64, durable: u64| next < number && number <= next + rest && next <= durable;

@@ -1,13 +1,13 @@
 //! The caller's side: one TCP connection. The first call opens it, and after a failure, the next call reopens it.
 //!
 //! Invariants
-//! - There is at most one attempt to connect at a time, and all calls wait for it.
-//! - After the n-th consecutive failure, there is no attempt for 20 ms · 2ⁿ⁻¹, at most 500 ms. A peer that accepts a
-//!   connection and closes it without an answer also counts as a failure.
+//! - At most one connection attempt is in progress at a time, and all calls wait for it.
+//! - After the n-th consecutive failure, the backoff is 20 ms · 2ⁿ⁻¹, capped at 500 ms. A peer that accepts a
+//!   connection and closes it without replying also counts as a failure.
 //! - A socket closes when its last call and its last [`Connection`] are gone.
 
 use super::exchange::Exchange;
-use super::{Connector, Options, PlainConnector, without_delay};
+use super::{Connector, Options, PlainConnector, with_nodelay};
 use crate::{LocalBoxFuture, Packet};
 use futures::FutureExt;
 use futures::future::Shared as SharedFuture;
@@ -26,13 +26,13 @@ use tokio::time::{Instant, timeout};
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
-/// A request was not sent, because there is no connection. Contained in [`RpcError::Send`].
+/// A request was not sent because there is no connection. Wrapped in [`RpcError::Send`].
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("cannot connect to {address}: {why}")]
 pub struct Unreachable {
     /// The peer's address, as given by the caller.
     pub address: String,
-    /// The error of the last attempt.
+    /// The error from the last attempt.
     #[source]
     pub why: Arc<io::Error>,
 }
@@ -59,7 +59,7 @@ enum State<Resp> {
     Connecting(Attempt<Resp>),
     Open(Rc<Socket<Resp>>),
     /// Calls before `until` fail immediately.
-    Pausing {
+    Backoff {
         until: Instant,
         because: Unreachable,
     },
@@ -76,8 +76,8 @@ struct Socket<Resp> {
 
 impl<Resp> Drop for Socket<Resp> {
     fn drop(&mut self) {
-        // No call waits for an answer any more. Without this, the task would keep sending, for a quarter of an hour if
-        // the peer is gone.
+        // No call is waiting for a reply any more. Without the abort, the task would keep sending, for up to 15 minutes
+        // if the peer is gone.
         self.dispatch.abort();
     }
 }
@@ -89,8 +89,8 @@ impl<Req, Resp> Clone for Connection<Req, Resp> {
 }
 
 impl<Req, Resp> Connection<Req, Resp> {
-    /// Creates a connection to `address`: a `SocketAddr`, or `name:port`, which is resolved for every attempt to
-    /// connect. The first call connects.
+    /// Creates a connection to `address`: a `SocketAddr`, or `name:port`, which is resolved on every connection
+    /// attempt. The socket is opened lazily by the first call.
     pub fn new(address: impl ToString, options: Options) -> Self {
         Connection::through(address, options, Rc::new(PlainConnector))
     }
@@ -144,12 +144,12 @@ where
         };
         let result = timeout(self.0.options.call_timeout, calling).await;
         result.unwrap_or_else(|_| {
-            // TCP needs minutes to notice that a peer is gone or was restarted. If no answer at all arrived while this
+            // TCP takes minutes to notice that a peer is gone or has restarted. If no reply at all arrived while this
             // call was waiting, later calls use a new socket. Calls in flight keep the old one.
             if let Some((live, answers)) = used
                 && live.answers.get() == answers
             {
-                self.0.give_up(&live);
+                self.0.abandon_socket(&live);
             }
             Err(RpcError::DeadlineExceeded)
         })
@@ -159,7 +159,7 @@ where
     async fn socket(&self) -> Result<Rc<Socket<Resp>>, Unreachable> {
         let attempt = match &*self.0.state() {
             State::Open(live) => return Ok(live.clone()),
-            State::Pausing { because, .. } => return Err(because.clone()),
+            State::Backoff { because, .. } => return Err(because.clone()),
             State::Connecting(attempt) => Some(attempt.clone()),
             State::Idle => None,
         };
@@ -177,7 +177,7 @@ where
 }
 
 impl<Resp> Shared<Resp> {
-    /// Returns the current state, after checking whether the socket has failed or the delay is over.
+    /// Returns the current state, after checking whether the socket has failed or the backoff has elapsed.
     fn state(&self) -> Ref<'_, State<Resp>> {
         let mut state = self.state.borrow_mut();
         if let State::Open(live) = &*state
@@ -188,11 +188,11 @@ impl<Resp> Shared<Resp> {
             } else {
                 let why = io::Error::new(io::ErrorKind::ConnectionAborted, "the peer closed the connection");
                 let because = Unreachable { address: self.address.clone(), why: Arc::new(why) };
-                self.pause(live.opened, because)
+                self.back_off(live.opened, because)
             };
             *state = next;
         }
-        if let State::Pausing { until, .. } = &*state
+        if let State::Backoff { until, .. } = &*state
             && *until <= Instant::now()
         {
             *state = State::Idle;
@@ -207,37 +207,36 @@ impl<Resp> Shared<Resp> {
         if matches!(&*state, State::Connecting(current) if current.ptr_eq(attempt)) {
             *state = match outcome {
                 Ok(live) => State::Open(live.clone()),
-                Err(because) => self.pause(Instant::now(), because.clone()),
+                Err(because) => self.back_off(Instant::now(), because.clone()),
             };
         }
     }
 
-    fn give_up(&self, live: &Rc<Socket<Resp>>) {
+    fn abandon_socket(&self, live: &Rc<Socket<Resp>>) {
         let mut state = self.state.borrow_mut();
         if matches!(&*state, State::Open(current) if Rc::ptr_eq(current, live)) {
             *state = State::Idle;
         }
     }
 
-    /// Counts a failure. The delay grows with the number of consecutive failures.
-    fn pause(&self, from: Instant, because: Unreachable) -> State<Resp> {
+    /// Counts a failure. The backoff grows with the number of consecutive failures.
+    fn back_off(&self, from: Instant, because: Unreachable) -> State<Resp> {
         let doublings = self.failures.get().min(16);
         self.failures.set(doublings + 1);
         let until = from + MAX_BACKOFF.min(MIN_BACKOFF * (1 << doublings));
-        State::Pausing { until, because }
+        State::Backoff { until, because }
     }
 }
 
-/// Makes one attempt to connect. It borrows nothing from the call that started it, because that call may be dropped
-/// while others wait for the attempt.
+/// Makes one connection attempt. It borrows nothing from the call that started it, because that call may be dropped
+/// while others are waiting for the attempt.
 async fn connect<Resp: DeserializeOwned + 'static>(
     address: String,
     options: Options,
     connector: Rc<dyn Connector>,
 ) -> Result<Rc<Socket<Resp>>, Unreachable> {
-    let connecting =
-        async { connector.pass(without_delay(connector.connect(address.clone()).await?)?).await };
-    let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "no answer in time"));
+    let connecting = async { connector.pass(with_nodelay(connector.connect(address.clone()).await?)?).await };
+    let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
     let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| late());
     let stream = stream.map_err(|why| Unreachable { address: address.clone(), why: Arc::new(why) })?;
     let calls = Rc::new(Exchange::new(options.max_frame_bytes, options.max_in_flight));

@@ -1,9 +1,9 @@
 //! The messages between callers and servers.
 //!
-//! tarpc's deadline and trace context are never sent. Only the caller limits its calls, and a deadline from untrusted
-//! bytes could overflow the clock and cause a panic.
+//! tarpc's deadline and trace context are never sent. Only the caller enforces timeouts, and a deadline decoded from
+//! untrusted bytes could overflow the clock and cause a panic.
 
-use super::frames::frame;
+use super::frames::encode_frame;
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use tarpc::ServerError;
@@ -15,22 +15,22 @@ pub(super) enum ToServer<T> {
         id: u64,
         message: T,
     },
-    /// The caller has given up. This is ignored; earlier versions send it.
+    /// The caller has given up. Only earlier versions send this message, and it is ignored.
     Cancel {
         id: u64,
     },
 }
 
 /// A message from a server. tarpc's own type serializes an error's kind as `i32` and deserializes it as `u32`. postcard
-/// encodes these differently, so every kind would arrive changed.
+/// encodes these differently, so every kind would be decoded incorrectly.
 #[derive(Serialize, Deserialize)]
 pub(super) enum ToClient<T> {
     Answer { id: u64, message: T },
     Failure { id: u64, kind: u8, detail: String },
 }
 
-/// The error kinds that arrive unchanged. Each is sent as its index in this table.
-const KINDS: [ErrorKind; 17] = [
+/// The error kinds that are preserved on the wire. Each is sent as its index in this table.
+const ERROR_KINDS: [ErrorKind; 17] = [
     ErrorKind::NotFound,
     ErrorKind::PermissionDenied,
     ErrorKind::ConnectionRefused,
@@ -51,12 +51,12 @@ const KINDS: [ErrorKind; 17] = [
 ];
 
 impl<T> ToClient<T> {
-    /// Returns the number of the call, and the answer.
+    /// Returns the call ID and the result.
     pub(super) fn into_answer(self) -> (u64, Result<T, ServerError>) {
         match self {
             ToClient::Answer { id, message } => (id, Ok(message)),
             ToClient::Failure { id, kind, detail } => {
-                let kind = KINDS.get(usize::from(kind)).copied().unwrap_or(ErrorKind::Other);
+                let kind = ERROR_KINDS.get(usize::from(kind)).copied().unwrap_or(ErrorKind::Other);
                 (id, Err(ServerError::new(kind, detail)))
             }
         }
@@ -65,17 +65,22 @@ impl<T> ToClient<T> {
 
 /// Appends the answer to call `id`. If it cannot be sent, the caller receives an error instead: returning an error here
 /// would close the connection, and fail every other call.
-pub(super) fn answer<T: Serialize>(id: u64, answer: Result<T, ServerError>, most: usize, out: &mut Vec<u8>) {
+pub(super) fn encode_answer<T: Serialize>(
+    id: u64,
+    answer: Result<T, ServerError>,
+    most: usize,
+    out: &mut Vec<u8>,
+) {
     let error = match answer {
-        Ok(message) => match frame(&ToClient::Answer { id, message }, most, out) {
+        Ok(message) => match encode_frame(&ToClient::Answer { id, message }, most, out) {
             Ok(()) => return,
             Err(why) => ServerError::new(ErrorKind::InvalidData, format!("cannot send the response: {why}")),
         },
         Err(error) => error,
     };
-    let known = KINDS.iter().position(|known| *known == error.kind);
+    let known = ERROR_KINDS.iter().position(|known| *known == error.kind);
     // Any number outside the table stands for `Other`.
     let kind = known.and_then(|place| u8::try_from(place).ok()).unwrap_or(u8::MAX);
     // An error message always fits.
-    let _ = frame(&ToClient::<()>::Failure { id, kind, detail: error.detail }, usize::MAX, out);
+    let _ = encode_frame(&ToClient::<()>::Failure { id, kind, detail: error.detail }, usize::MAX, out);
 }

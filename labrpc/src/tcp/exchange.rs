@@ -5,7 +5,7 @@
 
 use super::Stream;
 use super::codec::{ToClient, ToServer};
-use super::frames::{Frames, frame};
+use super::frames::{Frames, encode_frame};
 use serde::{Serialize, de::DeserializeOwned};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -16,26 +16,26 @@ use tarpc::ServerError;
 use tarpc::client::RpcError;
 use tokio::sync::{Semaphore, oneshot};
 
-/// Receives the answer of a call.
+/// Receives the reply to a call.
 type Caller<Resp> = oneshot::Sender<Result<Resp, ServerError>>;
 
 /// The calls of one connection.
 pub(super) struct Exchange<Resp> {
     most: usize,
-    /// One permit for each further call that may be in flight.
-    places: Semaphore,
+    /// One permit for each additional call that can be in flight.
+    permits: Semaphore,
     out: RefCell<Vec<u8>>,
     /// Wakes the writing task.
     writer: RefCell<Option<Waker>>,
-    /// The callers by call number. `None` if the connection has failed.
+    /// The waiting callers, by call ID. `None` if the connection has failed.
     waiting: RefCell<Option<BTreeMap<u64, Caller<Resp>>>>,
     next: Cell<u64>,
 }
 
 /// Removes a call whose caller is gone.
-struct Waiting<'a, Resp>(&'a Exchange<Resp>, u64);
+struct CallGuard<'a, Resp>(&'a Exchange<Resp>, u64);
 
-impl<Resp> Drop for Waiting<'_, Resp> {
+impl<Resp> Drop for CallGuard<'_, Resp> {
     fn drop(&mut self) {
         if let Some(waiting) = &mut *self.0.waiting.borrow_mut() {
             waiting.remove(&self.1);
@@ -47,7 +47,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
     pub(super) fn new(most: usize, max_in_flight: usize) -> Self {
         Exchange {
             most,
-            places: Semaphore::new(max_in_flight.clamp(1, Semaphore::MAX_PERMITS)),
+            permits: Semaphore::new(max_in_flight.clamp(1, Semaphore::MAX_PERMITS)),
             out: RefCell::default(),
             writer: RefCell::default(),
             waiting: RefCell::new(Some(BTreeMap::new())),
@@ -57,12 +57,12 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
 
     /// Sends a request and waits for its answer.
     pub(super) async fn call<Req: Serialize>(&self, request: &Req) -> Result<Resp, RpcError> {
-        let _place = self.places.acquire().await.map_err(|_| RpcError::Shutdown)?;
+        let _place = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
         let id = self.next.replace(self.next.get() + 1);
         let (caller, answer) = oneshot::channel();
         self.waiting.borrow_mut().as_mut().ok_or(RpcError::Shutdown)?.insert(id, caller);
-        let _waiting = Waiting(self, id);
-        frame(&ToServer::Call { id, message: request }, self.most, &mut self.out.borrow_mut())
+        let _waiting = CallGuard(self, id);
+        encode_frame(&ToServer::Call { id, message: request }, self.most, &mut self.out.borrow_mut())
             .map_err(|why| RpcError::Send(format!("cannot send the request: {why}").into()))?;
         if let Some(writer) = self.writer.borrow_mut().take() {
             writer.wake();
@@ -74,7 +74,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
     pub(super) async fn run(&self, stream: Box<dyn Stream>) -> io::Error {
         let mut frames = Frames::new(stream, self.most);
         let error = poll_fn(|cx| self.poll(&mut frames, cx)).await;
-        // This informs all waiting callers.
+        // This notifies all waiting callers.
         self.waiting.replace(None);
         error
     }
@@ -86,7 +86,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
                     let (id, answer) = message.into_answer();
                     let caller = self.waiting.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
                     if let Some(caller) = caller {
-                        // A caller that is gone needs no answer.
+                        // Ignore the error if the caller is gone.
                         let _ = caller.send(answer);
                     }
                 }
@@ -95,9 +95,9 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
             }
         }
         loop {
-            match frames.poll_written(cx) {
+            match frames.poll_flush_frames(cx) {
                 Poll::Ready(Ok(())) if self.out.borrow().is_empty() => break,
-                Poll::Ready(Ok(())) => frames.put(&mut self.out.borrow_mut()),
+                Poll::Ready(Ok(())) => frames.enqueue(&mut self.out.borrow_mut()),
                 Poll::Ready(Err(error)) => return Poll::Ready(error),
                 Poll::Pending => break,
             }

@@ -3,7 +3,7 @@
 //!
 //! Invariants
 //! - Memory grows with the bytes received, not with the length that a peer announces.
-//! - A received message is accepted or rejected as a whole. No bytes cause a panic.
+//! - A received message is accepted or rejected as a whole. No input can cause a panic.
 //! - Messages are written in order, as many bytes at a time as the socket accepts.
 
 use super::Stream;
@@ -14,9 +14,9 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Size of a frame's header.
-const HEAD: usize = 4;
+const HEADER_BYTES: usize = 4;
 /// Minimum number of bytes to read at once.
-const PIECE: usize = 64 << 10;
+const MIN_READ_BYTES: usize = 64 << 10;
 
 /// The frames of one stream, in both directions.
 pub(super) struct Frames {
@@ -37,38 +37,38 @@ impl Frames {
         Frames { stream, most, read: Vec::new(), begin: 0, end: 0, out: Vec::new(), written: 0 }
     }
 
-    /// Returns the next message, or the error with which the stream ends. End of file is an error as well.
+    /// Returns the next message, or the error that ended the stream. End of file also counts as an error.
     pub(super) fn poll_message<T: DeserializeOwned>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
         loop {
             let there = &self.read[self.begin..self.end];
-            let mut needed = HEAD;
-            if let Some((head, rest)) = there.split_first_chunk::<HEAD>() {
+            let mut needed = HEADER_BYTES;
+            if let Some((head, rest)) = there.split_first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_be_bytes(*head) as usize;
                 if length > self.most {
-                    let why = format!("a frame has {length} bytes, but the limit is {}", self.most);
+                    let why = format!("a frame is {length} bytes long, but the limit is {}", self.most);
                     return Poll::Ready(Err(io::Error::new(ErrorKind::InvalidData, why)));
                 }
                 if let Some(message) = rest.get(..length) {
-                    let message = read(message);
-                    self.begin += HEAD + length;
+                    let message = decode_frame(message);
+                    self.begin += HEADER_BYTES + length;
                     return Poll::Ready(message);
                 }
                 needed += length;
             }
-            ready!(self.poll_more(cx, needed))?;
+            ready!(self.poll_fill(cx, needed))?;
         }
     }
 
-    /// Reads what the stream has. `needed` is the length of the frame at the start of the buffer.
-    fn poll_more(&mut self, cx: &mut Context<'_>, needed: usize) -> Poll<io::Result<()>> {
+    /// Reads the bytes that are available. `needed` is the length of the frame at the start of the buffer.
+    fn poll_fill(&mut self, cx: &mut Context<'_>, needed: usize) -> Poll<io::Result<()>> {
         if self.begin > 0 {
             self.read.copy_within(self.begin..self.end, 0);
             self.end -= self.begin;
             self.begin = 0;
         }
-        // At most twice the received bytes: an announced length does not prove that the bytes will arrive.
-        let room = needed.min(self.end * 2).max(self.end + PIECE);
-        if self.read.len() < room || (self.end < PIECE && self.read.len() > 16 * PIECE) {
+        // Grow to at most twice the bytes received: an announced length is no guarantee that the data will arrive.
+        let room = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
+        if self.read.len() < room || (self.end < MIN_READ_BYTES && self.read.len() > 16 * MIN_READ_BYTES) {
             self.read.resize(room, 0);
             self.read.shrink_to(room);
         }
@@ -84,7 +84,7 @@ impl Frames {
     }
 
     /// Queues the frames in `frames`, and empties the buffer.
-    pub(super) fn put(&mut self, frames: &mut Vec<u8>) {
+    pub(super) fn enqueue(&mut self, frames: &mut Vec<u8>) {
         if self.out.is_empty() {
             std::mem::swap(&mut self.out, frames);
         } else {
@@ -97,8 +97,8 @@ impl Frames {
         self.out.len() - self.written
     }
 
-    /// Writes until nothing is left.
-    pub(super) fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    /// Writes until the output buffer is empty.
+    pub(super) fn poll_flush_frames(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.out.is_empty() {
             return Poll::Ready(Ok(()));
         }
@@ -111,31 +111,35 @@ impl Frames {
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
         self.written = 0;
         self.out.clear();
-        self.out.shrink_to(16 * PIECE);
+        self.out.shrink_to(16 * MIN_READ_BYTES);
         Poll::Ready(Ok(()))
     }
 }
 
 /// Appends a message to `out` as a frame. If that fails, `out` is unchanged.
-pub(super) fn frame<T: Serialize>(message: &T, most: usize, out: &mut Vec<u8>) -> Result<(), String> {
+pub(super) fn encode_frame<T: Serialize>(message: &T, most: usize, out: &mut Vec<u8>) -> Result<(), String> {
     let begin = out.len();
-    out.extend_from_slice(&[0; HEAD]);
+    out.extend_from_slice(&[0; HEADER_BYTES]);
     let written = postcard::to_io(message, &mut *out).map(|_| ()).map_err(|why| why.to_string());
-    let length = out.len() - begin - HEAD;
+    let length = out.len() - begin - HEADER_BYTES;
     let written = written.and_then(|()| {
-        if length > most { Err(format!("it has {length} bytes, but the limit is {most}")) } else { Ok(()) }
+        if length > most {
+            Err(format!("it is {length} bytes long, but the limit is {most}"))
+        } else {
+            Ok(())
+        }
     });
     match written {
         Ok(()) => {
-            let length = u32::try_from(length).map_err(|_| "it has more than 4 GiB".to_owned())?;
-            out[begin..begin + HEAD].copy_from_slice(&length.to_be_bytes());
+            let length = u32::try_from(length).map_err(|_| "it exceeds 4 GiB".to_owned())?;
+            out[begin..begin + HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
         }
         Err(_) => out.truncate(begin),
     }
     written
 }
 
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let invalid = |why: String| io::Error::new(ErrorKind::InvalidData, why);
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),

@@ -6,7 +6,7 @@
 
 use super::codec::{self, ToServer};
 use super::frames::Frames;
-use super::{MAX_FRAME_BYTES, Stream, without_delay};
+use super::{MAX_FRAME_BYTES, Stream, with_nodelay};
 use crate::{LocalBoxFuture, NotImplemented, Packet, ServiceHandler, panic_message};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -24,10 +24,10 @@ use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
 
-/// Delay before a server that cannot accept a connection tries again.
+/// Delay before retrying after a failed accept.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A bound address. Peers can already connect, and wait until [`serve`] answers them.
+/// A bound socket. Peers can already connect, but they wait until [`serve`] is called.
 #[derive(Debug)]
 pub struct Listener {
     socket: TcpListener,
@@ -39,9 +39,9 @@ impl Listener {
     /// Binds the address. Port 0 selects any free port.
     ///
     /// # Errors
-    /// Returns the system's error: the address is in use, does not belong to this machine, or is not permitted.
+    /// Returns an I/O error if the address is in use, does not belong to this machine, or is not permitted.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
-        Listener::of(TcpListener::bind(address).await?)
+        Listener::from_socket(TcpListener::bind(address).await?)
     }
 
     /// Uses a socket that is already listening.
@@ -50,15 +50,15 @@ impl Listener {
     /// Returns an error if the socket is not listening.
     pub fn take(socket: std::net::TcpListener) -> io::Result<Self> {
         socket.set_nonblocking(true)?;
-        Listener::of(TcpListener::from_std(socket)?)
+        Listener::from_socket(TcpListener::from_std(socket)?)
     }
 
-    fn of(socket: TcpListener) -> io::Result<Self> {
+    fn from_socket(socket: TcpListener) -> io::Result<Self> {
         let address = socket.local_addr()?;
         Ok(Listener { socket, address, max_frame_bytes: MAX_FRAME_BYTES })
     }
 
-    /// Returns the address on which it listens.
+    /// Returns the local address.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
@@ -82,7 +82,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Returns the address on which it listens.
+    /// Returns the local address.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
@@ -95,9 +95,9 @@ impl Server {
     }
 }
 
-/// Serves connections at `listener` until the returned [`Server`] is dropped or stopped.
+/// Serves connections on `listener` until the returned [`Server`] is dropped or stopped.
 ///
-/// A handler continues after its caller has given up, so a handler that may wait for ever needs its own timeout.
+/// A handler keeps running after its caller has given up, so a handler that could wait forever needs its own timeout.
 ///
 /// # Panics
 /// Panics outside a `LocalSet`.
@@ -114,7 +114,7 @@ where
     })
 }
 
-/// Passes each connection at `listener` to `serve`, until the returned [`Server`] is dropped or stopped. The futures
+/// Passes each connection on `listener` to `serve`, until the returned [`Server`] is dropped or stopped. The futures
 /// returned by `serve` are then dropped as well; if one ends with an error, only its connection closes.
 ///
 /// # Panics
@@ -147,7 +147,7 @@ async fn accept(
 ) {
     loop {
         let accepted = listener.socket.accept().await;
-        match accepted.and_then(|(socket, peer)| Ok((without_delay(socket)?, peer))) {
+        match accepted.and_then(|(socket, peer)| Ok((with_nodelay(socket)?, peer))) {
             Ok((socket, peer)) => {
                 let ended = until_stopped(stopped.clone(), serve(socket, peer));
                 spawn_local(async move {
@@ -172,11 +172,11 @@ fn peer_hung_up(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset | ErrorKind::Interrupted)
 }
 
-/// Answers one peer until it disconnects or violates the protocol; both are errors. Messages are limited to `most`
-/// bytes. Completes when every handler that has started is done, but closes the stream before that.
+/// Serves one peer until it disconnects or violates the protocol; both are errors. Messages are limited to `most`
+/// bytes. Closes the stream, and then completes once all running handlers have finished.
 ///
 /// # Errors
-/// Always returns the reason why the stream ended.
+/// Always returns the error that ended the stream.
 pub async fn answer<S>(stream: Box<dyn Stream>, most: usize, handler: ServiceHandler<S>) -> io::Result<()>
 where
     S: Serve + Clone + 'static,
@@ -188,7 +188,7 @@ where
     let mut answers = Vec::new();
     let ended = poll_fn(|cx| {
         loop {
-            // A peer that does not read its answers receives no further ones.
+            // Backpressure: stop serving a peer that is not reading its replies.
             while frames.unwritten() <= most {
                 match frames.poll_message(cx) {
                     Poll::Ready(Ok(ToServer::Call { id, message })) => {
@@ -200,11 +200,11 @@ where
                 }
             }
             while let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) {
-                codec::answer(id, response, most, &mut answers);
+                codec::encode_answer(id, response, most, &mut answers);
             }
             let blocked = frames.unwritten() > most;
-            frames.put(&mut answers);
-            match frames.poll_written(cx) {
+            frames.enqueue(&mut answers);
+            match frames.poll_flush_frames(cx) {
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 // There is capacity for requests again.
                 Poll::Ready(Ok(())) if blocked => {}
@@ -218,18 +218,18 @@ where
     ended
 }
 
-/// Handles one request. A panic is only reported to its caller.
+/// Handles one request. A panic is reported only to that request's caller.
 async fn handle<S: Serve + Clone + 'static>(
     handler: ServiceHandler<S>,
     id: u64,
     request: Packet<S::Req>,
 ) -> (u64, Result<Packet<S::Resp>, ServerError>) {
     let answer = AssertUnwindSafe(handler.answer(request)).catch_unwind().await;
-    let failed = |panic| Err(ServerError::new(ErrorKind::Other, end_reason(panic)));
+    let failed = |panic| Err(ServerError::new(ErrorKind::Other, describe_panic(panic)));
     (id, answer.unwrap_or_else(failed))
 }
 
-fn end_reason(panic: Box<dyn Any + Send>) -> String {
+fn describe_panic(panic: Box<dyn Any + Send>) -> String {
     match panic.downcast_ref() {
         Some(NotImplemented { what, place }) => format!("not implemented: {what} ({place})"),
         None => format!("the handler panicked: {}", panic_message(&*panic)),

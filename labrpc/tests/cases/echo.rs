@@ -39,9 +39,9 @@ pub(super) trait Echo {
 
 /// The server, with access to its state for tests.
 #[derive(Clone)]
-pub(super) struct EchoServer(Rc<Inside>);
+pub(super) struct EchoServer(Rc<EchoState>);
 
-pub(super) struct Inside {
+pub(super) struct EchoState {
     /// A permit for every `wait` that has started.
     pub(super) begun: Semaphore,
     /// A permit for every `wait` that may complete.
@@ -56,7 +56,7 @@ pub(super) struct Inside {
 
 impl Default for EchoServer {
     fn default() -> Self {
-        EchoServer(Rc::new(Inside {
+        EchoServer(Rc::new(EchoState {
             begun: Semaphore::new(0),
             gate: Semaphore::new(0),
             finished: Semaphore::new(0),
@@ -67,16 +67,16 @@ impl Default for EchoServer {
 }
 
 impl std::ops::Deref for EchoServer {
-    type Target = Inside;
-    fn deref(&self) -> &Inside {
+    type Target = EchoState;
+    fn deref(&self) -> &EchoState {
         &self.0
     }
 }
 
 /// Counts a `wait` as dropped, unless it completes and forgets this value.
-struct CountDrop(EchoServer);
+struct DropCounter(EchoServer);
 
-impl Drop for CountDrop {
+impl Drop for DropCounter {
     fn drop(&mut self) {
         self.0.dropped.set(self.0.dropped.get() + 1);
     }
@@ -93,9 +93,9 @@ impl Echo for EchoServer {
     }
 
     async fn wait(self, _: Context) -> u64 {
-        let unfinished = CountDrop(self.clone());
+        let unfinished = DropCounter(self.clone());
         self.begun.add_permits(1);
-        take(&self.gate, 1).await;
+        consume_permits(&self.gate, 1).await;
         self.finished.add_permits(1);
         std::mem::forget(unfinished);
         42
@@ -118,7 +118,7 @@ impl Echo for EchoServer {
 }
 
 impl EchoServer {
-    /// Creates a handler for the simulated network or for TCP. Its records end with [`server_stamp`].
+    /// Creates a handler for the simulated network or for TCP. Its last record is always [`server_stamp`].
     pub(super) fn handler(
         &self,
     ) -> ServiceHandler<impl tarpc::server::Serve<Req = EchoRequest, Resp = EchoResponse> + Clone + 'static>
@@ -136,22 +136,22 @@ pub(super) fn stamp(node: Node, seq: u64) -> Stamp {
     Stamp { node, inc: 1, seq }
 }
 
-/// Returns the client's last record.
+/// Returns the stamp of the client's last record.
 pub(super) fn client_stamp() -> Stamp {
     stamp(CLIENT, 3)
 }
 
-/// Returns the server's last record.
+/// Returns the stamp of the server's last record.
 pub(super) fn server_stamp() -> Stamp {
     stamp(SERVER, 5)
 }
 
-/// Limits for a test: no call times out before the test does.
+/// Timeouts long enough that no call times out before the test does.
 pub(super) fn long_timeouts() -> Options {
     Options { connect_timeout: TEST_TIMEOUT, call_timeout: TEST_TIMEOUT, ..Options::default() }
 }
 
-/// Short timeouts, for calls that are expected to reach them.
+/// Short timeouts, for calls that are expected to time out.
 pub(super) fn short_timeouts() -> Options {
     Options { call_timeout: Duration::from_millis(200), ..long_timeouts() }
 }
@@ -167,7 +167,7 @@ pub(super) fn client<E: Stub<Req = EchoRequest, Resp = EchoResponse>>(end: E) ->
 }
 
 /// Waits for `count` permits of the semaphore, and removes them.
-pub(super) async fn take(semaphore: &Semaphore, count: u32) {
+pub(super) async fn consume_permits(semaphore: &Semaphore, count: u32) {
     semaphore.acquire_many(count).await.expect("no test closes a semaphore").forget();
 }
 
@@ -182,9 +182,9 @@ pub(super) async fn until_ok<T>(mut call: impl AsyncFnMut() -> Result<T, RpcErro
     }
 }
 
-/// Returns a free port on which nothing listens. No other process gets the port while the socket exists, but a server
-/// may listen there: only Linux allows that. On other systems, the port is merely likely to stay free.
-pub(super) fn reserve() -> (Option<TcpSocket>, SocketAddr) {
+/// Reserves a free port on which nothing is listening. On Linux, no other process gets the port while the socket
+/// exists, but a server can still listen on it. On other systems, the port is merely likely to stay free.
+pub(super) fn reserve_port() -> (Option<TcpSocket>, SocketAddr) {
     let socket = TcpSocket::new_v4().expect("a socket can be created");
     socket.set_reuseaddr(true).expect("every system has this option");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a port is free");
@@ -193,12 +193,12 @@ pub(super) fn reserve() -> (Option<TcpSocket>, SocketAddr) {
 }
 
 /// Any free port.
-pub(super) fn any() -> SocketAddr {
+pub(super) fn any_port() -> SocketAddr {
     ([127, 0, 0, 1], 0).into()
 }
 
 /// Runs a test in the same way as a node: on one thread, with local tasks.
-pub(super) fn local<T>(test: impl Future<Output = T>) -> T {
+pub(super) fn run_local<T>(test: impl Future<Output = T>) -> T {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");
     let tasks = LocalSet::new();

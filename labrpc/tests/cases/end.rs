@@ -17,9 +17,9 @@ impl Wire for Direct {
 
 #[test]
 fn stamps_are_carried_in_both_directions() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let tcp = server.start(any()).await;
+        let tcp = server.start(any_port()).await;
         let wire = Rc::new(Direct(Rc::new(server.handler())));
         let over_wire = End::over_wire(CLIENT, Rc::new(|| Some(client_stamp())), wire);
         for end in [over_wire, end(tcp.local_addr(), long_timeouts())] {

@@ -1,4 +1,4 @@
-//! Tests that trace files lose nothing without reporting it.
+//! Tests that trace files never lose records silently.
 
 use super::echo::stamp;
 use labrpc::schema::{
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry;
 
-/// A file in memory that is full after a number of bytes.
+/// An in-memory file with a limited capacity.
 #[derive(Clone)]
 struct File {
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -19,7 +19,7 @@ struct File {
 }
 
 impl File {
-    fn with_room(room: usize) -> Self {
+    fn with_capacity(room: usize) -> Self {
         File { bytes: Arc::default(), room }
     }
 
@@ -102,7 +102,7 @@ fn records(count: u64) -> Vec<Record> {
 #[test]
 fn records_survive_a_round_trip() {
     let records = records(5000);
-    let file = File::with_room(usize::MAX);
+    let file = File::with_capacity(usize::MAX);
     let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
     tracing::subscriber::with_default(registry().with(json.layer()), || {
         for record in &records {
@@ -117,7 +117,7 @@ fn records_survive_a_round_trip() {
 
 #[test]
 fn the_first_failed_write_is_reported() {
-    let file = File::with_room(2000);
+    let file = File::with_capacity(2000);
     let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
     let records = records(100);
     tracing::subscriber::with_default(registry().with(json.layer()), || records.iter().for_each(emit));
@@ -131,14 +131,14 @@ fn the_first_failed_write_is_reported() {
 
 #[test]
 fn a_header_that_does_not_fit_is_reported_at_once() {
-    assert!(JsonLines::new(File::with_room(10), &header()).is_err());
+    assert!(JsonLines::new(File::with_capacity(10), &header()).is_err());
 }
 
 /// Counts the events that reach it.
 #[derive(Clone, Default)]
-struct Count(Arc<Mutex<u32>>);
+struct EventCounter(Arc<Mutex<u32>>);
 
-impl<S: tracing::Subscriber> Layer<S> for Count {
+impl<S: tracing::Subscriber> Layer<S> for EventCounter {
     fn on_event(&self, _: &tracing::Event<'_>, _: Context<'_, S>) {
         *self.0.lock().expect("no test panics inside") += 1;
     }
@@ -146,9 +146,9 @@ impl<S: tracing::Subscriber> Layer<S> for Count {
 
 #[test]
 fn other_layers_keep_receiving_events() {
-    let file = File::with_room(usize::MAX);
+    let file = File::with_capacity(usize::MAX);
     let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
-    let count = Count::default();
+    let count = EventCounter::default();
     tracing::subscriber::with_default(registry().with(count.clone()).with(json.layer()), || {
         tracing::info!("for the operator");
     });
@@ -161,9 +161,9 @@ fn other_layers_keep_receiving_events() {
 
 #[test]
 fn the_previous_subscriber_keeps_receiving_events() {
-    let file = File::with_room(usize::MAX);
+    let file = File::with_capacity(usize::MAX);
     let json = JsonLines::new(file.clone(), &header()).expect("there is space for the header");
-    let count = Count::default();
+    let count = EventCounter::default();
     tracing::subscriber::with_default(registry().with(count.clone()), || {
         json.listen(|| {
             tracing::info!("for the operator");

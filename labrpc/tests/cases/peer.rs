@@ -1,6 +1,6 @@
 //! Peers that do not implement the protocol: a relay that counts connections, and sockets that misbehave.
 
-use super::echo::any;
+use super::echo::any_port;
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -12,16 +12,16 @@ use tokio::task::spawn_local;
 pub(super) enum Peer {
     /// Forwards everything, in both directions.
     Relay(SocketAddr),
-    /// Keeps it open and sends nothing.
+    /// Keeps the connection open and sends nothing.
     Mute,
-    /// Closes it.
+    /// Closes the connection.
     HangUp,
 }
 
 impl Peer {
     /// Starts the peer. Returns its address, and the number of connections that it has accepted.
     pub(super) async fn start(self) -> (SocketAddr, Rc<Cell<u32>>) {
-        let listener = TcpListener::bind(any()).await.expect("a port is free");
+        let listener = TcpListener::bind(any_port()).await.expect("a port is free");
         let address = listener.local_addr().expect("the socket is listening");
         let accepted = Rc::new(Cell::new(0));
         let counter = accepted.clone();
@@ -34,7 +34,7 @@ impl Peer {
                     Peer::Relay(to) => {
                         spawn_local(async move {
                             let mut server = TcpStream::connect(to).await.expect("the server is running");
-                            // An error ends the relay; the test notices it at its own ends.
+                            // An error ends the relay; the test sees it on its own sockets.
                             let _ = tokio::io::copy_bidirectional(&mut socket, &mut server).await;
                         });
                     }

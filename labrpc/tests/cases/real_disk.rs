@@ -1,4 +1,4 @@
-//! Tests the disk that uses files: synced records survive, a prefix of the others may, and damage is reported.
+//! Tests the file-backed disk: synced records survive, a prefix of the others may survive, and damage is reported.
 
 use labrpc::Disk;
 use labrpc::real::{FileDisk, OpenError, run};
@@ -9,8 +9,8 @@ use std::path::Path;
 use tempfile::{TempDir, tempdir};
 
 /// Size of a journal's header, and of a frame without its record. This pins the format.
-const HEAD: u64 = 24;
-const FRAME: u64 = 28;
+const HEADER_BYTES: u64 = 24;
+const FRAME_HEADER_BYTES: u64 = 28;
 
 fn folder() -> TempDir {
     tempdir().expect("a temporary directory can be created")
@@ -42,7 +42,7 @@ fn bytes(range: std::ops::RangeInclusive<u64>) -> u64 {
 }
 
 /// Writes records 1 to `count`, with a sync after each of them if `each` is set.
-fn written(folder: &Path, count: u64, each: bool) {
+fn write_records(folder: &Path, count: u64, each: bool) {
     let disk = open(folder);
     for number in 1..=count {
         assert_eq!(disk.write(&record(number)), number);
@@ -52,7 +52,7 @@ fn written(folder: &Path, count: u64, each: bool) {
     }
 }
 
-fn refused(folder: &Path, file: &str) -> OpenError {
+fn expect_open_error(folder: &Path, file: &str) -> OpenError {
     let error = FileDisk::open(folder).expect_err("the file is damaged");
     let text = error.to_string();
     assert!(text.contains(file) && text.contains("replace it with a new server"), "{text}");
@@ -80,17 +80,17 @@ fn records_survive_a_restart() {
 #[test]
 fn a_torn_tail_is_truncated_at_any_byte() {
     let folder = folder();
-    written(folder.path(), 4, true);
+    write_records(folder.path(), 4, true);
     let journal = folder.path().join("journal");
     let whole = fs::read(&journal).expect("the file exists");
-    for length in HEAD as usize..whole.len() {
+    for length in HEADER_BYTES as usize..whole.len() {
         for filler in [&[][..], &[0; 50], &[0xff; 50]] {
             fs::write(&journal, [&whole[..length], filler].concat()).expect("the file can be written");
             let disk = open(folder.path());
-            let (mut kept, mut end) = (0, HEAD);
-            while end + FRAME + record(kept + 1).len() as u64 <= length as u64 {
+            let (mut kept, mut end) = (0, HEADER_BYTES);
+            while end + FRAME_HEADER_BYTES + record(kept + 1).len() as u64 <= length as u64 {
                 kept += 1;
-                end += FRAME + record(kept).len() as u64;
+                end += FRAME_HEADER_BYTES + record(kept).len() as u64;
             }
             assert_eq!(read(&disk), records(1..=kept), "cut at {length}");
             assert_eq!(disk.write(&record(kept + 1)), kept + 1);
@@ -104,36 +104,36 @@ fn a_torn_tail_is_truncated_at_any_byte() {
 #[test]
 fn damage_to_durable_records_is_detected_at_any_byte() {
     let folder = folder();
-    written(folder.path(), 4, true);
+    write_records(folder.path(), 4, true);
     let journal = folder.path().join("journal");
     let whole = fs::read(&journal).expect("the file exists");
     // The last record is excluded, because no later record proves that it was durable.
-    let last = whole.len() - (FRAME as usize + record(4).len());
+    let last = whole.len() - (FRAME_HEADER_BYTES as usize + record(4).len());
     for at in 0..last {
         let mut damaged = whole.clone();
         damaged[at] ^= 0x10;
         fs::write(&journal, &damaged).expect("the file can be written");
-        refused(folder.path(), "journal");
+        expect_open_error(folder.path(), "journal");
         assert_eq!(fs::read(&journal).expect("the file exists"), damaged, "nothing is truncated");
     }
     let mut damaged = whole.clone();
-    damaged[HEAD as usize] ^= 1;
+    damaged[HEADER_BYTES as usize] ^= 1;
     fs::write(&journal, &damaged).expect("the file can be written");
-    let text = refused(folder.path(), "journal").to_string();
+    let text = expect_open_error(folder.path(), "journal").to_string();
     assert!(text.contains("byte 24: record 1 is damaged, although it was durable when record 2"), "{text}");
 }
 
 #[test]
 fn records_of_one_sync_may_reach_the_disk_in_any_order() {
     let folder = folder();
-    written(folder.path(), 2, true);
+    write_records(folder.path(), 2, true);
     let journal = folder.path().join("journal");
     let before = fs::metadata(&journal).expect("the file exists").len();
     let disk = open(folder.path());
     (3..=6).for_each(|number| assert_eq!(disk.write(&record(number)), number));
     drop(disk);
     let mut torn = fs::read(&journal).expect("the file exists");
-    torn[before as usize + FRAME as usize] ^= 1;
+    torn[before as usize + FRAME_HEADER_BYTES as usize] ^= 1;
     fs::write(&journal, torn).expect("the file can be written");
     let disk = open(folder.path());
     assert_eq!(read(&disk), records(1..=2));
@@ -143,7 +143,7 @@ fn records_of_one_sync_may_reach_the_disk_in_any_order() {
 #[test]
 fn old_records_are_dropped_after_the_next_sync() {
     let folder = folder();
-    written(folder.path(), 9, false);
+    write_records(folder.path(), 9, false);
     let journal = folder.path().join("journal");
     let length = || fs::metadata(&journal).expect("the file exists").len();
     let (disk, before) = (open(folder.path()), length());
@@ -168,7 +168,7 @@ fn old_records_are_dropped_after_the_next_sync() {
     sync(&disk);
     drop(disk);
     let disk = open(folder.path());
-    assert_eq!((read(&disk), disk.size(), length()), (vec![], 0, HEAD));
+    assert_eq!((read(&disk), disk.size(), length()), (vec![], 0, HEADER_BYTES));
     assert_eq!(disk.write(&record(12)), 12, "numbers continue");
 }
 
@@ -186,25 +186,25 @@ fn a_directory_can_be_opened_only_once() {
 #[test]
 fn missing_or_edited_files_are_detected() {
     let folder = folder();
-    written(folder.path(), 2, true);
+    write_records(folder.path(), 2, true);
     let file = |name: &str| folder.path().join(name);
     let counter = fs::read(file("incarnation")).expect("the file exists");
     for text in ["", "0\n", "-1\n", "two\n", "4294967295\n"] {
         fs::write(file("incarnation"), text).expect("the file can be written");
-        refused(folder.path(), "incarnation");
+        expect_open_error(folder.path(), "incarnation");
     }
     fs::remove_file(file("incarnation")).expect("the file exists");
-    refused(folder.path(), "incarnation");
+    expect_open_error(folder.path(), "incarnation");
     fs::write(file("incarnation"), counter).expect("the file can be written");
     fs::remove_file(file("journal")).expect("the file exists");
-    refused(folder.path(), "journal");
+    expect_open_error(folder.path(), "journal");
 }
 
 #[test]
 fn an_interrupted_first_start_is_recovered() {
     let folder = folder();
     drop(open(folder.path()));
-    // The first start ended between creating the two files, and the next one while replacing a file.
+    // The first start crashed between creating the two files, and the second while replacing a file.
     fs::remove_file(folder.path().join("incarnation")).expect("the file exists");
     fs::write(folder.path().join("incarnation.new"), "").expect("the file can be written");
     fs::write(folder.path().join("journal.new"), "raft").expect("the file can be written");
@@ -217,7 +217,7 @@ fn a_foreign_file_is_rejected_and_unchanged() {
     let folder = folder();
     let path = folder.path().join("journal");
     fs::write(&path, "a diary").expect("the file can be written");
-    refused(folder.path(), "journal");
+    expect_open_error(folder.path(), "journal");
     assert_eq!(fs::read(&path).expect("the file exists"), b"a diary");
 }
 
@@ -231,7 +231,7 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
         let journal = folder.path().join("journal");
         let (mut first, mut last, mut durable) = (1, 0, 0);
         let mut disk = open(folder.path());
-        let mut safe = HEAD;
+        let mut safe = HEADER_BYTES;
         for _ in 0..60 {
             match random.random_range(0..10) {
                 0..5 => {
@@ -266,7 +266,7 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
     }
 }
 
-/// Does to everything after `safe` what a crash may do.
+/// Corrupts everything after offset `safe`, as a crash might.
 fn garble(journal: &Path, safe: u64, random: &mut Pcg64Mcg) {
     let mut bytes = fs::read(journal).expect("the file exists");
     let length = random.random_range(safe..=bytes.len() as u64) as usize;

@@ -50,18 +50,18 @@ fn random_numbers_depend_on_the_seed() {
 }
 
 /// Sets a flag when it is dropped.
-struct Dropped(Rc<Cell<bool>>);
+struct DropFlag(Rc<Cell<bool>>);
 
-impl Drop for Dropped {
+impl Drop for DropFlag {
     fn drop(&mut self) {
         self.0.set(true);
     }
 }
 
-/// Starts a task that waits for ever. Returns whether it has been dropped.
-fn wait_on(host: &RealHost) -> Rc<Cell<bool>> {
+/// Starts a task that waits forever. Returns a flag that is set when the task is dropped.
+fn spawn_pending_task(host: &RealHost) -> Rc<Cell<bool>> {
     let gone: Rc<Cell<bool>> = Rc::default();
-    let guard = Dropped(gone.clone());
+    let guard = DropFlag(gone.clone());
     host.spawn(Box::pin(async move {
         let _guard = guard;
         pending().await
@@ -69,7 +69,7 @@ fn wait_on(host: &RealHost) -> Rc<Cell<bool>> {
     gone
 }
 
-async fn until(gone: &Cell<bool>) {
+async fn wait_until_set(gone: &Cell<bool>) {
     while !gone.get() {
         tokio::task::yield_now().await;
     }
@@ -80,15 +80,15 @@ fn a_task_that_panics_ends_the_incarnation() {
     let folder = folder();
     let over = run(async {
         let host = host(&folder, HostOptions::default());
-        let other = wait_on(&host);
+        let other = spawn_pending_task(&host);
         host.spawn(Box::pin(async { panic!("the disk failed") }));
         assert_eq!(host.ended().await.as_deref(), Some("the disk failed"));
-        until(&other).await;
+        wait_until_set(&other).await;
         let last = host.recorder().last();
         host.recorder().record(Event::ServerStart { server_id: ME }, None, None);
         assert_eq!(host.recorder().last(), last, "nothing is recorded any more");
-        let late = wait_on(&host);
-        until(&late).await;
+        let late = spawn_pending_task(&host);
+        wait_until_set(&late).await;
     });
     over.expect("the runtime starts");
 }
@@ -98,12 +98,12 @@ fn ending_an_incarnation_drops_its_tasks() {
     let folder = folder();
     let over = run(async {
         let host = host(&folder, HostOptions::default());
-        let task = wait_on(&host);
+        let task = spawn_pending_task(&host);
         tokio::task::yield_now().await;
         assert!(!task.get());
         host.end();
         assert_eq!(host.ended().await, None);
-        until(&task).await;
+        wait_until_set(&task).await;
     });
     over.expect("the runtime starts");
 }

@@ -12,15 +12,15 @@ use tokio::task::spawn_local;
 #[test]
 fn one_connection_carries_many_calls_at_once() {
     const CALLS: u32 = 300;
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
         let client = client(end(address, long_timeouts()));
 
         let calls = join_all((0..CALLS).map(|_| client.wait(context())));
         let all_at_once = async {
-            take(&server.begun, CALLS).await;
+            consume_permits(&server.begun, CALLS).await;
             server.gate.add_permits(CALLS as usize);
         };
         let (results, ()) = tokio::join!(calls, all_at_once);
@@ -31,9 +31,9 @@ fn one_connection_carries_many_calls_at_once() {
 
 #[test]
 fn answers_are_matched_to_their_calls() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), long_timeouts()));
         let texts: Vec<String> = (0..500).map(|number| number.to_string()).collect();
         let echoes = join_all(texts.iter().map(|text| client.echo(context(), text.clone()))).await;
@@ -46,9 +46,9 @@ fn answers_are_matched_to_their_calls() {
 
 #[test]
 fn queued_calls_time_out() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), Options { max_in_flight: 1, ..short_timeouts() }));
         let (first, second) = tokio::join!(client.wait(context()), client.wait(context()));
         assert!(matches!(first, Err(RpcError::DeadlineExceeded)), "{first:?}");
@@ -59,14 +59,14 @@ fn queued_calls_time_out() {
 
 #[test]
 fn a_handler_survives_a_dropped_call() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), long_timeouts()));
 
         let caller = client.clone();
         let call = spawn_local(async move { caller.wait(context()).await });
-        take(&server.begun, 1).await;
+        consume_permits(&server.begun, 1).await;
         call.abort();
         assert!(call.await.expect_err("the call was aborted").is_cancelled());
         // The first echo may overtake tarpc's cancellation; the second cannot.
@@ -75,31 +75,31 @@ fn a_handler_survives_a_dropped_call() {
         }
         assert_eq!(server.dropped.get(), 0);
         server.gate.add_permits(1);
-        take(&server.finished, 1).await;
+        consume_permits(&server.finished, 1).await;
     });
 }
 
 #[test]
 fn a_handler_survives_its_callers_connection() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), long_timeouts()));
         let call = spawn_local(async move { client.wait(context()).await });
-        take(&server.begun, 1).await;
+        consume_permits(&server.begun, 1).await;
         // This was the last user of the connection.
         call.abort();
         assert!(call.await.expect_err("the call was aborted").is_cancelled());
         server.gate.add_permits(1);
-        take(&server.finished, 1).await;
+        consume_permits(&server.finished, 1).await;
     });
 }
 
 #[test]
 fn a_failing_handler_affects_only_its_caller() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), long_timeouts()));
         for (unwritten, expected) in
             [(false, "the handler panicked: as planned"), (true, "not implemented: everything")]
@@ -114,9 +114,9 @@ fn a_failing_handler_affects_only_its_caller() {
 
 #[test]
 fn a_message_that_is_too_large_affects_only_its_caller() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let small = Listener::bind(any()).await.expect("a port is free").max_frame_bytes(1000);
+        let small = Listener::bind(any_port()).await.expect("a port is free").max_frame_bytes(1000);
         let running = serve(small, server.handler());
         let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
         let client = client(end(address, Options { max_frame_bytes: 1000, ..long_timeouts() }));

@@ -40,12 +40,12 @@ fn a_protocol_violation_closes_only_its_connection() {
         ("a message with a tail", frame(&[&whole[4..], b"x"].concat())),
         ("a cancellation of nothing, then noise", [frame(&[1, 9]), frame(&[2])].concat()),
     ];
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), long_timeouts()));
         let others = async {
-            take(&server.begun, 1).await;
+            consume_permits(&server.begun, 1).await;
             for (name, bytes) in &cases {
                 let answer = send_until_closed(running.local_addr(), bytes).await;
                 assert!(answer.is_empty(), "{name}");
@@ -61,9 +61,9 @@ fn a_protocol_violation_closes_only_its_connection() {
 #[test]
 fn a_connection_closed_in_mid_frame_is_dropped() {
     let whole = call(1, EchoRequest::Echo { text: "hello".to_owned() });
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let client = client(end(running.local_addr(), long_timeouts()));
         for length in [0, 1, 4, 5, whole.len() - 1] {
             let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
@@ -82,8 +82,8 @@ fn a_connection_closed_in_mid_frame_is_dropped() {
 fn a_caller_that_gives_up_closes_its_socket_without_sending_the_rest() {
     // More than the system's buffers can hold.
     const LARGE: usize = 15 << 20;
-    local(async {
-        let listener = TcpListener::bind(any()).await.expect("a port is free");
+    run_local(async {
+        let listener = TcpListener::bind(any_port()).await.expect("a port is free");
         let client = client(end(listener.local_addr().expect("the socket is listening"), long_timeouts()));
         let call = spawn_local(async move { client.echo(context(), "x".repeat(LARGE)).await });
         let (mut socket, _) = listener.accept().await.expect("the call connects");
@@ -99,33 +99,34 @@ fn a_caller_that_gives_up_closes_its_socket_without_sending_the_rest() {
 
 #[test]
 fn a_connection_is_not_kept_for_a_caller_that_is_gone() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
         socket.write_all(&call(1, EchoRequest::Wait {})).await.expect("the socket is open");
-        take(&server.begun, 1).await;
+        consume_permits(&server.begun, 1).await;
         socket.shutdown().await.expect("the socket is open");
-        // The handler is still waiting, so this could not complete if the socket waited for it.
+        // The handler is still waiting, so this would hang if the server kept the socket open until the handler
+        // finished.
         let mut answer = Vec::new();
         let _ = socket.read_to_end(&mut answer).await;
         assert!(answer.is_empty());
         server.gate.add_permits(1);
-        take(&server.finished, 1).await;
+        consume_permits(&server.finished, 1).await;
     });
 }
 
 #[test]
 fn a_valid_raw_call_is_answered() {
-    local(async {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
         let request = call(1, EchoRequest::Echo { text: "hello".to_owned() });
         socket.write_all(&request).await.expect("the socket is open");
         let body = EchoResponse::Echo("hello".to_owned());
         let response = Packet { from: SERVER, stamp: Some(server_stamp()), body };
-        // An answer: the call's number, then the packet.
+        // A reply consists of the call ID followed by the packet.
         let expected = frame(&encode(&(0_u8, 1_u8, response)));
         let mut answer = vec![0; expected.len()];
         socket.read_exact(&mut answer).await.expect("the server answers");

@@ -16,8 +16,8 @@ fn unreachable(error: RpcError) -> Unreachable {
 
 #[test]
 fn a_dead_port_is_a_clear_error_until_a_server_listens() {
-    local(async {
-        let (_reserved, address) = reserve();
+    run_local(async {
+        let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
         // The timeouts are longer than the test may take, so they cannot cause the error.
         let error = unreachable(client.echo(context(), String::new()).await.expect_err(
@@ -36,11 +36,11 @@ fn a_dead_port_is_a_clear_error_until_a_server_listens() {
 
 #[test]
 fn calls_fail_fast_during_backoff() {
-    local(async {
-        let (_reserved, address) = reserve();
+    run_local(async {
+        let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
         let mut last = None;
-        // Two consecutive calls share one attempt as soon as the delay is longer than this machine needs between them.
+        // Two consecutive calls share one attempt once the backoff is longer than the gap between them.
         loop {
             let error = unreachable(client.echo(context(), String::new()).await.expect_err(
                 "nothing listens \
@@ -58,7 +58,7 @@ fn calls_fail_fast_during_backoff() {
 
 #[test]
 fn a_name_that_does_not_resolve_is_an_error() {
-    local(async {
+    run_local(async {
         let connection = labrpc::tcp::Connection::new("no port here", long_timeouts());
         let end = EchoEnd::over_tcp(CLIENT, std::rc::Rc::new(|| None), connection);
         let error = client(end).echo(context(), String::new()).await.expect_err("the name does not exist");
@@ -68,8 +68,8 @@ fn a_name_that_does_not_resolve_is_an_error() {
 
 #[test]
 fn clients_reconnect_to_a_restarted_server() {
-    local(async {
-        let (_reserved, address) = reserve();
+    run_local(async {
+        let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
         for _ in 0..3 {
             let server = EchoServer::default();
@@ -78,7 +78,7 @@ fn clients_reconnect_to_a_restarted_server() {
 
             let caller = client.clone();
             let waiting = spawn_local(async move { caller.wait(context()).await });
-            take(&server.begun, 1).await;
+            consume_permits(&server.begun, 1).await;
             running.stop().await;
             assert_eq!(server.dropped.get(), 1, "a stopped server drops its handlers");
             let error = waiting.await.expect("the task does not panic").expect_err("the server stopped");
@@ -89,13 +89,13 @@ fn clients_reconnect_to_a_restarted_server() {
 
 #[test]
 fn dropping_a_server_stops_it() {
-    local(async {
-        let (_reserved, address) = reserve();
+    run_local(async {
+        let (_reserved, address) = reserve_port();
         let server = EchoServer::default();
         let running = server.start(address).await;
         let client = client(end(address, long_timeouts()));
         let dropping = async {
-            take(&server.begun, 1).await;
+            consume_permits(&server.begun, 1).await;
             drop(running);
         };
         let (result, ()) = tokio::join!(client.wait(context()), dropping);
@@ -110,7 +110,7 @@ fn dropping_a_server_stops_it() {
 
 #[test]
 fn a_silent_server_causes_one_timeout_then_a_reconnect() {
-    local(async {
+    run_local(async {
         let (address, accepted) = Peer::Mute.start().await;
         let client = client(end(address, short_timeouts()));
         for connections in 1..=2 {
@@ -123,17 +123,17 @@ fn a_silent_server_causes_one_timeout_then_a_reconnect() {
 }
 
 #[test]
-fn a_slow_handler_does_not_cost_the_connection() {
-    local(async {
+fn a_slow_handler_does_not_cause_a_reconnect() {
+    run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any()).await;
+        let running = server.start(any_port()).await;
         let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
         let client = client(end(address, short_timeouts()));
-        // On a slow machine, this call could time out, and would then return that reason.
+        // On a slow machine, this call could time out, so retry it.
         until_ok(async || client.echo(context(), String::new()).await).await;
         let before = accepted.get();
         let answered = async {
-            take(&server.begun, 1).await;
+            consume_permits(&server.begun, 1).await;
             client.echo(context(), String::new()).await.is_ok()
         };
         let (slow, answered) = tokio::join!(client.wait(context()), answered);
@@ -145,7 +145,7 @@ fn a_slow_handler_does_not_cost_the_connection() {
 
 #[test]
 fn a_server_that_disconnects_triggers_backoff() {
-    local(async {
+    run_local(async {
         let (address, _) = Peer::HangUp.start().await;
         let client = client(end(address, long_timeouts()));
         loop {

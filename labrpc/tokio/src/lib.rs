@@ -6,10 +6,10 @@
 //! its seed on any platform. Rejected: forbidding tokio's functions, which students know; tokio's own seeded runtime,
 //! which needs `--cfg tokio_unstable`; a runtime for each node on a paused clock, which needs tokio's internals.
 //!
-//! Whatever needs no time, threads or randomness is tokio's own: channels, locks, [`join!`], and the body of
-//! [`select!`]. The latter is an internal interface, hence the exact version in `Cargo.toml`.
+//! Anything that needs no time, threads or randomness comes straight from tokio: channels, locks, [`join!`], and the
+//! body of [`select!`]. The latter is an internal interface, hence the pinned version in `Cargo.toml`.
 //!
-//! Available are [`spawn`], [`task`] (with `JoinHandle`, `JoinSet`, `yield_now`), [`time`] (sleeps, timeouts,
+//! This crate provides [`spawn`], [`task`] (with `JoinHandle`, `JoinSet`, `yield_now`), [`time`] (sleeps, timeouts,
 //! intervals, `Instant`), [`sync`] (channels, locks, `Notify`, `Semaphore`), [`select!`], [`join!`], [`try_join!`],
 //! [`pin!`] and [`task_local!`].
 //!
@@ -27,7 +27,7 @@
 //! - **A panic in a simulated task ends the run**, and the report shows the panic. On a real system, it ends the task,
 //!   and the `JoinError` contains it.
 //! - **`spawn_blocking` and `block_in_place` fail the run in a simulation**, which has no threads; the report shows the
-//!   place of the call. A `blocking_` method of a lock or channel blocks the only thread for ever.
+//!   call site. A `blocking_` method of a lock or channel blocks the only thread forever.
 //! - **Simulated timers are exact** to the nanosecond; the real ones round up to a millisecond.
 //! - There are no task ids, no `Builder`, and no way to spawn on another runtime.
 //!

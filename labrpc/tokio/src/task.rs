@@ -45,8 +45,8 @@ where
     spawn(future)
 }
 
-/// Runs a closure on a thread for blocking work. In a simulation, the run fails after this poll. Until then the handle
-/// is valid, because the closure has been called.
+/// Runs a closure on a thread for blocking work. In a simulation, the run fails after the current poll. The closure is
+/// still called, so the handle is valid until then.
 ///
 /// # Panics
 /// Panics on a real system outside a runtime.
@@ -68,7 +68,7 @@ where
 /// Runs blocking work on this thread, and moves the other tasks to other threads. In a simulation, the run fails.
 ///
 /// # Panics
-/// Panics on a real system like tokio's function on a single-threaded runtime, which is what nodes use.
+/// Panics on a real system, as tokio's function does on the single-threaded runtime that nodes use.
 #[track_caller]
 pub fn block_in_place<F, R>(work: F) -> R
 where

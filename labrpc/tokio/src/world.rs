@@ -35,9 +35,9 @@ pub trait Node {
 /// A function that cannot be simulated. [`Display`](fmt::Display) prints its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// It requires a thread for its closure.
+    /// Requires a thread for its closure.
     SpawnBlocking,
-    /// It requires a thread for the other tasks.
+    /// Requires a thread for the other tasks.
     BlockInPlace,
 }
 
@@ -65,8 +65,9 @@ pub(crate) fn present() -> Option<Rc<dyn Node>> {
     PRESENT.with(|present| present.borrow().clone())
 }
 
-/// Gives the tasks of a thread the budget that tokio assigns to each poll: after 128 immediate results, all tokio
-/// functions return pending, so that other tasks can run. Only a runtime can do that; this one runs nothing.
+/// Gives a thread's tasks the cooperative budget that tokio assigns to each poll: after 128 immediate results, all
+/// tokio functions return pending, so that other tasks can run. Only a runtime can assign a budget, so this type holds
+/// an otherwise idle one.
 #[derive(Debug)]
 pub struct Budget(real::runtime::Runtime);
 
@@ -81,15 +82,15 @@ impl Budget {
     ///
     /// # Panics
     /// Never panics: a runtime without drivers and threads needs nothing from the system.
-    #[expect(clippy::new_without_default, reason = "where it is created matters")]
+    #[expect(clippy::new_without_default, reason = "the thread that creates a budget matters")]
     pub fn new() -> Budget {
         let runtime = real::runtime::Builder::new_current_thread().build();
         Budget(runtime.expect("a runtime without drivers needs nothing from the system"))
     }
 
-    /// Uses it on this thread, unless the thread already has one.
+    /// Installs this budget on the current thread, unless the thread already has one.
     pub fn use_here(self) {
-        // An existing one does the same.
+        // An existing budget works just as well.
         let _ = BUDGET.with(|budget| budget.set(self));
     }
 }

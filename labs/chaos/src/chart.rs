@@ -1,4 +1,4 @@
-//! A chart of a run: operations per half second with and without a result, their latency, and the faults.
+//! A chart of a run: successful and unsuccessful operations per half second, their latency, and the faults.
 
 use crate::fault::Kind;
 use crate::judge::Report;
@@ -15,7 +15,7 @@ const RED: RGBColor = RGBColor(0xc0, 0x39, 0x2b);
 const GREY: RGBColor = RGBColor(0x55, 0x55, 0x55);
 const WIDTH: u32 = 1100;
 /// Maximum number of time slots.
-const COLUMNS: usize = 400;
+const MAX_COLUMNS: usize = 400;
 
 /// Returns the colour of a fault's band, which depends on what it affects.
 fn colour(kind: Kind) -> RGBColor {
@@ -40,21 +40,25 @@ struct Columns {
     seconds: f64,
     done: Vec<u32>,
     failed: Vec<u32>,
-    /// The highest latency of the operations that ended in it, in milliseconds.
-    longest: Vec<f64>,
+    /// The highest latency among the operations that ended in each slot, in milliseconds.
+    max_latency_ms: Vec<f64>,
 }
 
 impl Columns {
     fn new(report: &Report) -> Columns {
-        let end = report.took.iter().map(|(_, to, _)| *to).max().unwrap_or(0) as f64 / 1e9;
-        let seconds = (end / COLUMNS as f64).max(0.5);
+        let end = report.timings.iter().map(|(_, to, _)| *to).max().unwrap_or(0) as f64 / 1e9;
+        let seconds = (end / MAX_COLUMNS as f64).max(0.5);
         let count = (end / seconds) as usize + 1;
-        let mut columns =
-            Columns { seconds, done: vec![0; count], failed: vec![0; count], longest: vec![0.0; count] };
-        for (from, to, done) in &report.took {
+        let mut columns = Columns {
+            seconds,
+            done: vec![0; count],
+            failed: vec![0; count],
+            max_latency_ms: vec![0.0; count],
+        };
+        for (from, to, done) in &report.timings {
             let column = (*to as f64 / 1e9 / seconds) as usize;
             *if *done { &mut columns.done[column] } else { &mut columns.failed[column] } += 1;
-            columns.longest[column] = columns.longest[column].max((to - from) as f64 / 1e6);
+            columns.max_latency_ms[column] = columns.max_latency_ms[column].max((to - from) as f64 / 1e6);
         }
         columns
     }
@@ -64,7 +68,7 @@ impl Columns {
     }
 }
 
-type Drawn = Result<(), DrawingAreaErrorKind<io::Error>>;
+type DrawResult = Result<(), DrawingAreaErrorKind<io::Error>>;
 
 /// Draws a run as SVG.
 ///
@@ -80,13 +84,13 @@ pub fn draw(report: &Report, title: &str) -> Result<String, String> {
         let counts = [(BLUE, &done), (RED, &failed)];
         chart(
             &above,
-            &format!("operations per second: blue with a result, red without; {title}"),
+            &format!("operations per second (blue: with a result, red: without); {title}"),
             report,
             &columns,
             &counts,
             true,
         )?;
-        let times = [(BLUE, &columns.longest)];
+        let times = [(BLUE, &columns.max_latency_ms)];
         chart(&below, "maximum latency in milliseconds", report, &columns, &times, false)?;
         area.present()
     });
@@ -102,10 +106,10 @@ fn chart(
     columns: &Columns,
     lines: &[(RGBColor, &Vec<f64>)],
     named: bool,
-) -> Drawn {
+) -> DrawResult {
     let highest = lines.iter().flat_map(|(_, heights)| heights.iter().copied()).fold(1.0, f64::max);
     let width = columns.seconds * columns.done.len() as f64;
-    // The names of the faults are above the lines.
+    // Leave room for the fault labels above the lines.
     let top = if named { highest * 1.5 } else { highest * 1.1 };
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
@@ -113,7 +117,7 @@ fn chart(
         .x_label_area_size(30)
         .y_label_area_size(70)
         .build_cartesian_2d(0.0..width, 0.0..top)?;
-    for fault in &report.happened {
+    for fault in &report.faults {
         let (from, to) = (fault.from.as_secs_f64(), fault.to.as_secs_f64());
         let band = colour(fault.kind).mix(0.18).filled();
         chart.draw_series([Rectangle::new([(from, 0.0), (to.min(width), top)], band)])?;
@@ -128,9 +132,9 @@ fn chart(
         let colour = *colour;
         chart.draw_series(LineSeries::new(steps, colour.stroke_width(2)))?;
     }
-    // More names would not be readable.
-    if named && report.happened.len() <= 60 {
-        for (number, fault) in report.happened.iter().enumerate() {
+    // Any more labels would be unreadable.
+    if named && report.faults.len() <= 60 {
+        for (number, fault) in report.faults.iter().enumerate() {
             let height = top * (0.98 - 0.045 * (number % 7) as f64);
             let style = ("sans-serif", 12).into_font().color(&GREY);
             chart.draw_series([Text::new(fault.text.clone(), (fault.from.as_secs_f64(), height), style)])?;

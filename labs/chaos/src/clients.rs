@@ -6,8 +6,8 @@
 //!   stays small enough to check, no matter how long the run is.
 
 use crate::phase::Phase;
-use crate::recording::{Recorded, Recording};
-use crate::settle::{Settled, settle};
+use crate::recording::{ClientLog, Recording};
+use crate::settle::{FinalReads, settle};
 use crate::store_clients;
 use kv_cluster::protocol::{Lease, NodeStatus};
 use kv_cluster::{Cluster, Options};
@@ -32,45 +32,45 @@ use tokio::task::{JoinSet, spawn_local};
 use tokio::time::sleep;
 
 /// Number of keys in use at a time.
-const KEYS: usize = 4;
+const ACTIVE_KEYS: usize = 4;
 /// Number of operations per key.
-const OPERATIONS: u32 = 300;
-/// Number of operations on the first keys. It is small, so that some keys are soon only read, which reveals lost writes
-/// best.
-const FIRST_OPERATIONS: u32 = 20;
+const OPERATIONS_PER_KEY: u32 = 300;
+/// Number of operations on the initial keys. It is small, so that some keys become read-only early, which is the best
+/// way to reveal lost writes.
+const OPERATIONS_PER_INITIAL_KEY: u32 = 20;
 /// Interval at which the servers' status is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The clients' work.
+/// The configuration of the clients' workload.
 #[derive(Clone)]
-pub(crate) struct Work {
+pub(crate) struct Workload {
     /// The servers' addresses.
     pub(crate) servers: Vec<SocketAddr>,
     pub(crate) clients: u32,
-    /// The number before that of the first client. Servers remember earlier clients by their numbers.
-    pub(crate) before: u32,
+    /// Client numbers start right after this value, because servers remember earlier clients by number.
+    pub(crate) client_offset: u32,
     /// The prefix of the clients' keys.
-    pub(crate) keys: char,
-    /// Operations per second for all clients together, provided that the servers are fast enough.
+    pub(crate) key_prefix: char,
+    /// Total operations per second across all clients, provided that the servers are fast enough.
     pub(crate) rate: u32,
-    /// Timeout for an operation of most clients.
+    /// The operation timeout for most clients.
     pub(crate) operation_timeout_ms: u64,
     pub(crate) seed: u64,
-    /// The file's header and path.
+    /// The header of the recording file.
     pub(crate) header: Header,
     pub(crate) file: PathBuf,
     /// Whether the file contains every record, or only requests and responses.
     pub(crate) traced: bool,
     /// When the run started.
-    pub(crate) began: Instant,
+    pub(crate) started_at: Instant,
 }
 
-impl Work {
+impl Workload {
     fn addresses(&self) -> impl Iterator<Item = String> {
         self.servers.iter().map(SocketAddr::to_string)
     }
 
-    /// Creates connections to the servers with this timeout for each response.
+    /// Creates connections to the servers, with the given response timeout.
     fn cluster(&self, timeout: Duration) -> Cluster {
         let cluster = Some(self.header.run.name.clone());
         Cluster::new(self.addresses().collect(), Options { cluster, timeout, tls: None })
@@ -79,14 +79,14 @@ impl Work {
 
 /// The servers' status, shared with other threads.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct ClusterStatus {
     /// The latest status of each server and when it was requested; `None` if the server did not respond.
     pub(crate) servers: Vec<Option<(Instant, NodeStatus)>>,
     /// The start time of the last successful operation.
-    pub(crate) success: Option<Instant>,
+    pub(crate) last_success: Option<Instant>,
 }
 
-impl Seen {
+impl ClusterStatus {
     /// Returns the leader's index.
     pub(crate) fn leader(&self) -> Option<usize> {
         let answers =
@@ -95,8 +95,8 @@ impl Seen {
         leaders.max_by_key(|(_, (_, status))| status.term).map(|(number, _)| number)
     }
 
-    /// Returns whether every server has reported, in response to a request sent after `since`, that it is ready.
-    pub(crate) fn all_take_part(&self, since: Instant) -> bool {
+    /// Returns whether every server has reported that it is ready, in response to a request sent after `since`.
+    pub(crate) fn all_ready(&self, since: Instant) -> bool {
         let takes_part = |answer: &Option<(Instant, NodeStatus)>| {
             answer.as_ref().is_some_and(|(asked, status)| *asked > since && status.ready)
         };
@@ -104,8 +104,8 @@ impl Seen {
     }
 
     /// Returns whether every server is ready, and an operation that started after `since` has succeeded.
-    pub(crate) fn is_well(&self, since: Instant) -> bool {
-        self.all_take_part(since) && self.success.is_some_and(|success| success > since)
+    pub(crate) fn is_healthy(&self, since: Instant) -> bool {
+        self.all_ready(since) && self.last_success.is_some_and(|success| success > since)
     }
 }
 
@@ -114,18 +114,18 @@ pub(crate) fn lock<T>(shared: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs the clients until their phase ends, and then reads what every server holds, if requested.
-pub(crate) async fn work(
-    work: Work,
-    seen: Arc<Mutex<Seen>>,
+/// Runs the clients until their phase ends, and then reads every server's data, if requested.
+pub(crate) async fn run_clients(
+    work: Workload,
+    seen: Arc<Mutex<ClusterStatus>>,
     phase: watch::Receiver<Phase>,
-) -> io::Result<(Recorded, Option<Settled>)> {
-    let recording = Recording::create(&work.file, &work.header, work.traced, work.began)?;
-    let keys = Rc::new(RefCell::new(Keys::new(work.keys)));
+) -> io::Result<(ClientLog, Option<FinalReads>)> {
+    let recording = Recording::create(&work.file, &work.header, work.traced, work.started_at)?;
+    let keys = Rc::new(RefCell::new(Keys::new(work.key_prefix)));
     let cluster = Rc::new(work.cluster(Duration::from_millis(500)));
     let watching = spawn_local(watch_servers(cluster.clone(), seen.clone()));
     let mut clients = JoinSet::new();
-    for number in (work.before + 1..).take(work.clients as usize) {
+    for number in (work.client_offset + 1..).take(work.clients as usize) {
         // Some clients give up early, so that some outcomes are unknown.
         let timeouts = if number % 3 == 0 { (300, 600) } else { (2_000, work.operation_timeout_ms) };
         let client = client(&work, &recording, number, timeouts)?;
@@ -133,11 +133,17 @@ pub(crate) async fn work(
             Pcg64Mcg::seed_from_u64(work.seed ^ u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15));
         // Uniformly distributed, up to twice the mean.
         let pause = Duration::from_secs(2) * work.clients / work.rate.max(1);
-        clients.spawn_local(busy(client, (number, pause, random), keys.clone(), seen.clone(), phase.clone()));
+        clients.spawn_local(client_loop(
+            client,
+            (number, pause, random),
+            keys.clone(),
+            seen.clone(),
+            phase.clone(),
+        ));
     }
-    let others = spawn_local(store_clients::work(
+    let others = spawn_local(store_clients::run_clients(
         Rc::new(work.cluster(Duration::from_secs(3))),
-        work.keys,
+        work.key_prefix,
         phase.clone(),
     ));
     while let Some(ended) = clients.join_next().await {
@@ -145,19 +151,19 @@ pub(crate) async fn work(
     }
     let store = others.await.map_err(io::Error::other)?;
     watching.abort();
-    if *phase.borrow() == Phase::Leave {
+    if *phase.borrow() == Phase::Abandon {
         return Ok((recording.finish()?, None));
     }
-    let reader = client(&work, &recording, work.before + work.clients + 1, (2_000, 20_000))?;
+    let reader = client(&work, &recording, work.client_offset + work.clients + 1, (2_000, 20_000))?;
     let names = keys.borrow().all();
-    let settled = Settled { store: Some(store), ..settle(reader, &cluster, &names).await };
+    let settled = FinalReads { store: Some(store), ..settle(reader, &cluster, &names).await };
     Ok((recording.finish()?, Some(settled)))
 }
 
-/// Creates a client. Each one tries a different server first. The arguments include the timeouts for an attempt and for
-/// an operation, in milliseconds.
+/// Creates a client. Each client tries a different server first. The last argument holds the per-attempt and
+/// per-operation timeouts, in milliseconds.
 fn client(
-    work: &Work,
+    work: &Workload,
     recording: &Rc<Recording>,
     number: u32,
     (attempt, operation): (u64, u64),
@@ -173,7 +179,7 @@ fn client(
 }
 
 /// Keeps `seen` up to date.
-async fn watch_servers(cluster: Rc<Cluster>, seen: Arc<Mutex<Seen>>) {
+async fn watch_servers(cluster: Rc<Cluster>, seen: Arc<Mutex<ClusterStatus>>) {
     lock(&seen).servers = vec![None; cluster.nodes().len()];
     let mut looking = JoinSet::new();
     for number in 0..cluster.nodes().len() {
@@ -187,51 +193,53 @@ async fn watch_servers(cluster: Rc<Cluster>, seen: Arc<Mutex<Seen>>) {
             }
         });
     }
-    // These tasks never end by themselves.
+    // These tasks run until they are aborted.
     looking.join_next().await;
 }
 
 /// The keys in use, and what is known about them.
 struct Keys {
-    /// The prefix of their names.
-    first: char,
-    places: [Key; KEYS],
+    /// The prefix of the key names.
+    prefix: char,
+    places: [Key; ACTIVE_KEYS],
 }
 
 #[derive(Default)]
 struct Key {
     /// Number of earlier keys in the same slot.
-    before: u32,
+    generation: u32,
     operations: u32,
-    /// Its value when it was last read.
-    known: String,
+    /// The key's last known value.
+    last_value: String,
 }
 
 impl Keys {
     fn name(&self, place: usize, before: u32) -> String {
-        format!("{}{}.{before}", self.first, place + 1)
+        format!("{}{}.{before}", self.prefix, place + 1)
     }
 
     fn new(first: char) -> Keys {
-        let key = || Key { operations: OPERATIONS - FIRST_OPERATIONS, ..Key::default() };
-        Keys { first, places: std::array::from_fn(|_| key()) }
+        let key = || Key { operations: OPERATIONS_PER_KEY - OPERATIONS_PER_INITIAL_KEY, ..Key::default() };
+        Keys { prefix: first, places: std::array::from_fn(|_| key()) }
     }
 
     /// Returns all keys that were ever in use.
     fn all(&self) -> Vec<String> {
         let places = self.places.iter().enumerate();
-        places.flat_map(|(place, key)| (0..=key.before).map(move |before| self.name(place, before))).collect()
+        places
+            .flat_map(|(place, key)| (0..=key.generation).map(move |before| self.name(place, before)))
+            .collect()
     }
 
     /// Returns the next operation, with a unique value.
     fn next(&mut self, value: String, random: &mut Pcg64Mcg) -> (usize, KvCall) {
-        let place = random.random_range(0..KEYS);
+        let place = random.random_range(0..ACTIVE_KEYS);
         let key = &mut self.places[place];
-        if key.operations >= OPERATIONS {
-            *key = Key { before: key.before + 1, ..Key::default() };
+        if key.operations >= OPERATIONS_PER_KEY {
+            *key = Key { generation: key.generation + 1, ..Key::default() };
         }
         key.operations += 1;
-        let (before, known) = (key.before, key.known.clone());
+        let (before, known) = (key.generation, key.last_value.clone());
         let name = self.name(place, before);
         let call = match random.random_range(0..100) {
             0..8 if before > 0 => KvCall::Get { key: self.name(place, before - 1) },
@@ -246,27 +254,27 @@ impl Keys {
 
     /// Records what an operation reveals about its key, if the key is still in use.
     fn learn(&mut self, place: usize, call: &KvCall, outcome: &KvOutcome) {
-        if call.key() != self.name(place, self.places[place].before) {
+        if call.key() != self.name(place, self.places[place].generation) {
             return;
         }
         let key = &mut self.places[place];
         match (call, outcome) {
             (KvCall::Get { .. }, KvOutcome::Value { value }) | (KvCall::Put { value, .. }, _) => {
-                key.known.clone_from(value)
+                key.last_value.clone_from(value)
             }
-            (KvCall::Append { value, .. }, _) => key.known.push_str(value),
-            (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => key.known.clone_from(to),
-            (KvCall::Delete { .. }, _) => key.known.clear(),
+            (KvCall::Append { value, .. }, _) => key.last_value.push_str(value),
+            (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => key.last_value.clone_from(to),
+            (KvCall::Delete { .. }, _) => key.last_value.clear(),
             _ => {}
         }
     }
 }
 
-async fn busy(
+async fn client_loop(
     mut client: KvClient,
     (number, pause, mut random): (u32, Duration, Pcg64Mcg),
     keys: Rc<RefCell<Keys>>,
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<ClusterStatus>>,
     mut phase: watch::Receiver<Phase>,
 ) {
     for count in 1_u64.. {
@@ -282,7 +290,7 @@ async fn busy(
         if let Ok(outcome) = client.operate(call.clone()).await {
             keys.borrow_mut().learn(place, &call, &outcome);
             let mut seen = lock(&seen);
-            seen.success = seen.success.max(Some(began));
+            seen.last_success = seen.last_success.max(Some(began));
         }
     }
     client.stop();

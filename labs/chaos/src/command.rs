@@ -1,6 +1,8 @@
 //! The command line, and the program's output.
 
-use chaos::{Finding, Kind, Plan, Report, Stopped, draw, has_hosts, is_possible, play};
+use chaos::{
+    Finding, Kind, Plan, Report, RunError, check_fault_supported, check_hosts_supported, draw, play,
+};
 use clap::{Parser, ValueEnum};
 use std::env;
 use std::fs;
@@ -25,7 +27,7 @@ struct Arguments {
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
     /// How long the clients run.
-    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = time)]
+    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_run_time)]
     time: Duration,
     /// Number of servers, from 3 to 9.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=9))]
@@ -33,40 +35,40 @@ struct Arguments {
     /// Number of clients.
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=1000))]
     clients: u32,
-    /// Operations per second for all clients together.
+    /// Total operations per second across all clients.
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10000))]
     rate: u32,
-    /// Kinds of faults, separated by commas [default: all that this machine supports, except lost-majority]
+    /// Comma-separated fault kinds [default: all that this machine supports, except lost-majority]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<Kind>,
-    /// Network between the servers [default: hosts, where this machine supports them]
+    /// Network between the servers [default: hosts, if this machine supports them]
     #[arg(long, value_name = "NETWORK")]
-    network: Option<Between>,
-    /// New folder for the files of the run [default: target/raftlab/chaos/SEED, emptied for each run].
+    network: Option<NetworkMode>,
+    /// New directory for the run's files [default: target/raftlab/chaos/SEED, emptied for each run].
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
     /// Keep traces, logs and data directories even if all checks passed.
     #[arg(long)]
     keep: bool,
-    /// Program to run instead of the `kvserver` in the same folder as this one.
+    /// Server binary to run instead of the `kvserver` next to this program.
     #[arg(long, value_name = "FILE", hide = true)]
     program: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Between {
+enum NetworkMode {
     /// Each server runs in its own network namespace, where packets can be lost
     Hosts,
     /// All servers run on this machine, and this program relays their traffic
     Proxies,
 }
 
-/// Longer runs write no traces, which would fill the disk and the checker's memory.
+/// Longer runs are not traced, because their traces would fill the disk and the checker's memory.
 const MAX_TRACED_TIME: Duration = Duration::from_secs(60);
 
-fn time(text: &str) -> Result<Duration, String> {
+fn parse_run_time(text: &str) -> Result<Duration, String> {
     let time = humantime::parse_duration(text).ok().filter(|time| (5..=86_400).contains(&time.as_secs()));
-    time.ok_or_else(|| "invalid time; expected 5s to 24h, for example 30s or 10m".to_owned())
+    time.ok_or_else(|| "invalid duration; expected 5s to 24h, for example 30s or 10m".to_owned())
 }
 
 pub(crate) fn main() -> ExitCode {
@@ -88,9 +90,9 @@ fn run(arguments: &Arguments) -> Result<u8, String> {
         let path = program.display();
         return Err(format!("{path} does not exist; build it with `cargo build -p raftlab-kvserver`"));
     }
-    let folder = folder(arguments)?;
-    let hosts = hosts(arguments)?;
-    let faults = faults(&arguments.faults, &folder, hosts)?;
+    let folder = create_run_folder(arguments)?;
+    let hosts = choose_network(arguments)?;
+    let faults = select_faults(&arguments.faults, &folder, hosts)?;
     let plan = Plan {
         seed: arguments.seed,
         time: arguments.time,
@@ -118,37 +120,37 @@ fn run(arguments: &Arguments) -> Result<u8, String> {
     };
     let report = match play(&plan, &asked_to_end, tell) {
         Ok(report) => report,
-        Err(Stopped::Asked) => {
+        Err(RunError::Interrupted) => {
             println!("Stopped early, so nothing was checked.");
             return Ok(3);
         }
-        Err(Stopped::Failed(why)) => return Err(why),
+        Err(RunError::Failed(why)) => return Err(why),
     };
-    print(&report);
+    print_report(&report);
     let chart = plan.folder.join("chaos.svg");
     fs::write(&chart, draw(&report, &format!("seed {}", plan.seed))?)
         .map_err(|why| format!("cannot write {}: {why}", chart.display()))?;
     println!("Chart: {}", chart.display());
-    let code = code(&report);
+    let code = exit_code(&report);
     if code == 0 && !arguments.keep {
-        tidy(&plan.folder);
+        clean_up(&plan.folder);
     } else {
         println!("Traces, logs and disks: {}", plan.folder.display());
     }
-    println!("To repeat this run: {}", again(&plan));
+    println!("To reproduce this run: {}", reproduce_command(&plan));
     Ok(code)
 }
 
 /// Returns whether each server gets its own host, and prints which network is used.
-fn hosts(arguments: &Arguments) -> Result<bool, String> {
+fn choose_network(arguments: &Arguments) -> Result<bool, String> {
     let proxies = "Network: all servers run on this machine, with proxies between them";
     // Only proxies can delay messages.
     let wants_proxies = arguments.network.is_none() && arguments.faults.contains(&Kind::Delay);
-    if wants_proxies || arguments.network == Some(Between::Proxies) {
+    if wants_proxies || arguments.network == Some(NetworkMode::Proxies) {
         println!("{proxies}.");
         return Ok(false);
     }
-    match (has_hosts(), arguments.network) {
+    match (check_hosts_supported(), arguments.network) {
         (Ok(()), _) => {
             println!("Network: each server runs on its own host (a network namespace).");
             Ok(true)
@@ -162,12 +164,12 @@ fn hosts(arguments: &Arguments) -> Result<bool, String> {
 }
 
 /// Returns the requested faults, or all that this machine supports.
-fn faults(asked: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>, String> {
+fn select_faults(asked: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>, String> {
     let mut possible = Vec::new();
     // Excluded by default, because it replaces the cluster.
     let usual: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind != Kind::LostMajority).collect();
     for kind in if asked.is_empty() { &usual } else { asked } {
-        match (is_possible(*kind, folder, hosts), asked) {
+        match (check_fault_supported(*kind, folder, hosts), asked) {
             (Ok(()), _) => possible.push(*kind),
             (Err(why), []) => println!("Skipping {kind}: {why}."),
             (Err(why), _) => return Err(format!("{kind} is not available here: {why}")),
@@ -176,15 +178,15 @@ fn faults(asked: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>, Strin
     Ok(possible)
 }
 
-/// Returns the new folder for the run.
-fn folder(arguments: &Arguments) -> Result<PathBuf, String> {
+/// Creates an empty directory for the run, and returns its path.
+fn create_run_folder(arguments: &Arguments) -> Result<PathBuf, String> {
     let folder = match &arguments.out {
         Some(folder) if folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
-            return Err(format!("{} is not empty; choose a new folder", folder.display()));
+            return Err(format!("{} is not empty; choose a new directory", folder.display()));
         }
         Some(folder) => folder.clone(),
         None => {
-            // This program is inside the build folder, regardless of the current directory.
+            // Locate the build directory from this executable, so that the current directory does not matter.
             let program = env::current_exe().map_err(|why| why.to_string())?;
             let build = program.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
             let folder = build.join("raftlab/chaos").join(arguments.seed.to_string());
@@ -199,23 +201,23 @@ fn folder(arguments: &Arguments) -> Result<PathBuf, String> {
     made.map_err(|why| format!("cannot create {}: {why}", folder.display()))
 }
 
-fn print(report: &Report) {
-    let done = report.took.iter().filter(|(_, _, done)| *done).count();
+fn print_report(report: &Report) {
+    let done = report.timings.iter().filter(|(_, _, done)| *done).count();
     println!(
         "\n{done} operations succeeded, {} have an unknown outcome, {} failed.",
         report.unknown,
-        report.took.len() - done - report.unknown
+        report.timings.len() - done - report.unknown
     );
-    for (kind, felt) in &report.felt {
+    for (kind, felt) in &report.impact {
         println!(
             "  {kind:<13} {:>3} times, at most {:>5} ms without a successful operation",
-            felt.times, felt.longest_silence_ms
+            felt.times, felt.longest_outage_ms
         );
     }
-    if report.left_out > 0 {
+    if report.skipped > 0 {
         println!(
-            "  {} faults were skipped, because earlier faults still affected all eligible servers",
-            report.left_out
+            "  {} faults were skipped because earlier faults were still affecting all eligible servers",
+            report.skipped
         );
     }
     let megabytes = |bytes: u64| bytes >> 20;
@@ -225,10 +227,10 @@ fn print(report: &Report) {
     println!("Memory use at the end: {}.\n", memory.collect::<Vec<_>>().join("; "));
     for finding in &report.findings {
         match finding {
-            Finding::Right { sentence } => println!("ok            {sentence}"),
-            Finding::Open { sentence } => println!("INCONCLUSIVE  {sentence}"),
-            Finding::Late { sentence } => println!("TOO LATE      {sentence}"),
-            Finding::Wrong { sentence, proof } => {
+            Finding::Passed { sentence } => println!("ok            {sentence}"),
+            Finding::Inconclusive { sentence } => println!("INCONCLUSIVE  {sentence}"),
+            Finding::TimedOut { sentence } => println!("TOO LATE      {sentence}"),
+            Finding::Failed { sentence, proof } => {
                 println!("FAILED        {sentence}");
                 proof.lines().for_each(|line| println!("              {line}"));
             }
@@ -237,11 +239,11 @@ fn print(report: &Report) {
     println!();
 }
 
-fn code(report: &Report) -> u8 {
+fn exit_code(report: &Report) -> u8 {
     let has = |wanted: fn(&Finding) -> bool| report.findings.iter().any(wanted);
-    if has(|finding| matches!(finding, Finding::Wrong { .. } | Finding::Late { .. })) {
+    if has(|finding| matches!(finding, Finding::Failed { .. } | Finding::TimedOut { .. })) {
         1
-    } else if has(|finding| matches!(finding, Finding::Open { .. })) {
+    } else if has(|finding| matches!(finding, Finding::Inconclusive { .. })) {
         3
     } else {
         0
@@ -249,18 +251,18 @@ fn code(report: &Report) -> u8 {
 }
 
 /// Removes files that are not needed after a run in which all checks passed.
-fn tidy(folder: &Path) {
+fn clean_up(folder: &Path) {
     for entry in folder.read_dir().into_iter().flatten().flatten() {
         let path = entry.path();
         if path.extension().is_none_or(|extension| extension != "svg") {
-            // Remaining files do no harm.
+            // Leftover files are harmless.
             let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
         }
     }
 }
 
-/// Returns the command that repeats the same schedule.
-fn again(plan: &Plan) -> String {
+/// Returns the command that reproduces the same schedule.
+fn reproduce_command(plan: &Plan) -> String {
     let faults: Vec<&str> = plan.faults.iter().map(|kind| kind.name()).collect();
     format!(
         "cargo labs chaos --seed {} --for {} --servers {} --clients {} --rate {} --network {} --faults {}",

@@ -1,12 +1,12 @@
 //! The current network conditions in each direction between the servers.
 //!
-//! Invariant: when a fault ends, exactly its own effect is removed, even if other faults overlap it.
+//! Invariant: when a fault ends, only its own effect is removed, even if other faults overlap it.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The conditions of one direction.
+/// The network conditions in one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Conditions {
     /// No message arrives.
@@ -15,15 +15,15 @@ pub(crate) struct Conditions {
     pub(crate) delay: Duration,
     /// Maximum additional random delay.
     pub(crate) jitter: Duration,
-    /// How many of 1,000 packets are lost.
+    /// Number of packets lost per 1,000.
     pub(crate) lost: u32,
     /// Bandwidth in bytes per second; 0 means unlimited.
     pub(crate) bytes_per_second: u32,
 }
 
 impl Conditions {
-    /// Combines both.
-    fn and(self, other: Conditions) -> Conditions {
+    /// Combines two sets of conditions.
+    fn combine(self, other: Conditions) -> Conditions {
         let slower = match (self.bytes_per_second, other.bytes_per_second) {
             (0, limit) | (limit, 0) => limit,
             (one, other) => one.min(other),
@@ -38,8 +38,8 @@ impl Conditions {
     }
 }
 
-/// The directions between all servers, numbered from 0, and between them and the clients, which come after the last
-/// one.
+/// The conditions in each direction between all hosts. Servers are numbered from 0, and the clients have the index
+/// after the last server.
 pub(crate) struct NetworkConditions {
     places: usize,
     /// For each direction: the effect of each fault, by the fault's number.
@@ -58,12 +58,12 @@ impl NetworkConditions {
     }
 
     /// Returns a receiver for the conditions from one server to another.
-    pub(crate) fn way(&self, from: usize, to: usize) -> watch::Receiver<Conditions> {
+    pub(crate) fn subscribe(&self, from: usize, to: usize) -> watch::Receiver<Conditions> {
         self.now[from * self.places + to].subscribe()
     }
 
     /// Returns the current conditions from one server to another.
-    pub(crate) fn now(&self, from: usize, to: usize) -> Conditions {
+    pub(crate) fn current(&self, from: usize, to: usize) -> Conditions {
         *self.now[from * self.places + to].borrow()
     }
 
@@ -78,7 +78,7 @@ impl NetworkConditions {
         for (from, to) in ways {
             let way = from * self.places + to;
             faults[way].push((fault, conditions));
-            self.tell(way, &faults[way]);
+            self.publish(way, &faults[way]);
         }
     }
 
@@ -87,12 +87,12 @@ impl NetworkConditions {
         let mut faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
         for (way, here) in faults.iter_mut().enumerate() {
             here.retain(|(number, _)| *number != fault);
-            self.tell(way, here);
+            self.publish(way, here);
         }
     }
 
-    fn tell(&self, way: usize, faults: &[(usize, Conditions)]) {
-        let now = faults.iter().fold(Conditions::default(), |all, (_, conditions)| all.and(*conditions));
+    fn publish(&self, way: usize, faults: &[(usize, Conditions)]) {
+        let now = faults.iter().fold(Conditions::default(), |all, (_, conditions)| all.combine(*conditions));
         self.now[way].send_if_modified(|old| std::mem::replace(old, now) != now);
     }
 }
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn overlapping_faults_end_independently() {
         let conditions = NetworkConditions::new(3);
-        let way = conditions.way(0, 1);
+        let way = conditions.subscribe(0, 1);
         let cut = Conditions { cut: true, ..Conditions::default() };
         let slow = Conditions { bytes_per_second: 100, ..Conditions::default() };
         conditions.begin(1, [(0, 1), (1, 0)], cut);
@@ -114,6 +114,6 @@ mod tests {
         assert_eq!(*way.borrow(), slow);
         conditions.end(2);
         assert_eq!(*way.borrow(), Conditions::default());
-        assert_eq!(*conditions.way(1, 0).borrow(), Conditions::default());
+        assert_eq!(*conditions.subscribe(1, 0).borrow(), Conditions::default());
     }
 }

@@ -1,8 +1,8 @@
-//! Copies of data directories, which are started alongside their originals or restored once they are outdated; and
-//! damaged snapshots.
+//! Copies data directories, either to start them alongside their originals or to restore them once they are stale. Also
+//! corrupts snapshots.
 //!
-//! A clone made below the file system has the same inodes as its original, so its server cannot detect it. Here, a
-//! clone is simulated by a copy whose file `origin` contains no inodes.
+//! A block-level clone has the same inodes as its original, so its server cannot detect it. Here, a clone is simulated
+//! by a copy whose `origin` file contains no inodes.
 
 use std::fs;
 use std::io;
@@ -19,7 +19,7 @@ pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Makes a copy look like a clone of the disk.
-pub(crate) fn as_clone(folder: &Path) -> io::Result<()> {
+pub(crate) fn disguise_as_clone(folder: &Path) -> io::Result<()> {
     let origin = folder.join("origin");
     let text = match fs::read_to_string(&origin) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -1,13 +1,13 @@
-//! After a majority has lost its disks: no server may answer until an operator recovers the cluster from the data of
-//! another server.
+//! Disaster recovery: after a majority has lost its disks, no server is allowed to answer until an operator recovers
+//! the cluster from a surviving server's data.
 
-use crate::finding::{Finding, order, read_last};
+use crate::finding::{Finding, append_final_reads, check_linearizable};
 use crate::missed_writes::missed_writes;
-use crate::recording::Recorded;
+use crate::recording::ClientLog;
 use crate::servers::Clock;
-use crate::settle::{Held, read};
-use crate::stage::Stage;
-use crate::ticks::{RECOVERY_TIMEOUT, Stopped, Ticks};
+use crate::settle::{AppliedState, read};
+use crate::stage::Testbed;
+use crate::ticks::{RECOVERY_TIMEOUT, RunError, Ticker};
 use kv_cluster::protocol::NodeStatus;
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
@@ -24,21 +24,21 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Disaster {
     /// When the last of these disks was lost, in nanoseconds since the clients started.
     since: u64,
-    recovered: Option<Recovered>,
-    /// What other clients observed in the recovered cluster.
-    pub(crate) after: Option<Recorded>,
+    recovered: Option<Recovery>,
+    /// What new clients observed in the recovered cluster.
+    pub(crate) after: Option<ClientLog>,
 }
 
 /// What was observed during the recovery.
-struct Recovered {
+struct Recovery {
     /// The server whose disk was used.
     from: Id,
-    /// What this server had applied before, and the number of further entries in its log.
-    had: (Held, u64),
-    /// The output of the command.
-    said: String,
+    /// The state that this server had applied, and the number of unapplied entries in its log.
+    survivor_state: (AppliedState, u64),
+    /// The output of `kvserver recover`.
+    output: String,
     /// A server that returned with its old data, and what it did if it was admitted.
-    old: (Id, Option<String>),
+    old_member: (Id, Option<String>),
 }
 
 impl Disaster {
@@ -46,16 +46,16 @@ impl Disaster {
         Disaster { since, recovered: None, after: None }
     }
 
-    /// Recovers the cluster as described in the operators' manual: from the server with the most data, after which
-    /// others join. Returns the new cluster's name; the inner error explains why the recovery failed.
+    /// Recovers the cluster as described in the operators' manual: starts from the server with the most data, and then
+    /// lets the others join. Returns the new cluster's name; the inner error explains why the recovery failed.
     pub(crate) fn recover(
         &mut self,
-        stage: &mut Stage,
-        ticks: &mut Ticks<'_>,
-    ) -> Result<Result<String, String>, Stopped> {
-        let mut best: Option<(usize, NodeStatus, Held)> = None;
-        for place in (0..stage.servers.len()).filter(|place| !stage.servers[*place].forgot) {
-            let asked = ask(stage, place, async |node| {
+        stage: &mut Testbed,
+        ticks: &mut Ticker<'_>,
+    ) -> Result<Result<String, String>, RunError> {
+        let mut best: Option<(usize, NodeStatus, AppliedState)> = None;
+        for place in (0..stage.servers.len()).filter(|place| !stage.servers[*place].lost_data) {
+            let asked = query_server(stage, place, async |node| {
                 let status = node.status(context()).await.map_err(|why| why.to_string())?;
                 read(node).await.map(|held| (status, held))
             });
@@ -75,10 +75,10 @@ impl Disaster {
             }
         }
         let Some((survivor, status, held)) = best else {
-            return Ok(Err("no server has its disk".to_owned()));
+            return Ok(Err("no server has an intact disk".to_owned()));
         };
         let more = status.last_index.saturating_sub(held.0);
-        let slow = stage.end_all()?;
+        let slow = stage.shut_down_all()?;
         if !slow.is_empty() {
             return Ok(Err(slow.join("; ")));
         }
@@ -89,7 +89,7 @@ impl Disaster {
             Err(why) => return Ok(Err(why)),
         };
         stage.servers[survivor].start(&stage.common, Clock::Usual)?;
-        let Some(name) = leads(stage, survivor, ticks)? else {
+        let Some(name) = wait_for_leader(stage, survivor, ticks)? else {
             return Ok(Err(format!(
                 "{} did not become leader within {} s",
                 stage.servers[survivor].name(),
@@ -97,40 +97,51 @@ impl Disaster {
             )));
         };
         let others: Vec<usize> = (0..stage.servers.len()).filter(|place| *place != survivor).collect();
-        let old = comes_back(stage, others[0], ticks)?;
+        let old = try_rejoin(stage, others[0], ticks)?;
         stage.replace(&others, false)?;
-        self.recovered = Some(Recovered { from: stage.servers[survivor].id, had: (held, more), said, old });
+        self.recovered = Some(Recovery {
+            from: stage.servers[survivor].id,
+            survivor_state: (held, more),
+            output: said,
+            old_member: old,
+        });
         Ok(Ok(name))
     }
 
-    /// Checks the loss and the recovery. `left` is the content of the recovered cluster.
-    pub(crate) fn judge(&self, before: &Recorded, left: Option<&BTreeMap<String, String>>) -> Vec<Finding> {
-        let mut findings = order(&before.history, None, "");
-        findings.push(self.unscheduled(before));
+    /// Checks the loss and the recovery. `left` is the data in the recovered cluster.
+    pub(crate) fn judge(&self, before: &ClientLog, left: Option<&BTreeMap<String, String>>) -> Vec<Finding> {
+        let mut findings = check_linearizable(&before.history, None, "");
+        findings.push(self.check_unavailable(before));
         if let (Some(recovered), Some(left)) = (&self.recovered, left) {
-            findings.extend([recovered.keeps(left), recovered.announced(before, left), recovered.refused()]);
+            findings.extend([
+                recovered.check_data_kept(left),
+                recovered.check_loss_warning(before, left),
+                recovered.check_old_member_rejected(),
+            ]);
         }
         findings.extend(
-            self.after.iter().flat_map(|after| order(&after.history, left, " of the recovered cluster")),
+            self.after
+                .iter()
+                .flat_map(|after| check_linearizable(&after.history, left, " of the recovered cluster")),
         );
         findings
     }
 
     /// Checks that no operation succeeded without a majority.
-    fn unscheduled(&self, before: &Recorded) -> Finding {
+    fn check_unavailable(&self, before: &ClientLog) -> Finding {
         let asked: Vec<_> = before.took.iter().filter(|took| took.from > self.since).collect();
         match asked.iter().filter(|took| took.done).count() {
             0 if asked.is_empty() => {
-                Finding::open("no operation was attempted after a majority lost its disks")
+                Finding::inconclusive("no operation was attempted after a majority lost its disks")
             }
-            0 => Finding::right(format!(
-                "the cluster stopped without the disks of a majority: none of {} operations succeeded",
+            0 => Finding::passed(format!(
+                "the cluster stopped serving after a majority lost its disks: none of {} operations succeeded",
                 asked.len()
             )),
-            done => Finding::wrong(
+            done => Finding::failed(
                 format!(
-                    "the cluster continued without the disks of a majority: {done} operations succeeded as \
-                     if nothing had been lost"
+                    "the cluster kept serving after a majority lost its disks: {done} operations succeeded as if \
+                     nothing had been lost"
                 ),
                 "",
             ),
@@ -138,66 +149,64 @@ impl Disaster {
     }
 }
 
-impl Recovered {
-    /// Checks that everything that the server had applied still exists. Further entries in its log may have changed a
-    /// limited number of keys.
-    fn keeps(&self, left: &BTreeMap<String, String>) -> Finding {
-        let Recovered { from, had: ((index, had), more), .. } = self;
+impl Recovery {
+    /// Checks that everything the server had applied still exists. Each unapplied entry in its log may have changed one
+    /// key.
+    fn check_data_kept(&self, left: &BTreeMap<String, String>) -> Finding {
+        let Recovery { from, survivor_state: ((index, had), more), .. } = self;
         let changed: Vec<&String> = had.keys().filter(|key| left.get(*key) != had.get(*key)).collect();
         if changed.len() as u64 <= *more {
-            Finding::right(format!(
-                "all data of {from} was recovered: {} keys after entry {index}",
+            Finding::passed(format!(
+                "all of {from}'s data was recovered: {} keys as of entry {index}",
                 had.len()
             ))
         } else {
             let changed: Vec<&str> = changed.into_iter().map(String::as_str).collect();
-            Finding::wrong(
-                format!("{from} had other values for {} than the recovered cluster", changed.join(", ")),
+            Finding::failed(
+                format!("{from} and the recovered cluster have different values for {}", changed.join(", ")),
                 "",
             )
         }
     }
 
     /// Checks that the operator was warned about possible data loss, if there was any.
-    fn announced(&self, before: &Recorded, left: &BTreeMap<String, String>) -> Finding {
+    fn check_loss_warning(&self, before: &ClientLog, left: &BTreeMap<String, String>) -> Finding {
         let mut history = before.history.clone();
-        read_last(&mut history, left);
+        append_final_reads(&mut history, left);
         let why = match check(&history, Budget::default()) {
             Verdict::Linearizable { .. } => {
-                return Finding::right("no confirmed write is missing in the recovered cluster");
+                return Finding::passed("no acknowledged write is missing from the recovered cluster");
             }
             Verdict::Unknown(why) => {
-                return Finding::open(format!(
-                    "cannot determine whether data is missing in the recovered \
-                    cluster: {why}"
+                return Finding::inconclusive(format!(
+                    "cannot determine whether data is missing from the recovered cluster: {why}"
                 ));
             }
             Verdict::Violation(why) => missed_writes(&history).map_or(why.sentence, |(_, first)| first),
         };
-        if self.said.contains("missing") {
-            Finding::right(format!(
-                "writes are missing in the recovered cluster, as `kvserver recover` had warned: {why}"
+        if self.output.contains("missing") {
+            Finding::passed(format!(
+                "writes are missing from the recovered cluster, as `kvserver recover` had warned: {why}"
             ))
         } else {
             let sentence = format!(
-                "writes are missing in the recovered cluster, but `kvserver recover` did not warn about it: \
-                 {why}"
+                "writes are missing from the recovered cluster, but `kvserver recover` did not warn about it: {why}"
             );
-            Finding::wrong(sentence, &*self.said)
+            Finding::failed(sentence, &*self.output)
         }
     }
 
-    fn refused(&self) -> Finding {
-        match &self.old {
-            (id, None) => Finding::right(format!("{id} returned with its old disk and was not admitted")),
-            (id, Some(what)) => Finding::wrong(format!("{id} returned with its old disk, and {what}"), ""),
+    fn check_old_member_rejected(&self) -> Finding {
+        match &self.old_member {
+            (id, None) => Finding::passed(format!("{id} returned with its old disk and was not admitted")),
+            (id, Some(what)) => Finding::failed(format!("{id} returned with its old disk, and {what}"), ""),
         }
     }
 }
 
 /// Sends a request to the server in a slot, from the clients' host.
-fn ask<T: Send>(
-    stage: &Stage,
+fn query_server<T: Send>(
+    stage: &Testbed,
     place: usize,
     question: impl AsyncFnOnce(&NodeClient) -> T + Send,
 ) -> io::Result<T> {
@@ -214,12 +223,16 @@ fn ask<T: Send>(
     }
 }
 
-/// Waits until a server leads, and returns the name of its cluster.
-fn leads(stage: &Stage, place: usize, ticks: &mut Ticks<'_>) -> Result<Option<String>, Stopped> {
+/// Waits until the server in this slot is the leader, and returns the name of its cluster.
+fn wait_for_leader(
+    stage: &Testbed,
+    place: usize,
+    ticks: &mut Ticker<'_>,
+) -> Result<Option<String>, RunError> {
     let since = Instant::now();
     while since.elapsed() < RECOVERY_TIMEOUT {
         ticks.next()?;
-        match ask(stage, place, async |node| node.status(context()).await.ok())? {
+        match query_server(stage, place, async |node| node.status(context()).await.ok())? {
             Some(status) if status.role == Role::Leader && status.ready => return Ok(Some(status.cluster)),
             _ => {}
         }
@@ -228,21 +241,21 @@ fn leads(stage: &Stage, place: usize, ticks: &mut Ticks<'_>) -> Result<Option<St
 }
 
 /// Starts a server with the data that it had before its disk was lost. Returns what it did if it was admitted.
-fn comes_back(
-    stage: &mut Stage,
+fn try_rejoin(
+    stage: &mut Testbed,
     place: usize,
-    ticks: &mut Ticks<'_>,
-) -> Result<(Id, Option<String>), Stopped> {
+    ticks: &mut Ticker<'_>,
+) -> Result<(Id, Option<String>), RunError> {
     let server = &mut stage.servers[place];
     let id = server.id;
-    if server.forgot {
+    if server.lost_data {
         server.restore_disk(&stage.common)?;
     }
     server.start(&stage.common, Clock::Usual)?;
     let since = Instant::now();
     while since.elapsed() < REJOIN_TIMEOUT {
         ticks.next()?;
-        let status = ask(stage, place, async |node| node.status(context()).await.ok())?;
+        let status = query_server(stage, place, async |node| node.status(context()).await.ok())?;
         if let Some(leader) = status.and_then(|status| status.leader) {
             return Ok((id, Some(format!("it follows {leader}"))));
         }

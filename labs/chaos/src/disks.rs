@@ -1,10 +1,9 @@
-//! Slow and full disks for the servers, with real mechanisms: the kernel's I/O limit for a process group, and a file
-//! system with little space.
+//! Makes the servers' disks slow or full, using real mechanisms: cgroup I/O throttling, and a small file system.
 //!
 //! Invariants
-//! - Only the servers of this run are slow: the group contains no other process.
-//! - A small file system is mounted in a mount namespace of this process and its children, so it disappears with them,
-//!   even if this process is killed.
+//! - Only this run's servers are throttled: the cgroup contains no other process.
+//! - A small file system is mounted in a mount namespace that is private to this process and its children, so it
+//!   disappears with them, even if this process is killed.
 //! - Disks and mounts that other processes see are never changed.
 
 use nix::sched::{CloneFlags, unshare};
@@ -14,73 +13,73 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Where the kernel limits the I/O of process groups.
-const GROUPS: &str = "/sys/fs/cgroup/blkio";
-/// Prefix of a group's name, followed by the id of the process that created it.
-const GROUP: &str = "raftlab-chaos-";
-const LIMIT: &str = "blkio.throttle.write_iops_device";
+/// The root of the cgroup hierarchy that throttles block I/O.
+const CGROUP_ROOT: &str = "/sys/fs/cgroup/blkio";
+/// Prefix of a cgroup's name. The ID of the process that created the cgroup follows it.
+const CGROUP_PREFIX: &str = "raftlab-chaos-";
+const WRITE_IOPS_FILE: &str = "blkio.throttle.write_iops_device";
 /// A server needs about 200 MiB: three segments of its log, and snapshots.
 const SMALL_DISK_SIZE: &str = "320m";
 
-/// A process group with limited writes.
-pub(crate) struct Brake {
+/// A cgroup that throttles disk writes.
+pub(crate) struct DiskThrottle {
     group: PathBuf,
     /// The disk's device numbers, as the kernel expects them.
     disk: String,
 }
 
-impl Brake {
-    /// Creates a group for the disk that contains this folder.
-    pub(crate) fn new(folder: &Path) -> io::Result<Brake> {
+impl DiskThrottle {
+    /// Creates a cgroup for the disk that contains this folder.
+    pub(crate) fn new(folder: &Path) -> io::Result<DiskThrottle> {
         let number = folder.metadata()?.dev();
-        // Extracted like the C library does.
+        // Extract the numbers in the same way as the C library.
         let (major, minor) =
             (number >> 8 & 0xfff | number >> 32 & !0xfff, number & 0xff | number >> 12 & !0xff);
         let device = Path::new("/sys/dev/block").join(format!("{major}:{minor}")).canonicalize()?;
-        // Only whole disks can be limited.
+        // Only whole disks can be throttled, not partitions.
         let whole =
             if device.join("partition").exists() { device.parent().unwrap_or(&device) } else { &device };
         let disk = fs::read_to_string(whole.join("dev"))?.trim().to_owned();
         remove_old_groups();
-        let group = Path::new(GROUPS).join(format!("{GROUP}{}", std::process::id()));
+        let group = Path::new(CGROUP_ROOT).join(format!("{CGROUP_PREFIX}{}", std::process::id()));
         match fs::create_dir(&group) {
             Err(why) if why.kind() != ErrorKind::AlreadyExists => return Err(why),
             _ => {}
         }
-        let brake = Brake { group, disk };
+        let brake = DiskThrottle { group, disk };
         brake.limit(0).map(|()| brake)
     }
 
     fn limit(&self, writes_a_second: u64) -> io::Result<()> {
-        fs::write(self.group.join(LIMIT), format!("{} {writes_a_second}", self.disk))
+        fs::write(self.group.join(WRITE_IOPS_FILE), format!("{} {writes_a_second}", self.disk))
     }
 
-    /// Limits the number of writes per second of this process.
-    pub(crate) fn hold(&self, process: u32, writes_a_second: u64) -> io::Result<()> {
+    /// Limits `process` to the given number of writes per second.
+    pub(crate) fn throttle(&self, process: u32, writes_a_second: u64) -> io::Result<()> {
         self.limit(writes_a_second)?;
         fs::write(self.group.join("cgroup.procs"), process.to_string())
     }
 
-    /// Removes the limits of all processes.
+    /// Lifts the limit for all processes in the cgroup.
     pub(crate) fn release(&self) -> io::Result<()> {
         self.limit(0)
     }
 }
 
-impl Drop for Brake {
+impl Drop for DiskThrottle {
     fn drop(&mut self) {
-        // If a server cannot be killed, it may still be in the group, which then remains without a limit.
+        // A server that could not be killed may still be in the cgroup, which is then left behind without a limit.
         let _ = (self.release(), fs::remove_dir(&self.group));
     }
 }
 
-/// Removes the groups of runs that were killed before they could do so themselves.
+/// Removes cgroups left behind by runs that were killed before they could clean up.
 fn remove_old_groups() {
-    for entry in fs::read_dir(GROUPS).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(CGROUP_ROOT).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let made_by = name.to_str().and_then(|name| name.strip_prefix(GROUP));
+        let made_by = name.to_str().and_then(|name| name.strip_prefix(CGROUP_PREFIX));
         if made_by.is_some_and(|process| !Path::new("/proc").join(process).exists()) {
-            // An empty group does no harm.
+            // An empty cgroup is harmless.
             let _ = fs::remove_dir(entry.path());
         }
     }
@@ -89,9 +88,9 @@ fn remove_old_groups() {
 /// Creates a private mount namespace for this thread and everything it starts.
 ///
 /// # Errors
-/// Returns an error if the user is not root, or if mounts would be visible to other processes; then nothing may be
-/// mounted.
-pub(crate) fn own_mounts() -> io::Result<()> {
+/// Returns an error if the user is not root, or if mounts would be visible to other processes. In that case, the caller
+/// must not mount anything.
+pub(crate) fn unshare_mounts() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(&["--make-rprivate", "/"])
 }
@@ -106,15 +105,15 @@ fn mount(arguments: &[&str]) -> io::Result<()> {
 }
 
 /// A small file system.
-pub(crate) struct Small(PathBuf);
+pub(crate) struct SmallDisk(PathBuf);
 
-impl Small {
-    /// Creates one in this folder. [`own_mounts`] must have been called.
-    pub(crate) fn new(folder: &Path) -> io::Result<Small> {
+impl SmallDisk {
+    /// Mounts a small file system on this folder. [`unshare_mounts`] must have been called first.
+    pub(crate) fn new(folder: &Path) -> io::Result<SmallDisk> {
         fs::create_dir_all(folder)?;
         let path = folder.to_str().ok_or_else(|| io::Error::other("the folder's name is not valid UTF-8"))?;
         mount(&["-t", "tmpfs", "-o", &format!("size={SMALL_DISK_SIZE}"), "raftlab-chaos", path])?;
-        Ok(Small(folder.to_owned()))
+        Ok(SmallDisk(folder.to_owned()))
     }
 
     fn ballast(&self) -> PathBuf {
@@ -143,9 +142,9 @@ impl Small {
     }
 }
 
-impl Drop for Small {
+impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Its content may still be needed. Zeros take no space there.
+        // Keep a copy, because the contents may still be needed. The copy is sparse, so zeros take no space.
         let kept = self.0.with_extension("kept");
         let _ = self.clear();
         let _ = Command::new("cp").args(["-r", "--sparse=always"]).arg(&self.0).arg(&kept).status();
@@ -159,17 +158,17 @@ impl Drop for Small {
 mod tests {
     use super::*;
 
-    /// Runs in a separate thread, because the test program's other threads keep the usual mounts.
+    /// Runs on a separate thread, so that the test binary's other threads keep their usual mounts.
     #[test]
     fn a_full_disk_has_space_again_after_it_is_cleared() {
         let done = std::thread::spawn(|| {
-            if own_mounts().is_err() {
+            if unshare_mounts().is_err() {
                 eprintln!("skipped: only root can mount file systems");
                 return;
             }
             let folder = tempfile::tempdir().expect("a folder");
             let disk = folder.path().join("s1");
-            let small = Small::new(&disk).expect("it is mounted");
+            let small = SmallDisk::new(&disk).expect("it is mounted");
             small.fill().expect("it can be filled");
             let full = fs::write(disk.join("more"), vec![1; 1 << 20]).expect_err("the disk is full");
             assert_eq!(full.kind(), ErrorKind::StorageFull);

@@ -1,7 +1,7 @@
 //! Faults and when they happen: a schedule that is determined by the seed.
 //!
-//! Invariant: the same seed, duration, number of servers and kinds of faults give the same schedule. Only the identity
-//! of the leader at a given moment depends on the run.
+//! Invariant: the same seed, duration, number of servers and fault kinds give the same schedule. Only the identity of
+//! the leader at a given moment depends on the run.
 
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng};
@@ -10,7 +10,7 @@ use serde::Serialize;
 use std::fmt;
 use std::time::Duration;
 
-/// A kind of fault. The program's help shows these descriptions.
+/// A kind of fault. These descriptions appear in `--help`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -18,15 +18,15 @@ pub enum Kind {
     Kill,
     /// Remove a server's host from the network without closing its connections, and bring it back later.
     Vanish,
-    /// Pause a server's process, and let it continue as if nothing had happened.
+    /// Pause a server's process, and resume it later.
     Pause,
-    /// Cut servers off from the others, or two from each other.
+    /// Partition servers from the rest of the cluster, or two servers from each other.
     Cut,
-    /// Lose all messages from one server, which still receives those of the others, or the reverse.
+    /// Drop all messages from one server while it can still receive, or the reverse.
     OneWay,
-    /// Delay messages, each by a slightly different time.
+    /// Delay messages, with some jitter.
     Delay,
-    /// Lose packets, which TCP sends again after growing delays.
+    /// Drop packets, which TCP retransmits with backoff.
     Loss,
     /// Limit a server's network bandwidth.
     SlowLine,
@@ -34,23 +34,23 @@ pub enum Kind {
     SlowDisk,
     /// Fill a server's disk.
     FullDisk,
-    /// Restart a server with a wrong clock.
+    /// Restart a server with a skewed clock.
     Clock,
-    /// Stop and restart one server after the other, as for an upgrade.
+    /// Restart the servers one at a time, as in a rolling upgrade.
     Rolling,
     /// Remove a server from the cluster, and add it again.
     Members,
-    /// Erase the disks of a minority. The servers return empty, and are then replaced by new ones.
+    /// Erase the disks of a minority. The servers restart with empty disks, and are then replaced by new ones.
     LostDisk,
-    /// Start a copy of a server's data directory while the original runs; every other time a clone of the disk, which
-    /// cannot detect that it is a copy.
+    /// Start a copy of a server's data directory while the original is running. Half of the time, use a disk clone,
+    /// which cannot detect that it is a copy.
     CopiedFolder,
-    /// Restore an older state of a server's disk, and then replace the server.
+    /// Roll a server's disk back to an older state, and then replace the server.
     OutdatedCopy,
     /// Damage a server's newest snapshot, and replace the server if it cannot start without it.
     DamagedSnapshot,
     /// Erase the disks of a majority, as the last fault. The cluster stops until it is recovered from another server's
-    /// data. Only if requested.
+    /// data. Not enabled by default.
     LostMajority,
 }
 
@@ -77,7 +77,7 @@ impl Kind {
         Kind::LostMajority,
     ];
 
-    /// Returns the name of the option.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Kill => "kill",
@@ -101,12 +101,12 @@ impl Kind {
         }
     }
 
-    /// Returns its duration in milliseconds for this number of servers.
-    fn lasts(self, servers: u8, random: &mut Pcg64Mcg) -> u64 {
+    /// Picks a duration in milliseconds for this kind of fault, given the number of servers.
+    fn random_duration_ms(self, servers: u8, random: &mut Pcg64Mcg) -> u64 {
         match self {
             Kind::Kill | Kind::Clock => random.random_range(100..2_500),
             Kind::Pause => random.random_range(200..3_000),
-            Kind::Rolling => u64::from(servers) * ROLLING_MS,
+            Kind::Rolling => u64::from(servers) * ROLLING_STEP_MS,
             Kind::LostDisk | Kind::CopiedFolder | Kind::DamagedSnapshot => random.random_range(2_000..4_000),
             Kind::OutdatedCopy => random.random_range(3_000..6_000),
             Kind::LostMajority => random.random_range(4_000..7_000),
@@ -116,11 +116,11 @@ impl Kind {
 }
 
 /// Time for each server in a rolling restart.
-pub(crate) const ROLLING_MS: u64 = 1_500;
-/// Time before the first fault, in which the servers elect their first leader.
-const QUIET_MS: u64 = 1_000;
-/// Time before the last fault, in which every server can recover.
-const WHOLE_MS: u64 = 3_000;
+pub(crate) const ROLLING_STEP_MS: u64 = 1_500;
+/// Quiet period before the first fault, during which the servers elect their first leader.
+const WARM_UP_MS: u64 = 1_000;
+/// Quiet period before the majority loses its disks, during which every server can recover.
+const RECOVERY_MS: u64 = 3_000;
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,7 +131,7 @@ impl fmt::Display for Kind {
 /// The target of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Whom {
+pub enum Target {
     /// The leader at the start of the fault.
     Leader,
     /// The server with this index.
@@ -140,11 +140,11 @@ pub enum Whom {
 
 /// A fault in the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Planned {
-    /// Its kind.
+pub struct PlannedFault {
+    /// The kind of fault.
     pub kind: Kind,
-    /// Its target.
-    pub whom: Whom,
+    /// The server that the fault targets.
+    pub whom: Target,
     /// When it starts, in milliseconds since the clients started.
     pub at_ms: u64,
     /// Its duration in milliseconds.
@@ -153,32 +153,32 @@ pub struct Planned {
     pub draw: u64,
 }
 
-impl Planned {
+impl PlannedFault {
     /// Returns when it ends, in milliseconds since the clients started.
     pub fn ends_ms(&self) -> u64 {
         self.at_ms + self.lasts_ms
     }
 }
 
-/// Returns how long no faults happen at the end of a run of this duration.
-pub(crate) fn calm(time: Duration) -> Duration {
+/// Returns the length of the fault-free period at the end of a run of this duration.
+pub(crate) fn cool_down(time: Duration) -> Duration {
     (time / 6).clamp(Duration::from_secs(1), Duration::from_secs(10))
 }
 
 /// Returns the faults of a run. All kinds are equally frequent, and half of the faults affect the leader.
 /// [`Kind::LostMajority`] happens once, at the end.
-pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<Planned> {
+pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<PlannedFault> {
     let mut random = Pcg64Mcg::seed_from_u64(seed);
-    let mut end = time.saturating_sub(calm(time)).as_millis() as u64;
+    let mut end = time.saturating_sub(cool_down(time)).as_millis() as u64;
     let last = kinds.contains(&Kind::LostMajority).then(|| {
-        let lasts_ms = Kind::LostMajority.lasts(servers, &mut random);
-        let at_ms = end.saturating_sub(lasts_ms).max(QUIET_MS);
-        end = at_ms.saturating_sub(WHOLE_MS);
-        let whom = Whom::Server(random.random_range(0..servers));
-        Planned { kind: Kind::LostMajority, whom, at_ms, lasts_ms, draw: random.random() }
+        let lasts_ms = Kind::LostMajority.random_duration_ms(servers, &mut random);
+        let at_ms = end.saturating_sub(lasts_ms).max(WARM_UP_MS);
+        end = at_ms.saturating_sub(RECOVERY_MS);
+        let whom = Target::Server(random.random_range(0..servers));
+        PlannedFault { kind: Kind::LostMajority, whom, at_ms, lasts_ms, draw: random.random() }
     });
     let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
-    let (mut planned, mut bag, mut at_ms) = (Vec::new(), Vec::new(), QUIET_MS);
+    let (mut planned, mut bag, mut at_ms) = (Vec::new(), Vec::new(), WARM_UP_MS);
     // Towards the end, kinds that would take too long are skipped, because a shorter one may fit.
     let mut misses = 0;
     while !kinds.is_empty() && at_ms < end && misses < kinds.len() {
@@ -186,17 +186,17 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
             bag.clone_from(&kinds);
         }
         let kind = bag.swap_remove(random.random_range(0..bag.len()));
-        let lasts_ms = kind.lasts(servers, &mut random);
+        let lasts_ms = kind.random_duration_ms(servers, &mut random);
         let leader = random.random_range(0..2) == 0;
-        let whom = if leader { Whom::Leader } else { Whom::Server(random.random_range(0..servers)) };
+        let whom = if leader { Target::Leader } else { Target::Server(random.random_range(0..servers)) };
         let draw = random.random();
         if at_ms + lasts_ms > end {
             misses += 1;
             continue;
         }
         misses = 0;
-        planned.push(Planned { kind, whom, at_ms, lasts_ms, draw });
-        // Every fourth fault overlaps the next one.
+        planned.push(PlannedFault { kind, whom, at_ms, lasts_ms, draw });
+        // One fault in four overlaps the next.
         let overlaps = random.random_range(0..4) == 0;
         at_ms += if overlaps { lasts_ms / 2 } else { lasts_ms + random.random_range(300..2_000) };
     }
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_is_chosen_by_the_name_that_runs_print() {
+    fn each_kind_parses_from_its_printed_name() {
         assert_eq!(Kind::ALL, Kind::value_variants());
         for kind in Kind::ALL {
             assert_eq!(Kind::from_str(kind.name(), false), Ok(kind));

@@ -1,13 +1,13 @@
 //! Servers on separate hosts: each has a network namespace with one device, and a switch connects them. The switch's
 //! rules simulate the network conditions.
 //!
-//! The servers use real TCP connections: the kernel sends lost packets again, and a host that disappears does not close
+//! The servers use real TCP connections: the kernel retransmits lost packets, and a host that disappears does not close
 //! its connections.
 //!
 //! Invariants
 //! - The machine's own network is unchanged: no device, address or rule is added to it.
-//! - Nothing remains, even if this process is killed: the namespaces have no names, so each disappears with its last
-//!   process, together with its devices and rules.
+//! - Nothing is left behind, even if this process is killed: the namespaces are anonymous, so each disappears with its
+//!   last process, together with its devices and rules.
 
 use crate::conditions::{Conditions, NetworkConditions};
 use nix::sched::{CloneFlags, setns, unshare};
@@ -25,14 +25,14 @@ const PORT: u16 = 7000;
 /// Burst size of a slow connection: a few packets.
 const BURST_BYTES: u32 = 6000;
 
-/// The network of one host.
+/// The network namespace of one host.
 #[derive(Clone)]
 pub(crate) struct Host(Arc<File>);
 
 impl Host {
     fn new() -> io::Result<Host> {
-        // Entering a namespace affects the whole thread, and this one must keep its own.
-        apart(|| {
+        // Entering a namespace affects the whole thread, and the calling thread must stay in its own.
+        run_on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             Ok(Host(Arc::new(File::open("/proc/thread-self/ns/net")?)))
         })
@@ -45,16 +45,16 @@ impl Host {
 
     /// Runs `what` on this host.
     pub(crate) fn run<T: Send>(&self, what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-        apart(|| self.enter().and_then(|()| what()))
+        run_on_new_thread(|| self.enter().and_then(|()| what()))
     }
 
     /// Runs a program on this host with these commands as input.
-    fn tell(&self, program: &str, option: &str, commands: &str) -> io::Result<()> {
+    fn run_with_input(&self, program: &str, option: &str, commands: &str) -> io::Result<()> {
         let failed = |why: &str| io::Error::other(format!("{program}: {why}"));
         let mut command = Command::new(program);
         command.args([option, "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut running = self.run(|| command.spawn()).map_err(|why| failed(&why.to_string()))?;
-        // A program that does not read its input reports the reason.
+        // If the program exits without reading its input, its error output explains why.
         let read = running.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(commands.as_bytes()));
         let output = running.wait_with_output()?;
         if output.status.success() {
@@ -65,7 +65,7 @@ impl Host {
 }
 
 /// Runs `what` in a separate thread.
-fn apart<T: Send>(what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+fn run_on_new_thread<T: Send>(what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| scope.spawn(what).join()).unwrap_or_else(|_| Err(io::Error::other("it panicked")))
 }
 
@@ -79,7 +79,7 @@ impl Hosts {
     /// Creates `count` hosts.
     pub(crate) fn open(count: usize) -> io::Result<Hosts> {
         let switch = Host::new()?;
-        switch.tell("ip", "-batch", "link add switch type bridge\nlink set switch up\n")?;
+        switch.run_with_input("ip", "-batch", "link add switch type bridge\nlink set switch up\n")?;
         let host = |number: usize| {
             let (host, address) = (Host::new()?, ip(number));
             let network = format!("/proc/{}/fd/{}", process::id(), host.0.as_raw_fd());
@@ -87,14 +87,14 @@ impl Hosts {
                 "link add h{number} type veth peer name wire netns {network}\n\
                  link set h{number} master switch up\n"
             );
-            switch.tell("ip", "-batch", &joined)?;
-            // Without the last line, the kernel would combine several packets, which would then be lost together.
+            switch.run_with_input("ip", "-batch", &joined)?;
+            // Without the last line, the kernel would coalesce several packets, which would then be lost together.
             let up = format!(
                 "address add {address}/24 dev wire\n\
                  link set lo up\n\
                  link set wire up gso_max_segs 1\n"
             );
-            host.tell("ip", "-batch", &up).map(|()| host)
+            host.run_with_input("ip", "-batch", &up).map(|()| host)
         };
         Ok(Hosts { hosts: (0..count).map(host).collect::<io::Result<_>>()?, switch })
     }
@@ -109,8 +109,8 @@ impl Hosts {
     }
 
     /// Applies the current network conditions to all packets.
-    pub(crate) fn follow(&self, conditions: &NetworkConditions) -> io::Result<()> {
-        self.switch.tell("nft", "--file", &rules(conditions, self.hosts.len()))
+    pub(crate) fn apply_conditions(&self, conditions: &NetworkConditions) -> io::Result<()> {
+        self.switch.run_with_input("nft", "--file", &rules(conditions, self.hosts.len()))
     }
 }
 
@@ -130,7 +130,7 @@ fn rules(conditions: &NetworkConditions, hosts: usize) -> String {
         let _ = writeln!(rules, "add rule bridge conditions ways {way} {lost} drop");
     };
     for (from, to) in (0..hosts).flat_map(|from| (0..hosts).map(move |to| (from, to))) {
-        let Conditions { cut, lost, bytes_per_second, .. } = conditions.now(from, to);
+        let Conditions { cut, lost, bytes_per_second, .. } = conditions.current(from, to);
         let way = format!("iifname h{from} oifname h{to}");
         if cut {
             add(&way, "");

@@ -1,15 +1,15 @@
-//! Two lessons on real servers: which data is lost when a membership change leaves out a step, and that nothing is lost
-//! with the complete procedure.
+//! Two lessons on real servers. They show which data is lost when a membership change skips a step, and that the
+//! complete procedure loses nothing.
 //!
-//! Nothing here depends on chance: a server that must miss something is stopped meanwhile, and each step waits until
-//! the previous one has taken effect.
+//! Nothing here depends on chance: a server that must miss an event is stopped while it happens, and each step waits
+//! until the previous one has taken effect.
 //!
 //! Rejected: paused servers, because messages to them would wait in their sockets.
 
 use crate::conditions::Conditions;
 use crate::network::Network;
-use crate::traces::{self, Judged};
-use kv_cluster::protocol::{Consistency, Refused};
+use crate::traces::{self, RuleResults};
+use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, NodeClient, Options};
 use kv_process::Process;
 use kv_words::KvCall;
@@ -24,13 +24,13 @@ use std::time::{Duration, Instant};
 use tarpc::client::RpcError;
 
 /// Timeout for a step. On an idle machine, a step takes a few seconds.
-const TIMEOUT: Duration = Duration::from_secs(60);
-/// More than an election takes if a server can win it.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+/// Long enough for an election to finish, if any server can win it.
 const ELECTION_TIME: Duration = Duration::from_secs(8);
 /// The initial data: enough to keep a new server with a slow connection busy for a minute.
 const PAGES: (usize, usize) = (16, 60_000);
 /// Bandwidth of a slow connection in bytes per second.
-const SLOW: u32 = 15_000;
+const SLOW_BYTES_PER_SECOND: u32 = 15_000;
 
 /// The step that is left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub enum Lesson {
 }
 
 impl Lesson {
-    /// Returns the mode of the servers that leave it out, which is also the name of their cluster.
+    /// Returns the name of the server mode that skips this step, which is also the cluster's name.
     pub fn mode(self) -> &'static str {
         match self {
             Lesson::NoJoint => "unsafe-no-joint",
@@ -62,11 +62,11 @@ pub struct Outcome {
     pub held: (usize, u64),
 }
 
-/// Runs a lesson in a new folder, with `program` as the servers. `tell` receives a description of each step.
+/// Runs a lesson in a new folder, with `program` as the server binary. `tell` receives a description of each step.
 ///
 /// # Errors
 /// Returns an error that names the step that failed.
-pub fn teach(
+pub fn run_lesson(
     lesson: Lesson,
     program: &Path,
     cluster: &str,
@@ -74,20 +74,19 @@ pub fn teach(
     tell: &mut dyn FnMut(&str),
 ) -> Result<Outcome, String> {
     fs::create_dir_all(folder).map_err(|why| format!("cannot create {}: {why}", folder.display()))?;
-    let network =
-        Network::open(5, false, 1).map_err(|why| format!("cannot create the connections: {why}"))?;
+    let network = Network::open(5, false, 1).map_err(|why| format!("cannot set up the network: {why}"))?;
     let (program, cluster, folder) = (program.to_owned(), cluster.to_owned(), folder.to_owned());
-    let mut room = Room { program, cluster, folder, network, running: BTreeMap::new(), tell };
+    let mut room = LessonCluster { program, cluster, folder, network, running: BTreeMap::new(), tell };
     let kept = match lesson {
         Lesson::NoJoint => room.no_joint(),
         Lesson::EarlyVote => room.early_vote(),
     }?;
-    let Judged { broken, held, .. } = room.judge()?;
+    let RuleResults { broken, held, .. } = room.judge()?;
     Ok(Outcome { kept, broken, held })
 }
 
 /// The servers of a lesson, by number.
-struct Room<'a> {
+struct LessonCluster<'a> {
     program: PathBuf,
     cluster: String,
     folder: PathBuf,
@@ -96,12 +95,12 @@ struct Room<'a> {
     tell: &'a mut dyn FnMut(&str),
 }
 
-impl Room<'_> {
+impl LessonCluster<'_> {
     /// s4 replaces s3. According to the old configuration, s2 and s3 are a majority; according to the new one, s1 and
     /// s4 are.
     fn no_joint(&mut self) -> Result<bool, String> {
-        self.found()?;
-        self.say("s2 stops. Meanwhile, s4 replaces s3");
+        self.bootstrap()?;
+        self.narrate("s2 stops. Meanwhile, s4 replaces s3");
         self.power_off(&[2]);
         self.start(4, &["--cluster-replace=s3"])?;
         self.wait("s4 to replace s3", |room| {
@@ -111,91 +110,93 @@ impl Room<'_> {
             is_done.then_some(())
         })?;
         self.write(1, "x")?;
-        self.say("s1 and s4 stop, and s2 starts again. It only knows of s1, s2 and s3");
+        self.narrate("s1 and s4 stop, and s2 restarts. It knows only about s1, s2 and s3");
         self.power_off(&[1, 4]);
         self.start(2, &[])?;
         match self.put(2, "y", "written", ELECTION_TIME) {
-            Ok(()) => self.say("s2 and s3 elect a leader, which confirms y=written"),
-            Err(why) => self.say(&format!("s2 and s3 elect no leader, and y is rejected: {why}")),
+            Ok(()) => self.narrate("s2 and s3 elect a leader, which acknowledges y=written"),
+            Err(why) => self
+                .narrate(&format!("s2 and s3 cannot elect a leader, and the write to y is rejected: {why}")),
         }
-        self.say("s1 and s4 start again");
+        self.narrate("s1 and s4 restart");
         self.start(1, &[])?;
         self.start(4, &[])?;
         self.read(2)
     }
 
-    /// s4 and s5 are being added, and have received nothing yet. Together with them, s3 finds a majority that lacks
-    /// what s1 and s2 confirmed.
+    /// s4 and s5 are being added, and have received nothing yet. Together with s3, they form a majority that lacks a
+    /// write acknowledged by s1 and s2.
     fn early_vote(&mut self) -> Result<bool, String> {
-        self.found()?;
-        self.say(
-            "The cluster receives some data. s4 and s5 are added one after the other, with slow connections",
+        self.bootstrap()?;
+        self.narrate(
+            "The cluster receives some data. s4 and s5 are added one at a time, over slow connections",
         );
         let page = "x".repeat(PAGES.1);
         for number in 0..PAGES.0 {
-            self.put(1, &format!("page{number}"), &page, TIMEOUT)?;
+            self.put(1, &format!("page{number}"), &page, STEP_TIMEOUT)?;
         }
-        let slow = Conditions { bytes_per_second: SLOW, ..Conditions::default() };
+        let slow = Conditions { bytes_per_second: SLOW_BYTES_PER_SECOND, ..Conditions::default() };
         self.network.begin(0, vec![(0, 3), (0, 4)], slow).map_err(|why| why.to_string())?;
-        self.newcomer(4, 1)?;
+        self.add_stopped_learner(4, 1)?;
         // A new leader does not continue the previous leader's change, so s4 remains a learner, and s5 becomes one as
         // well.
-        self.hand_over(2)?;
-        self.newcomer(5, 3)?;
-        self.say("s4 and s5 stop before they have received the data, and so does s3");
+        self.transfer_leadership(2)?;
+        self.add_stopped_learner(5, 3)?;
+        self.narrate("s4 and s5 stop before they have received the data, and so does s3");
         self.power_off(&[3]);
         self.write(2, "x")?;
-        self.say("s1 and s2 stop; s3, s4 and s5 start again, with fast connections");
+        self.narrate("s1 and s2 stop; s3, s4 and s5 restart with fast connections");
         self.power_off(&[1, 2]);
         self.network.end(0).map_err(|why| why.to_string())?;
         [3, 4, 5].into_iter().try_for_each(|server| self.start(server, &[]))?;
         let since = Instant::now();
-        let leads = |room: &Room<'_>| room.status(3).is_some_and(|status| status.role == Role::Leader);
+        let leads =
+            |room: &LessonCluster<'_>| room.status(3).is_some_and(|status| status.role == Role::Leader);
         while !leads(self) && since.elapsed() < ELECTION_TIME {
             thread::sleep(Duration::from_millis(20));
         }
         if since.elapsed() < ELECTION_TIME {
-            self.say("s4 and s5 elect s3, and receive its log");
-            // From then on, they elect no server that lacks what s3 wrote.
-            self.wait("s4 and s5 to receive the log of s3", |room| {
+            self.narrate("s4 and s5 elect s3, and receive its log");
+            // From then on, they will not vote for a server that lacks s3's entries.
+            self.wait("s4 and s5 to receive s3's log", |room| {
                 let last = |server| Some(room.status(server)?.last_index);
                 let all = last(3)?;
                 (last(4)? >= all && last(5)? >= all).then_some(())
             })?;
         } else {
-            self.say("No leader is elected, because s4 and s5 cannot vote yet");
+            self.narrate("No leader is elected, because s4 and s5 cannot vote yet");
         }
-        self.say("s1 and s2 start again");
+        self.narrate("s1 and s2 restart");
         self.start(1, &[])?;
         self.start(2, &[])?;
         self.read(1)
     }
 
     /// Creates a cluster of three servers, led by s1.
-    fn found(&mut self) -> Result<(), String> {
+    fn bootstrap(&mut self) -> Result<(), String> {
         [1, 2, 3].into_iter().try_for_each(|server| self.start(server, &[]))?;
         self.wait("three servers to be ready", |room| {
             [1, 2, 3].into_iter().all(|server| room.status(server).is_some_and(|it| it.ready)).then_some(())
         })?;
-        self.hand_over(1)?;
-        self.say("s1, s2 and s3 form a cluster, led by s1");
+        self.transfer_leadership(1)?;
+        self.narrate("s1, s2 and s3 form a cluster, led by s1");
         Ok(())
     }
 
-    fn hand_over(&mut self, to: u8) -> Result<(), String> {
+    fn transfer_leadership(&mut self, to: u8) -> Result<(), String> {
         self.wait(&format!("s{to} to become the leader"), |room| {
             if room.status(to)?.role == Role::Leader {
                 return Some(());
             }
             let leader = room.status(to)?.leader?.0;
-            // If this fails, it is tried again.
-            let _ = room.ask(leader, async |node| node.transfer(context(), Some(Server(to))).await);
+            // If the transfer fails, the loop retries it.
+            let _ = room.request(leader, async |node| node.transfer(context(), Some(Server(to))).await);
             None
         })
     }
 
     /// Starts a server, waits until `known_by` lists it as a learner, and stops it.
-    fn newcomer(&mut self, server: u8, known_by: u8) -> Result<(), String> {
+    fn add_stopped_learner(&mut self, server: u8, known_by: u8) -> Result<(), String> {
         self.start(server, &[])?;
         self.wait(&format!("s{server} to be added"), |room| {
             let members = room.status(known_by)?.members;
@@ -205,10 +206,11 @@ impl Room<'_> {
         Ok(())
     }
 
-    /// Writes a key through this server, which must confirm it.
+    /// Writes a key through this server, which must acknowledge the write.
     fn write(&mut self, server: u8, key: &str) -> Result<(), String> {
-        self.put(server, key, "written", TIMEOUT).map_err(|why| format!("s{server} rejects {key}: {why}"))?;
-        self.say(&format!("A client writes {key}=written, and s{server} confirms it"));
+        self.put(server, key, "written", STEP_TIMEOUT)
+            .map_err(|why| format!("s{server} rejects {key}: {why}"))?;
+        self.narrate(&format!("A client writes {key}=written, and s{server} acknowledges it"));
         Ok(())
     }
 
@@ -217,9 +219,9 @@ impl Room<'_> {
         let found = self.wait("a response about x", |room| {
             let read =
                 async |node: &NodeClient| node.read(context(), "x".to_owned(), Consistency::Strong).await;
-            Some(room.ask(server, read)?.ok()?.value)
+            Some(room.request(server, read)?.ok()?.value)
         })?;
-        self.say(if found.is_empty() {
+        self.narrate(if found.is_empty() {
             "A client reads x: the key does not exist"
         } else {
             "A client reads x=written"
@@ -231,10 +233,10 @@ impl Room<'_> {
         let since = Instant::now();
         loop {
             let call = KvCall::Put { key: key.to_owned(), value: value.to_owned() };
-            let why = match self.ask(server, async |node| node.operate(context(), call.clone()).await) {
+            let why = match self.request(server, async |node| node.operate(context(), call.clone()).await) {
                 Some(Ok(_)) => return Ok(()),
                 Some(Err(why)) => why,
-                None => Refused::NoLeader,
+                None => NodeError::NoLeader,
             };
             if since.elapsed() > timeout {
                 return Err(why.to_string());
@@ -258,7 +260,7 @@ impl Room<'_> {
         if server <= 3 {
             command.arg(format!("--cluster-nodes={}", list(&[1, 2, 3])));
         } else {
-            // All others reach it through one connection, which may be slow.
+            // All other servers reach this one through a single relay, which may be slow.
             command.arg(format!(
                 "--cluster-nodes=s{server}={}",
                 self.network.address(0, usize::from(server) - 1)
@@ -284,15 +286,15 @@ impl Room<'_> {
     }
 
     fn status(&self, server: u8) -> Option<kv_cluster::protocol::NodeStatus> {
-        self.ask(server, async |node| node.status(context()).await.map(Ok))?.ok()
+        self.request(server, async |node| node.status(context()).await.map(Ok))?.ok()
     }
 
     /// Sends a request to a server. Returns `None` if it does not respond.
-    fn ask<T: Send>(
+    fn request<T: Send>(
         &self,
         server: u8,
-        question: impl AsyncFnOnce(&NodeClient) -> Result<Result<T, Refused>, RpcError> + Send,
-    ) -> Option<Result<T, Refused>> {
+        question: impl AsyncFnOnce(&NodeClient) -> Result<Result<T, NodeError>, RpcError> + Send,
+    ) -> Option<Result<T, NodeError>> {
         let address = self.network.servers[usize::from(server) - 1].to_string();
         let asked = labrpc::real::run(async {
             let options = Options { timeout: Duration::from_secs(5), ..Options::default() };
@@ -304,7 +306,7 @@ impl Room<'_> {
 
     fn wait<T>(&mut self, what: &str, mut check: impl FnMut(&Self) -> Option<T>) -> Result<T, String> {
         let since = Instant::now();
-        while since.elapsed() < TIMEOUT {
+        while since.elapsed() < STEP_TIMEOUT {
             if let Some(found) = check(self) {
                 return Ok(found);
             }
@@ -313,12 +315,12 @@ impl Room<'_> {
         Err(format!("timed out waiting for {what}; the servers' logs are in {}", self.folder.display()))
     }
 
-    fn say(&mut self, what: &str) {
+    fn narrate(&mut self, what: &str) {
         (self.tell)(what);
     }
 
     /// Stops all servers, and checks their traces.
-    fn judge(mut self) -> Result<Judged, String> {
+    fn judge(mut self) -> Result<RuleResults, String> {
         self.running.clear();
         let servers = |last| (1..=last).map(Server).collect::<Vec<_>>();
         let header = Header {

@@ -19,7 +19,6 @@
 
 #![cfg(target_os = "linux")]
 
-mod away;
 mod chart;
 mod clients;
 mod conditions;
@@ -31,30 +30,31 @@ mod finding;
 mod hosts;
 mod judge;
 mod lesson;
-mod lines;
 mod loss;
-mod means;
 mod missed_writes;
 mod network;
 mod network_fault;
 mod phase;
 mod recording;
+mod relays;
+mod removal;
 mod run;
 mod servers;
 mod settle;
 mod stage;
 mod store_clients;
+mod support;
 mod ticks;
 mod traces;
 
 pub use chart::draw;
-pub use fault::{Kind, Planned, Whom, schedule};
+pub use fault::{Kind, PlannedFault, Target, schedule};
 pub use finding::Finding;
-pub use judge::{Felt, Report};
-pub use lesson::{Lesson, Outcome, teach};
-pub use means::{has_hosts, is_possible};
-pub use run::{Happened, Plan};
-pub use ticks::Stopped;
+pub use judge::{FaultImpact, Report};
+pub use lesson::{Lesson, Outcome, run_lesson};
+pub use run::{InjectedFault, Plan};
+pub use support::{check_fault_supported, check_hosts_supported};
+pub use ticks::RunError;
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -63,11 +63,11 @@ use std::time::Duration;
 /// duration in milliseconds. The run is aborted when `asked_to_end` becomes true.
 ///
 /// # Errors
-/// Returns why there is no run to check.
+/// Returns an error if the run is interrupted or cannot be carried out.
 pub fn play(
     plan: &Plan,
     asked_to_end: &AtomicBool,
     tell: impl FnMut(Duration, &str, u64),
-) -> Result<Report, Stopped> {
+) -> Result<Report, RunError> {
     run::run(plan, asked_to_end, tell).map(|played| judge::judge(plan, played))
 }

@@ -1,15 +1,15 @@
-//! Detects reads that miss a confirmed write: they find nothing, or an older value, although a newer write had already
-//! succeeded.
+//! Detects reads that miss an acknowledged write: they return nothing, or an older value, although a newer write had
+//! already succeeded.
 //!
-//! Such a history is not linearizable either, but people first want to know whether data was lost.
+//! The linearizability check also rejects such a history, but what users want to know first is whether data was lost.
 //!
-//! This relies on how the clients write: each operation has a unique text that ends with a comma.
+//! This relies on how the clients write: each operation writes a unique string that ends with a comma.
 
 use std::collections::BTreeMap;
 use tracecheck::linear::{History, Operation};
 use tracecheck::schema::{KvCall, KvOutcome};
 
-/// Returns the number of reads that miss a confirmed write, and a sentence about the first of them.
+/// Returns the number of reads that miss an acknowledged write, and a description of the first one.
 pub(crate) fn missed_writes(history: &History) -> Option<(usize, String)> {
     let mut keys: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (index, operation) in (0..).map_while(|index| Some((index, history.get(index)?))) {
@@ -18,7 +18,7 @@ pub(crate) fn missed_writes(history: &History) -> Option<(usize, String)> {
     let mut found = Vec::new();
     for indexes in keys.values() {
         let operations: Vec<Operation> = indexes.iter().filter_map(|index| history.get(*index)).collect();
-        found.extend(operations.iter().filter_map(|read| misses(read, &operations)));
+        found.extend(operations.iter().filter_map(|read| find_missed_write(read, &operations)));
     }
     found.sort();
     let first = found.first().map(|(_, sentence)| sentence.clone())?;
@@ -26,7 +26,7 @@ pub(crate) fn missed_writes(history: &History) -> Option<(usize, String)> {
 }
 
 /// Returns what an operation writes, or `None` if it deletes its key.
-fn written(operation: &Operation) -> Option<&str> {
+fn written_value(operation: &Operation) -> Option<&str> {
     match &operation.call {
         KvCall::Get { .. } => None,
         KvCall::Put { value, .. } | KvCall::Append { value, .. } | KvCall::Cas { to: value, .. } => {
@@ -36,8 +36,8 @@ fn written(operation: &Operation) -> Option<&str> {
     }
 }
 
-/// Returns what an operation found.
-fn found(operation: &Operation) -> Option<&str> {
+/// Returns the value that an operation read.
+fn read_value(operation: &Operation) -> Option<&str> {
     match (&operation.call, &operation.outcome) {
         (_, KvOutcome::Value { value }) => Some(value),
         (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from),
@@ -45,13 +45,14 @@ fn found(operation: &Operation) -> Option<&str> {
     }
 }
 
-/// If this read misses a confirmed write of the same key, returns the time of the read and a sentence.
-fn misses(read: &Operation, all: &[Operation]) -> Option<(u64, String)> {
-    let value = found(read)?;
-    // The current value started with a write that replaced everything before: a delete, if the first text comes from an
-    // append.
-    let first =
-        all.iter().find(|it| written(it).is_some_and(|text| !text.is_empty() && value.starts_with(text)));
+/// If this read misses an acknowledged write to the same key, returns the time of the read and a description.
+fn find_missed_write(read: &Operation, all: &[Operation]) -> Option<(u64, String)> {
+    let value = read_value(read)?;
+    // Find the write that last overwrote the whole value. If the value starts with an appended string, that write was a
+    // delete.
+    let first = all
+        .iter()
+        .find(|it| written_value(it).is_some_and(|text| !text.is_empty() && value.starts_with(text)));
     let latest = match first {
         None if !value.is_empty() => return None,
         Some(first) if !matches!(first.call, KvCall::Append { .. }) => first.returned.unwrap_or(u64::MAX),
@@ -67,13 +68,16 @@ fn misses(read: &Operation, all: &[Operation]) -> Option<(u64, String)> {
         write.invoked > latest
             && write.returned.is_some_and(|returned| returned < read.invoked)
             && matches!(write.outcome, KvOutcome::Done {} | KvOutcome::Swapped { swapped: true })
-            && written(write).is_some_and(|text| value.split_inclusive(',').all(|part| part != text))
+            && written_value(write).is_some_and(|text| value.split_inclusive(',').all(|part| part != text))
     };
     let missing = all.iter().filter(is_missing).max_by_key(|write| write.invoked)?;
     let what = if value.is_empty() { "no such key" } else { "an older value" };
     // The final read is done by the checker itself.
-    let reader =
-        if read.client == u64::MAX { "the last read".to_owned() } else { format!("c{}'s read", read.client) };
+    let reader = if read.client == u64::MAX {
+        "the final read".to_owned()
+    } else {
+        format!("c{}'s read", read.client)
+    };
     let (key, writer, call) = (read.call.key(), missing.client, &missing.call);
     Some((
         read.invoked,
@@ -99,7 +103,7 @@ mod tests {
             for (number, (call, outcome)) in (1..).zip(operations) {
                 history
                     .invoke(number, 1, call, 0)
-                    .and_then(|()| history.give(number, 1, outcome, 0))
+                    .and_then(|()| history.complete(number, 1, outcome, 0))
                     .expect("a history");
             }
             missed_writes(&history).map(|(times, _)| times)

@@ -3,7 +3,7 @@
 
 use crate::conditions::{Conditions, NetworkConditions};
 use crate::hosts::{Host, Hosts};
-use crate::lines::Lines;
+use crate::relays::Relays;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::TcpSocket;
@@ -13,13 +13,13 @@ pub(crate) struct Network {
     /// The address of each server, for clients.
     pub(crate) servers: Vec<SocketAddr>,
     conditions: NetworkConditions,
-    between: Between,
+    between: Topology,
 }
 
-enum Between {
+enum Topology {
     Hosts(Hosts),
-    /// The sockets reserve the ports.
-    Lines(Lines, #[expect(dead_code)] Vec<TcpSocket>),
+    /// The sockets are held only to reserve the ports.
+    Relays(Relays, #[expect(dead_code)] Vec<TcpSocket>),
 }
 
 impl Network {
@@ -29,27 +29,27 @@ impl Network {
         let conditions = NetworkConditions::new(count + 1);
         if hosts {
             let servers = (0..count).map(Hosts::address).collect();
-            return Ok(Network { servers, conditions, between: Between::Hosts(Hosts::open(count + 1)?) });
+            return Ok(Network { servers, conditions, between: Topology::Hosts(Hosts::open(count + 1)?) });
         }
-        let (servers, sockets) = ports(count)?;
-        let lines = Lines::open(&servers, &conditions, seed)?;
-        Ok(Network { servers, conditions, between: Between::Lines(lines, sockets) })
+        let (servers, sockets) = reserve_ports(count)?;
+        let lines = Relays::open(&servers, &conditions, seed)?;
+        Ok(Network { servers, conditions, between: Topology::Relays(lines, sockets) })
     }
 
     /// Returns the address at which one server reaches the other.
     pub(crate) fn address(&self, from: usize, to: usize) -> SocketAddr {
         match &self.between {
-            Between::Hosts(_) => self.servers[to],
-            Between::Lines(lines, _) => lines.address(from, to),
+            Topology::Hosts(_) => self.servers[to],
+            Topology::Relays(lines, _) => lines.address(from, to),
         }
     }
 
-    /// Returns the host of the server with this index; the one after the last is for clients. Returns `None` if all run
-    /// on this machine.
+    /// Returns the host with this index. The index after the last server is the clients' host. Returns `None` if
+    /// everything runs directly on this machine.
     pub(crate) fn host(&self, number: usize) -> Option<Host> {
         match &self.between {
-            Between::Hosts(hosts) => Some(hosts.host(number)),
-            Between::Lines(..) => None,
+            Topology::Hosts(hosts) => Some(hosts.host(number)),
+            Topology::Relays(..) => None,
         }
     }
 
@@ -61,26 +61,26 @@ impl Network {
         conditions: Conditions,
     ) -> io::Result<()> {
         self.conditions.begin(fault, ways, conditions);
-        self.follow()
+        self.apply_conditions()
     }
 
     /// Removes a fault's network conditions everywhere.
     pub(crate) fn end(&self, fault: usize) -> io::Result<()> {
         self.conditions.end(fault);
-        self.follow()
+        self.apply_conditions()
     }
 
-    /// Relays read the conditions themselves.
-    fn follow(&self) -> io::Result<()> {
+    /// Applies the current conditions to the hosts. Relays need no update, because they read the conditions themselves.
+    fn apply_conditions(&self) -> io::Result<()> {
         match &self.between {
-            Between::Hosts(hosts) => hosts.follow(&self.conditions),
-            Between::Lines(..) => Ok(()),
+            Topology::Hosts(hosts) => hosts.apply_conditions(&self.conditions),
+            Topology::Relays(..) => Ok(()),
         }
     }
 }
 
 /// Returns reserved ports: bound, but not listening.
-fn ports(count: usize) -> io::Result<(Vec<SocketAddr>, Vec<TcpSocket>)> {
+fn reserve_ports(count: usize) -> io::Result<(Vec<SocketAddr>, Vec<TcpSocket>)> {
     let (mut addresses, mut sockets) = (Vec::new(), Vec::new());
     for _ in 0..count {
         let socket = TcpSocket::new_v4()?;

@@ -1,4 +1,4 @@
-//! What each network fault does: where, how severe it is, and its description.
+//! Network faults: which links each one affects, how severe it is, and how it is described.
 
 use crate::conditions::Conditions;
 use crate::fault::Kind;
@@ -8,19 +8,19 @@ use std::time::Duration;
 #[derive(Debug, PartialEq)]
 pub(crate) struct NetworkFault {
     /// The affected directions from one server to another. The index after the last server stands for the clients.
-    pub(crate) ways: Vec<(usize, usize)>,
+    pub(crate) links: Vec<(usize, usize)>,
     pub(crate) conditions: Conditions,
     pub(crate) text: String,
 }
 
-/// Returns a number determined by the seed.
-pub(crate) fn among(draw: u64, least: u64, most: u64) -> u64 {
+/// Maps a random draw to a number between `least` and `most`.
+pub(crate) fn draw_between(draw: u64, least: u64, most: u64) -> u64 {
     least + draw / 7 % (most - least)
 }
 
 impl NetworkFault {
     /// Returns the conditions caused by a fault that affects the server `victim`. Empty for other kinds of faults.
-    pub(crate) fn of(kind: Kind, draw: u64, victim: usize, names: &[String]) -> NetworkFault {
+    pub(crate) fn new(kind: Kind, draw: u64, victim: usize, names: &[String]) -> NetworkFault {
         let (servers, name) = (names.len(), |server: usize| &*names[server]);
         let another = |draw: u64| (victim + 1 + draw as usize % (servers - 1)) % servers;
         let others = || (0..servers).filter(move |other| *other != victim);
@@ -31,7 +31,7 @@ impl NetworkFault {
             Kind::Vanish => {
                 let all = others().chain([servers]);
                 let ways = all.flat_map(|other| [to(other), from(other)]).collect();
-                (ways, cut, format!("disconnect the host of {}", name(victim)))
+                (ways, cut, format!("disconnect {}'s host", name(victim)))
             }
             // Both can still reach the others, which may then disagree with them about which servers are alive.
             Kind::Cut if draw % 4 == 1 => {
@@ -41,7 +41,7 @@ impl NetworkFault {
             }
             Kind::Cut => {
                 let mut group = vec![victim];
-                // With five servers, it can be two of them.
+                // With five servers, two can be cut off together.
                 if draw.is_multiple_of(2) && servers > 3 {
                     group.push(another(draw / 2));
                 }
@@ -50,25 +50,25 @@ impl NetworkFault {
                 (everywhere().filter(apart).collect(), cut, format!("cut off {}", names.join(" and ")))
             }
             Kind::OneWay if draw.is_multiple_of(2) => {
-                (others().map(to).collect(), cut, format!("lose all messages from {}", name(victim)))
+                (others().map(to).collect(), cut, format!("drop all messages from {}", name(victim)))
             }
             Kind::OneWay => {
-                (others().map(from).collect(), cut, format!("lose all messages to {}", name(victim)))
+                (others().map(from).collect(), cut, format!("drop all messages to {}", name(victim)))
             }
             Kind::Delay => {
-                let delay = among(draw, 5, 150);
+                let delay = draw_between(draw, 5, 150);
                 let ms = Duration::from_millis;
                 let conditions =
                     Conditions { delay: ms(delay), jitter: ms(delay / 2), ..Conditions::default() };
                 (everywhere().collect(), conditions, format!("delay all messages by {delay} ms"))
             }
             Kind::Loss => {
-                let lost = among(draw, 20, 300);
+                let lost = draw_between(draw, 20, 300);
                 let conditions = Conditions { lost: lost as u32, ..Conditions::default() };
-                (everywhere().collect(), conditions, format!("lose {} % of all packets", lost / 10))
+                (everywhere().collect(), conditions, format!("drop {}% of all packets", lost / 10))
             }
             Kind::SlowLine => {
-                let kilobytes = among(draw, 2, 50);
+                let kilobytes = draw_between(draw, 2, 50);
                 let conditions =
                     Conditions { bytes_per_second: kilobytes as u32 * 1000, ..Conditions::default() };
                 let ways = others().flat_map(|other| [to(other), from(other)]).collect();
@@ -76,7 +76,7 @@ impl NetworkFault {
             }
             _ => (Vec::new(), Conditions::default(), String::new()),
         };
-        NetworkFault { ways, conditions, text }
+        NetworkFault { links: ways, conditions, text }
     }
 }
 
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn clients_reach_a_cut_off_server_but_not_a_disconnected_one() {
         let ways = |kind| {
-            let mut ways = NetworkFault::of(kind, 3, 1, &["s1", "s2", "s3"].map(str::to_owned)).ways;
+            let mut ways = NetworkFault::new(kind, 3, 1, &["s1", "s2", "s3"].map(str::to_owned)).links;
             ways.sort_unstable();
             ways
         };

@@ -6,8 +6,8 @@ pub(crate) enum Phase {
     /// Wait for the servers.
     Wait,
     Work,
-    /// Finish the current operations, and then read what every server holds.
+    /// Finish the current operations, and then read every server's data.
     End,
-    /// Finish the current operations, and nothing more, because no server would answer.
-    Leave,
+    /// Finish the current operations and stop, because no server would answer.
+    Abandon,
 }

@@ -1,4 +1,4 @@
-//! Records the clients' operations as a history for the checker, as a file, and as times for the chart.
+//! Records the clients' operations as a history for the checker, as a file, and as timings for the chart.
 //!
 //! Invariants
 //! - The lines of the file are in real-time order, because all clients share one thread.
@@ -19,7 +19,7 @@ use tracecheck::linear::History;
 
 /// When an operation started and ended, in nanoseconds since the start of the run, and whether its result is known.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Took {
+pub(crate) struct OperationTiming {
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) done: bool,
@@ -27,9 +27,9 @@ pub(crate) struct Took {
 
 /// Everything that was recorded about the clients.
 #[derive(Default)]
-pub(crate) struct Recorded {
+pub(crate) struct ClientLog {
     pub(crate) history: History,
-    pub(crate) took: Vec<Took>,
+    pub(crate) took: Vec<OperationTiming>,
     /// Number of operations with an unknown outcome.
     pub(crate) unknown: usize,
 }
@@ -37,16 +37,16 @@ pub(crate) struct Recorded {
 #[derive(Default)]
 struct State {
     records: u64,
-    recorded: Recorded,
+    recorded: ClientLog,
     open: BTreeMap<Op, u64>,
     /// Why the history rejected a record.
-    wrong: Option<io::Error>,
+    error: Option<io::Error>,
 }
 
 /// Receives the records of all clients.
 pub(crate) struct Recording {
     began: Instant,
-    /// The same in nanoseconds since 1970, as in the servers' traces.
+    /// The start time in nanoseconds since the Unix epoch, as in the servers' traces.
     epoch: u64,
     traced: bool,
     lines: JsonLines<BufWriter<File>>,
@@ -71,13 +71,13 @@ impl Recording {
     ///
     /// # Errors
     /// Returns an error if something could not be written.
-    pub(crate) fn finish(&self) -> io::Result<Recorded> {
+    pub(crate) fn finish(&self) -> io::Result<ClientLog> {
         let records = self.state.borrow().records;
         let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
         let event = Event::RunEnd { records, completed: true };
         self.take(Record { at, t_ns: self.now_ns(), event, state: None, cause: None, clock: None });
         self.lines.finish()?;
-        let State { recorded, wrong, .. } = self.state.take();
+        let State { recorded, error: wrong, .. } = self.state.take();
         wrong.map_or(Ok(recorded), Err)
     }
 }
@@ -89,7 +89,7 @@ impl Sink for Recording {
 
     fn take(&self, record: Record) {
         let now = record.t_ns - self.epoch;
-        let State { records, recorded, open, wrong } = &mut *self.state.borrow_mut();
+        let State { records, recorded, open, error: wrong } = &mut *self.state.borrow_mut();
         let told = matches!(record.event, Event::Invoke { .. } | Event::Return { .. } | Event::RunEnd { .. });
         if !told && !self.traced {
             return;
@@ -105,7 +105,7 @@ impl Sink for Recording {
             Event::Return { op, outcome } => {
                 let done = !matches!(outcome, KvOutcome::Failed {} | KvOutcome::Unknown {});
                 recorded.unknown += usize::from(matches!(outcome, KvOutcome::Unknown {}));
-                recorded.took.push(Took { from: open.remove(op).unwrap_or(now), to: now, done });
+                recorded.took.push(OperationTiming { from: open.remove(op).unwrap_or(now), to: now, done });
             }
             _ => {}
         }

@@ -1,8 +1,8 @@
 //! The servers' processes, each with its own folder, port and log.
 //!
 //! Invariants
-//! - No server outlives this process. Each stops when its standard input closes, which the system does even if this
-//!   process is killed; a paused server is resumed for that.
+//! - No server outlives this process. Each stops when its standard input closes, which happens even if this process is
+//!   killed; a paused server is resumed so that it can stop.
 //! - A server that stops unexpectedly is detected and restarted.
 
 use crate::copies;
@@ -21,56 +21,56 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Timeout for an orderly shutdown.
+/// Timeout for a graceful shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Settings shared by all servers of a run.
-pub(crate) struct Common {
-    /// The program `kvserver`.
+pub(crate) struct SharedSettings {
+    /// The path to the `kvserver` binary.
     pub(crate) program: PathBuf,
     /// The cluster's name.
     pub(crate) cluster: String,
     /// The folder of the run.
     pub(crate) folder: PathBuf,
-    /// Whether they write traces.
+    /// Whether the servers write traces.
     pub(crate) traced: bool,
 }
 
 /// A server, or its replacement.
 pub(crate) struct Server {
     /// Its slot, starting at 0, which determines its host and disk.
-    place: usize,
+    slot: usize,
     /// Its current id.
     pub(crate) id: Id,
     listen: SocketAddr,
     /// The address at which it reaches the server in each slot.
-    reached: Vec<SocketAddr>,
-    came: Came,
+    peer_addresses: Vec<SocketAddr>,
+    came: JoinMode,
     /// Whether it runs on a copy of another server's folder.
     is_copy: bool,
     /// Whether it runs under its old id although its disk was lost, so that it has forgotten everything.
-    pub(crate) forgot: bool,
+    pub(crate) lost_data: bool,
     /// Whether it replaced another server and has not been seen as a voter yet.
-    pub(crate) waits: bool,
+    pub(crate) is_joining: bool,
     /// Its host, if it does not run directly on this machine.
     host: Option<Host>,
     process: Option<Process>,
     /// Whether it is paused.
     pub(crate) paused: bool,
     /// Whether it was told to stop.
-    pub(crate) told: bool,
+    pub(crate) stop_requested: bool,
 }
 
 /// How a server joined the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Came {
+enum JoinMode {
     /// As an initial member.
-    First,
+    Initial,
     /// Later, possibly to replace a server that lost its disk.
     Later { instead_of: Option<Id> },
 }
 
-/// How a process is started: with the usual clock, or with one that is this many seconds ahead.
+/// The clock that a process starts with: the normal one, or one that is a number of seconds ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clock {
     Usual,
@@ -79,10 +79,10 @@ pub(crate) enum Clock {
 
 /// How a server stopped after being told to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum Shutdown {
     Orderly,
     Failed(ExitStatus),
-    /// It was killed after this time.
+    /// The server was killed after this timeout.
     Killed(Duration),
 }
 
@@ -95,47 +95,47 @@ impl Server {
         host: Option<Host>,
     ) -> Server {
         Server {
-            place,
+            slot: place,
             id: Id(place as u8 + 1),
             listen,
-            reached,
-            came: Came::First,
+            peer_addresses: reached,
+            came: JoinMode::Initial,
             is_copy: false,
-            forgot: false,
-            waits: false,
+            lost_data: false,
+            is_joining: false,
             host,
             process: None,
             paused: false,
-            told: false,
+            stop_requested: false,
         }
     }
 
-    /// Creates the same server on a copy of its folder, with another port. The copy can be a clone, which cannot detect
-    /// that it is a copy.
-    pub(crate) fn copy(&self, common: &Common, is_clone: bool) -> io::Result<Server> {
+    /// Creates a duplicate of this server that uses a copy of its folder and a different port. The copy can be a disk
+    /// clone, which cannot detect that it is a copy.
+    pub(crate) fn copy(&self, common: &SharedSettings, is_clone: bool) -> io::Result<Server> {
         let listen = match &self.host {
             Some(_) => SocketAddr::new(self.listen.ip(), self.listen.port() + 1),
             None => kv_process::free_addresses(1)?[0],
         };
-        let mut reached = self.reached.clone();
-        reached[self.place] = listen;
-        // The slots after the last one belong to no server.
-        let place = self.place + reached.len();
-        // It writes no trace, like a server that has lost its disk.
+        let mut reached = self.peer_addresses.clone();
+        reached[self.slot] = listen;
+        // Use a slot beyond the last one, which belongs to no server.
+        let place = self.slot + reached.len();
+        // The copy writes no trace, like a server that has lost its disk.
         let mut copy = Server::new(place, listen, reached, self.host.clone());
-        (copy.came, copy.id, copy.is_copy, copy.forgot) = (self.came, self.id, true, true);
+        (copy.came, copy.id, copy.is_copy, copy.lost_data) = (self.came, self.id, true, true);
         fs::create_dir_all(copy.disk(common))?;
         let data = copy.disk(common).join(self.name());
         copies::copy(&self.disk(common).join(self.name()), &data)?;
         if is_clone {
-            copies::as_clone(&data)?;
+            copies::disguise_as_clone(&data)?;
         }
         Ok(copy)
     }
 
-    /// Stores a copy of its folder for later.
-    pub(crate) fn store_copy(&self, common: &Common) -> io::Result<()> {
-        copies::copy(&self.disk(common).join(self.name()), &self.aside(common))
+    /// Saves a copy of the server's folder for later.
+    pub(crate) fn store_copy(&self, common: &SharedSettings) -> io::Result<()> {
+        copies::copy(&self.disk(common).join(self.name()), &self.saved_data_path(common))
     }
 
     pub(crate) fn name(&self) -> String {
@@ -144,59 +144,59 @@ impl Server {
 
     /// Returns whether it is an initial member of the cluster.
     pub(crate) fn is_initial_member(&self) -> bool {
-        self.came == Came::First
+        self.came == JoinMode::Initial
     }
 
     /// Returns the folder that represents its disk.
-    pub(crate) fn disk(&self, common: &Common) -> PathBuf {
-        disk(&common.folder, self.place)
+    pub(crate) fn disk(&self, common: &SharedSettings) -> PathBuf {
+        disk(&common.folder, self.slot)
     }
 
-    /// Returns where its old data is stored.
-    fn aside(&self, common: &Common) -> PathBuf {
+    /// Returns the path at which the server's old data is saved.
+    fn saved_data_path(&self, common: &SharedSettings) -> PathBuf {
         self.disk(common).with_extension("found-again")
     }
 
-    /// Stores its data for later. The server must not be running.
-    pub(crate) fn store_disk(&self, common: &Common) -> io::Result<()> {
-        rename(&self.disk(common).join(self.name()), &self.aside(common))
+    /// Moves the server's data aside for later. The server must not be running.
+    pub(crate) fn store_disk(&self, common: &SharedSettings) -> io::Result<()> {
+        rename(&self.disk(common).join(self.name()), &self.saved_data_path(common))
     }
 
     /// Restores the data that it had before its disk was lost. The server must not be running.
-    pub(crate) fn restore_disk(&mut self, common: &Common) -> io::Result<()> {
+    pub(crate) fn restore_disk(&mut self, common: &SharedSettings) -> io::Result<()> {
         let data = self.disk(common).join(self.name());
         if data.exists() {
             fs::remove_dir_all(&data)?;
         }
-        self.forgot = false;
-        rename(&self.aside(common), &data)?;
-        // In this scenario the original disk returns, although it was moved here.
-        copies::as_clone(&data)
+        self.lost_data = false;
+        rename(&self.saved_data_path(common), &data)?;
+        // This simulates the original disk returning, so hide the fact that the files were moved.
+        copies::disguise_as_clone(&data)
     }
 
-    /// Prepares the slot for a new server, which asks the others to be added, possibly to replace the old one. The
-    /// server must not be running.
+    /// Prepares the slot for a new server, which asks to join the cluster, possibly as a replacement for the old one.
+    /// The previous server must not be running.
     pub(crate) fn replace(&mut self, id: Id, instead: bool) {
-        self.came = Came::Later { instead_of: instead.then_some(self.id) };
-        (self.id, self.forgot, self.waits) = (id, false, true);
+        self.came = JoinMode::Later { instead_of: instead.then_some(self.id) };
+        (self.id, self.lost_data, self.is_joining) = (id, false, true);
     }
 
     /// Returns the options that describe the cluster.
-    fn cluster(&self) -> Vec<String> {
+    fn cluster_args(&self) -> Vec<String> {
         let addresses = |list: &mut dyn Iterator<Item = String>| list.collect::<Vec<_>>().join(",");
-        let Came::Later { instead_of } = self.came else {
-            let all = (1..).zip(&self.reached).map(|(id, address)| format!("{}={address}", Id(id)));
+        let JoinMode::Later { instead_of } = self.came else {
+            let all = (1..).zip(&self.peer_addresses).map(|(id, address)| format!("{}={address}", Id(id)));
             return vec![format!("--cluster-nodes={}", addresses(&mut { all }))];
         };
-        let others = (0..).zip(&self.reached).filter(|(place, _)| *place != self.place);
+        let others = (0..).zip(&self.peer_addresses).filter(|(place, _)| *place != self.slot);
         let others = addresses(&mut others.map(|(_, address)| address.to_string()));
         let own =
             [format!("--cluster-nodes={}={}", self.id, self.listen), format!("--cluster-join={others}")];
         own.into_iter().chain(instead_of.map(|gone| format!("--cluster-replace={gone}"))).collect()
     }
 
-    /// Returns a command of the program, with the settings needed to find this server's data.
-    fn command(&self, common: &Common, clock: Clock, name: &str) -> Command {
+    /// Builds a `kvserver` subcommand with the options needed to find this server's data.
+    fn command(&self, common: &SharedSettings, clock: Clock, name: &str) -> Command {
         let mut command = match clock {
             Clock::Usual => kv_process::command(&common.program),
             Clock::Ahead(seconds) => {
@@ -208,7 +208,7 @@ impl Server {
             }
         };
         command.args([name, "--id", &self.name(), "--api-listen", "off"]);
-        command.args(["--cluster-name", &common.cluster]).args(self.cluster());
+        command.args(["--cluster-name", &common.cluster]).args(self.cluster_args());
         command.args(["--cluster-listen", &self.listen.to_string()]);
         command.arg("--storage-data").arg(self.disk(common));
         if self.host.is_some() {
@@ -220,7 +220,7 @@ impl Server {
 
     /// Turns this server into a single-member cluster. It must not be running. Returns the output of the command, or
     /// why it failed.
-    pub(crate) fn recover(&self, common: &Common) -> io::Result<Result<String, String>> {
+    pub(crate) fn recover(&self, common: &SharedSettings) -> io::Result<Result<String, String>> {
         let mut command = self.command(common, Clock::Usual, "recover");
         let mut run = || command.arg("--yes").stdin(Stdio::null()).output();
         let Output { status, stdout, stderr } = match &self.host {
@@ -231,26 +231,26 @@ impl Server {
         Ok(if status.success() { Ok(said(&stdout)) } else { Err(said(&stderr)) })
     }
 
-    /// Returns its process id if it is running.
-    pub(crate) fn id(&self) -> Option<u32> {
+    /// Returns the process ID if the server is running.
+    pub(crate) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::id)
     }
 
-    pub(crate) fn log(&self, common: &Common) -> PathBuf {
+    pub(crate) fn log(&self, common: &SharedSettings) -> PathBuf {
         common.folder.join(format!("{}{}.log", self.name(), if self.is_copy { "-copy" } else { "" }))
     }
 
-    /// Starts it with its existing data, unless it is running.
-    pub(crate) fn start(&mut self, common: &Common, clock: Clock) -> io::Result<()> {
+    /// Starts the server with its existing data, unless it is already running.
+    pub(crate) fn start(&mut self, common: &SharedSettings, clock: Clock) -> io::Result<()> {
         if self.process.is_some() {
             return Ok(());
         }
         let mut command = self.command(common, clock, "run");
         command.arg("--until-stdin-closes");
-        // Small, so that even a short run has snapshots.
+        // Use small limits, so that even a short run takes snapshots.
         command.args(["--storage-snapshot-size", "24KiB", "--storage-trailing-entries", "100"]);
-        // A server that has lost its disk would start with the first incarnation again, in the same file.
-        if common.traced && !self.forgot {
+        // A server that has lost its disk would restart at incarnation 1 and write to the same trace file again.
+        if common.traced && !self.lost_data {
             command.arg("--storage-trace").arg(common.folder.join(self.name()));
         }
         let log = File::options().create(true).append(true).open(self.log(common))?;
@@ -260,7 +260,7 @@ impl Server {
             Some(host) => host.run(move || Process::start(&mut command, log))?,
             None => Process::start(&mut command, log)?,
         });
-        (self.paused, self.told) = (false, false);
+        (self.paused, self.stop_requested) = (false, false);
         Ok(())
     }
 
@@ -268,71 +268,71 @@ impl Server {
         let Some(process) = &self.process else { return Ok(()) };
         let group = Pid::from_raw(process.id().try_into().map_err(io::Error::other)?);
         match killpg(group, signal) {
-            // It has stopped by itself, which is detected soon.
+            // The process has already exited, which will be detected shortly.
             Err(Errno::ESRCH) => Ok(()),
             other => other.map_err(io::Error::from),
         }
     }
 
-    /// Kills it with SIGKILL.
+    /// Kills the server with SIGKILL.
     pub(crate) fn kill(&mut self) -> io::Result<()> {
         self.signal(Signal::SIGKILL)?;
         (self.paused, self.process) = (false, None);
         Ok(())
     }
 
-    /// Pauses it.
+    /// Pauses the server with SIGSTOP.
     pub(crate) fn pause(&mut self) -> io::Result<()> {
         self.paused = self.process.is_some();
         self.signal(Signal::SIGSTOP)
     }
 
-    /// Resumes it.
+    /// Resumes the server with SIGCONT.
     pub(crate) fn resume(&mut self) -> io::Result<()> {
         self.paused = false;
         self.signal(Signal::SIGCONT)
     }
 
-    /// Tells it to stop.
-    pub(crate) fn tell_to_end(&mut self) {
+    /// Asks the server to shut down.
+    pub(crate) fn request_stop(&mut self) {
         if let Some(process) = &mut self.process {
-            process.tell_to_end();
-            self.told = true;
+            process.close_stdin();
+            self.stop_requested = true;
         }
     }
 
-    /// Returns its exit status if it has stopped.
-    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
-        let status = self.process.as_mut()?.ended()?;
+    /// Returns the exit status if the server has stopped.
+    pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
+        let status = self.process.as_mut()?.exit_status()?;
         self.process = None;
         Some(status)
     }
 
-    /// Tells it to stop and waits. Kills it if that takes too long.
-    pub(crate) fn end(&mut self) -> io::Result<End> {
-        self.tell_to_end();
+    /// Asks the server to shut down and waits for it. Kills it if that takes too long.
+    pub(crate) fn shut_down(&mut self) -> io::Result<Shutdown> {
+        self.request_stop();
         let since = Instant::now();
         while self.process.is_some() {
-            if let Some(status) = self.ended() {
-                return Ok(if status.success() { End::Orderly } else { End::Failed(status) });
+            if let Some(status) = self.exit_status() {
+                return Ok(if status.success() { Shutdown::Orderly } else { Shutdown::Failed(status) });
             }
             if since.elapsed() > SHUTDOWN_TIMEOUT {
-                return self.kill().map(|()| End::Killed(SHUTDOWN_TIMEOUT));
+                return self.kill().map(|()| Shutdown::Killed(SHUTDOWN_TIMEOUT));
             }
             thread::sleep(Duration::from_millis(10));
         }
-        Ok(End::Orderly)
+        Ok(Shutdown::Orderly)
     }
 
-    /// Returns its memory use in bytes.
+    /// Returns the server's memory use in bytes.
     pub(crate) fn memory(&self) -> Option<u64> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.id()?)).ok()?;
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
         line.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok().map(|kilobytes| kilobytes << 10)
     }
 }
 
-/// Also works between file systems.
+/// Moves a file or folder, even across file systems.
 fn rename(from: &Path, to: &Path) -> io::Result<()> {
     let done = Command::new("mv").arg(from).arg(to).status()?;
     if done.success() { Ok(()) } else { Err(io::Error::other(format!("cannot move {}", from.display()))) }
@@ -351,7 +351,7 @@ impl Drop for Server {
 }
 
 /// Returns the last lines of a log that contain errors, or the last line.
-pub(crate) fn last_words(log: &Path) -> String {
+pub(crate) fn last_errors(log: &Path) -> String {
     let Ok(file) = File::open(log) else { return String::new() };
     let lines: Vec<String> = BufReader::new(file).lines().map_while(Result::ok).collect();
     let errors: Vec<&str> = lines

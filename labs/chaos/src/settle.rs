@@ -2,7 +2,7 @@
 
 use crate::store_clients;
 use kv_cluster::protocol::Consistency;
-use kv_cluster::{Cluster, NodeClient, reason};
+use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use kvclient::KvClient;
 use labrpc::context;
 use raft_words::Server;
@@ -10,33 +10,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Timeout until the servers hold the same data. It is real time, but never makes servers with the same state fail.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for the servers to converge. This is real time, but a timeout only makes the check inconclusive.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What was found after the clients had finished.
+/// The final checks made after the clients have finished.
 #[derive(Debug)]
-pub(crate) struct Settled {
+pub(crate) struct FinalReads {
     /// What the clients of the store observed.
-    pub(crate) store: Option<store_clients::Seen>,
+    pub(crate) store: Option<store_clients::Observations>,
     /// The number of keys that could not be read, with the last error.
     pub(crate) unread: Option<(usize, String)>,
-    /// The data that every server holds and its index, or the difference.
-    pub(crate) state: Result<(u64, BTreeMap<String, String>), Differ>,
+    /// The data that every server holds and its applied index, or how the servers differ.
+    pub(crate) state: Result<(u64, BTreeMap<String, String>), Mismatch>,
 }
 
 /// The servers do not hold the same data.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Differ {
-    /// At the same index, they have different values.
+pub(crate) enum Mismatch {
+    /// The servers have different values at the same index.
     State(String),
-    /// They did not reach the same index in time.
-    Late(String),
+    /// The servers did not reach the same index in time.
+    Lagging(String),
 }
 
 /// A server's data, and the index up to which it has applied the log.
-pub(crate) type Held = (u64, BTreeMap<String, String>);
+pub(crate) type AppliedState = (u64, BTreeMap<String, String>);
 
-pub(crate) async fn settle(mut client: KvClient, cluster: &Cluster, keys: &[String]) -> Settled {
+pub(crate) async fn settle(mut client: KvClient, cluster: &Cluster, keys: &[String]) -> FinalReads {
     let (mut unread, mut last) = (0, String::new());
     for key in keys {
         if let Err(why) = client.get(key).await {
@@ -46,27 +46,28 @@ pub(crate) async fn settle(mut client: KvClient, cluster: &Cluster, keys: &[Stri
         }
     }
     client.stop();
-    let until = Instant::now() + TIMEOUT;
+    let until = Instant::now() + CONVERGENCE_TIMEOUT;
     let state = loop {
         let found = compare(cluster).await;
-        if !matches!(found, Err(Differ::Late(_))) || Instant::now() > until {
+        if !matches!(found, Err(Mismatch::Lagging(_))) || Instant::now() > until {
             break found;
         }
         sleep(Duration::from_millis(50)).await;
     };
-    Settled { store: None, unread: (unread > 0).then_some((unread, last)), state }
+    FinalReads { store: None, unread: (unread > 0).then_some((unread, last)), state }
 }
 
-async fn compare(cluster: &Cluster) -> Result<Held, Differ> {
-    let mut first: Option<(Server, Held)> = None;
+async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
+    let mut first: Option<(Server, AppliedState)> = None;
     for (address, node) in cluster.nodes() {
-        // The current server may have joined later.
+        // Ask for the ID, because the server at this address may be a replacement.
         let status = node.status(context()).await;
-        let status = status.map_err(|why| Differ::Late(format!("{address}: {}", reason(&why))))?;
+        let status =
+            status.map_err(|why| Mismatch::Lagging(format!("{address}: {}", describe_rpc_error(&why))))?;
         let number = status.server;
         let held = read(node)
             .await
-            .map_err(|why| Differ::Late(format!("cannot read the data of {number}: {why}")))?;
+            .map_err(|why| Mismatch::Lagging(format!("cannot read data from {number}: {why}")))?;
         let Some((other, before)) = &first else {
             first = Some((number, held));
             continue;
@@ -74,16 +75,16 @@ async fn compare(cluster: &Cluster) -> Result<Held, Differ> {
         if held.0 != before.0 {
             let (one, two) = (before.0, held.0);
             let why = format!("{other} has applied the log up to {one}, {number} up to {two}");
-            return Err(Differ::Late(why));
+            return Err(Mismatch::Lagging(why));
         }
         if let Some(why) = difference((*other, &before.1), (number, &held.1)) {
-            return Err(Differ::State(format!("after entry {} {why}", held.0)));
+            return Err(Mismatch::State(format!("after entry {} {why}", held.0)));
         }
     }
-    first.map(|(_, held)| held).ok_or_else(|| Differ::Late("there is no server".to_owned()))
+    first.map(|(_, held)| held).ok_or_else(|| Mismatch::Lagging("there are no servers".to_owned()))
 }
 
-/// Returns the first key for which two servers differ.
+/// Describes the first key on which two servers differ.
 fn difference(
     (one, held): (Server, &BTreeMap<String, String>),
     (other, holds): (Server, &BTreeMap<String, String>),
@@ -92,15 +93,15 @@ fn difference(
     let value = |held: &BTreeMap<String, String>| {
         held.get(key).map_or("nothing".to_owned(), |value| format!("{value:?}"))
     };
-    Some(format!("{key} holds {} on {one}, and {} on {other}", value(held), value(holds)))
+    Some(format!("{key} holds {} on {one}, but {} on {other}", value(held), value(holds)))
 }
 
 /// Reads all of a server's data at one index.
-pub(crate) async fn read(node: &NodeClient) -> Result<Held, String> {
+pub(crate) async fn read(node: &NodeClient) -> Result<AppliedState, String> {
     let (mut all, mut after, mut index) = (BTreeMap::new(), None, None);
     loop {
         let page = node.list(context(), String::new(), after.take(), u32::MAX, Consistency::Stale).await;
-        let page = page.map_err(|why| reason(&why))?.map_err(|why| why.to_string())?;
+        let page = page.map_err(|why| describe_rpc_error(&why))?.map_err(|why| why.to_string())?;
         if *index.get_or_insert(page.how.index) != page.how.index {
             return Err("its state is still changing".to_owned());
         }
@@ -124,6 +125,6 @@ mod tests {
         let (one, two) = (state(&[("a", "1"), ("b", "2")]), state(&[("a", "1")]));
         assert_eq!(difference((Server(1), &one), (Server(2), &one)), None);
         let said = difference((Server(1), &one), (Server(3), &two));
-        assert_eq!(said.as_deref(), Some("b holds \"2\" on s1, and nothing on s3"));
+        assert_eq!(said.as_deref(), Some("b holds \"2\" on s1, but nothing on s3"));
     }
 }

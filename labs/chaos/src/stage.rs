@@ -5,15 +5,15 @@
 //! - A server that is down because of a fault is not affected by another one.
 //! - A disk is lost only while every server is a voter, so the affected servers are a minority.
 
-use crate::away::Away;
-use crate::clients::{Seen, lock};
+use crate::clients::{ClusterStatus, lock};
 use crate::copies::{damage_snapshot, remove};
-use crate::disks::{Brake, Small};
-use crate::fault::{Kind, Planned, ROLLING_MS, Whom};
-use crate::loss::{Act, Loss};
+use crate::disks::{DiskThrottle, SmallDisk};
+use crate::fault::{Kind, PlannedFault, ROLLING_STEP_MS, Target};
+use crate::loss::{Action, DiskLoss};
 use crate::network::Network;
-use crate::network_fault::{NetworkFault, among};
-use crate::servers::{Clock, Common, End, Server, last_words};
+use crate::network_fault::{NetworkFault, draw_between};
+use crate::removal::TemporaryRemoval;
+use crate::servers::{Clock, Server, SharedSettings, Shutdown, last_errors};
 use raft_words::Server as Id;
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,52 +23,52 @@ use std::time::Instant;
 
 /// A fault in progress.
 #[derive(Clone, Debug)]
-pub(crate) struct Active {
-    /// Its number in the schedule.
+pub(crate) struct ActiveFault {
+    /// The fault's index in the schedule.
     pub(crate) number: usize,
-    pub(crate) planned: Planned,
+    pub(crate) planned: PlannedFault,
     /// The index of the affected server.
     victim: usize,
     /// Whether it affects all other servers as well.
     all: bool,
-    /// A description.
+    /// A description of the fault.
     pub(crate) text: String,
     /// The server that a rolling restart has reached.
     turn: Option<usize>,
     /// The lost disks, and what else happens at the same time.
-    loss: Loss,
+    loss: DiskLoss,
     /// The number of completed steps.
     done: usize,
 }
 
-/// The servers, and everything that can be done to them.
-pub(crate) struct Stage {
-    pub(crate) common: Common,
+/// The cluster under test, and the means to inject faults into it.
+pub(crate) struct Testbed {
+    pub(crate) common: SharedSettings,
     pub(crate) servers: Vec<Server>,
-    pub(crate) seen: Arc<Mutex<Seen>>,
-    pub(crate) active: Vec<Active>,
+    pub(crate) seen: Arc<Mutex<ClusterStatus>>,
+    pub(crate) active: Vec<ActiveFault>,
     /// Servers that stopped unexpectedly, one sentence each.
-    pub(crate) ended: Vec<String>,
-    /// Slows down disks.
-    pub(crate) brake: Option<Brake>,
+    pub(crate) failures: Vec<String>,
+    /// Throttles disk writes.
+    pub(crate) throttle: Option<DiskThrottle>,
     /// The disks that can be filled, by server.
-    pub(crate) small: BTreeMap<usize, Small>,
+    pub(crate) small_disks: BTreeMap<usize, SmallDisk>,
     /// Copies that run alongside their original servers, by the fault's number.
     pub(crate) copies: BTreeMap<usize, Server>,
     /// Servers that are currently removed from the cluster, by the fault's number.
-    pub(crate) away: BTreeMap<usize, Away>,
-    /// The highest id that any server has had.
+    pub(crate) removals: BTreeMap<usize, TemporaryRemoval>,
+    /// The highest server ID used so far.
     pub(crate) last_id: u8,
-    /// When a majority lost its disks, after which no server may answer.
-    pub(crate) stands_since: Option<Instant>,
+    /// When a majority lost its disks. No server is allowed to answer after that.
+    pub(crate) majority_lost_at: Option<Instant>,
     /// Dropped after the servers.
     pub(crate) network: Network,
 }
 
-impl Stage {
+impl Testbed {
     /// Starts a fault. Returns `None` if no server is eligible.
-    pub(crate) fn begin(&mut self, number: usize, planned: Planned) -> io::Result<Option<&Active>> {
-        // A clone cannot be distinguished from an original that is isolated or down, so no other fault may happen at
+    pub(crate) fn begin(&mut self, number: usize, planned: PlannedFault) -> io::Result<Option<&ActiveFault>> {
+        // A clone cannot be distinguished from an original that is isolated or down, so no other fault is allowed at
         // the same time.
         let is_alone = |kind| matches!(kind, Kind::CopiedFolder | Kind::OutdatedCopy);
         if self.active.iter().any(|active| is_alone(planned.kind) || is_alone(active.planned.kind)) {
@@ -76,34 +76,33 @@ impl Stage {
         }
         let leader = lock(&self.seen).leader();
         let wanted = match planned.whom {
-            Whom::Leader => leader.unwrap_or(planned.draw as usize % self.servers.len()),
-            Whom::Server(number) => number.into(),
+            Target::Leader => leader.unwrap_or(planned.draw as usize % self.servers.len()),
+            Target::Server(number) => number.into(),
         };
         let count = self.servers.len();
         let mut candidates = (0..count).map(|next| (wanted + next) % count);
         let victim = match planned.kind {
             Kind::Kill | Kind::Vanish | Kind::Pause | Kind::Clock => {
-                candidates.find(|victim| self.is_free(*victim))
+                candidates.find(|victim| self.is_unaffected(*victim))
             }
             // Only a real disk can be slowed down.
-            Kind::SlowDisk => {
-                candidates.find(|victim| self.is_free(*victim) && !self.small.contains_key(victim))
-            }
+            Kind::SlowDisk => candidates
+                .find(|victim| self.is_unaffected(*victim) && !self.small_disks.contains_key(victim)),
             Kind::FullDisk => {
-                candidates.find(|victim| self.is_free(*victim) && self.small.contains_key(victim))
+                candidates.find(|victim| self.is_unaffected(*victim) && self.small_disks.contains_key(victim))
             }
-            Kind::Rolling => candidates.all(|server| self.is_free(server)).then_some(wanted),
+            Kind::Rolling => candidates.all(|server| self.is_unaffected(server)).then_some(wanted),
             Kind::LostDisk
             | Kind::LostMajority
             | Kind::CopiedFolder
             | Kind::OutdatedCopy
             | Kind::DamagedSnapshot => {
-                let can_be = self.is_whole() && usize::from(self.last_id) + count < u8::MAX.into();
-                (can_be && candidates.all(|server| self.is_free(server))).then_some(wanted)
+                let can_be = self.has_full_membership() && usize::from(self.last_id) + count < u8::MAX.into();
+                (can_be && candidates.all(|server| self.is_unaffected(server))).then_some(wanted)
             }
-            // Losing another server could mean losing the majority for ever.
-            Kind::Members => (!self.lacks_disks()).then_some(wanted),
-            // The others reach a new server without using the proxies.
+            // Losing another server could mean losing quorum permanently.
+            Kind::Members => (!self.has_unrecovered_disk_loss()).then_some(wanted),
+            // The other servers reach a new server directly, bypassing the proxies.
             Kind::Cut | Kind::OneWay | Kind::SlowLine => {
                 let is_between =
                     self.network.host(wanted).is_some() || self.servers.iter().all(Server::is_initial_member);
@@ -112,17 +111,17 @@ impl Stage {
             _ => Some(wanted),
         };
         let Some(victim) = victim else { return Ok(None) };
-        // Occasionally, simulates a power failure of all servers.
+        // Occasionally simulate a power failure on all servers.
         let all = planned.kind == Kind::Kill
             && planned.draw.is_multiple_of(5)
-            && (0..count).all(|server| self.is_free(server));
+            && (0..count).all(|server| self.is_unaffected(server));
         let names = self.names();
-        let loss = Loss::of(planned.kind, planned.draw, victim, &names);
+        let loss = DiskLoss::new(planned.kind, planned.draw, victim, &names);
         let text = if all {
             self.servers.iter_mut().try_for_each(Server::kill)?;
             "kill all servers".to_owned()
         } else {
-            self.strike(number, planned, victim, &names)?
+            self.inject(number, planned, victim, &names)?
         };
         let alike = all || matches!(planned.kind, Kind::Rolling | Kind::Delay | Kind::Loss);
         let role = match leader {
@@ -131,7 +130,7 @@ impl Stage {
             _ => String::new(),
         };
         let text = text + &loss.text + &role;
-        let active = Active { number, planned, victim, all, text, turn: None, loss, done: 0 };
+        let active = ActiveFault { number, planned, victim, all, text, turn: None, loss, done: 0 };
         self.active.push(active);
         Ok(self.active.last())
     }
@@ -142,13 +141,13 @@ impl Stage {
     }
 
     /// Returns whether a server has lost its disk, or has not become a voter again since then.
-    fn lacks_disks(&self) -> bool {
-        self.servers.iter().any(|server| server.forgot || server.waits)
+    fn has_unrecovered_disk_loss(&self) -> bool {
+        self.servers.iter().any(|server| server.lost_data || server.is_joining)
             || self.active.iter().any(|active| !active.loss.steps.is_empty())
     }
 
     /// Returns whether every server is a voter according to the leader, with no membership change in progress.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn has_full_membership(&self) -> bool {
         let seen = lock(&self.seen);
         let Some((_, status)) = seen.leader().and_then(|leader| seen.servers[leader].as_ref()) else {
             return false;
@@ -157,13 +156,13 @@ impl Stage {
         !status.changing
             && status.members.len() == self.servers.len()
             && self.servers.iter().all(|server| votes(server.id))
-            && self.away.values().all(Away::is_over)
+            && self.removals.values().all(TemporaryRemoval::is_finished)
     }
 
     /// Returns whether no fault currently affects a server's process.
-    fn is_free(&self, server: usize) -> bool {
-        // A new server that is killed before it becomes a voter does not request it again.
-        !self.servers[server].waits
+    fn is_unaffected(&self, server: usize) -> bool {
+        // A new server that is killed before it becomes a voter does not ask to be promoted again.
+        !self.servers[server].is_joining
             && self.active.iter().all(|active| match active.planned.kind {
                 Kind::Kill | Kind::Vanish | Kind::Clock | Kind::Pause | Kind::FullDisk => {
                     active.victim != server && !active.all
@@ -178,35 +177,36 @@ impl Stage {
             })
     }
 
-    fn strike(
+    fn inject(
         &mut self,
         number: usize,
-        planned: Planned,
+        planned: PlannedFault,
         victim: usize,
         names: &[String],
     ) -> io::Result<String> {
         let (draw, name) = (planned.draw, &names[victim]);
-        let NetworkFault { ways, conditions, text } = NetworkFault::of(planned.kind, draw, victim, names);
+        let NetworkFault { links: ways, conditions, text } =
+            NetworkFault::new(planned.kind, draw, victim, names);
         if !ways.is_empty() {
             self.network.begin(number, ways, conditions)?;
         }
         match planned.kind {
             Kind::Kill => self.servers[victim].kill().map(|()| format!("kill {name}")),
-            // Its last packets have already been lost.
+            // The network is already cut, so the server's last packets are lost.
             Kind::Vanish => self.servers[victim].kill().map(|()| text),
             Kind::Pause => self.servers[victim].pause().map(|()| format!("pause {name}")),
             Kind::Cut | Kind::OneWay | Kind::Delay | Kind::Loss | Kind::SlowLine => Ok(text),
             Kind::Clock => {
-                let hours = among(draw, 1, 1000);
+                let hours = draw_between(draw, 1, 1000);
                 self.servers[victim].kill()?;
                 self.servers[victim].start(&self.common, Clock::Ahead(hours * 3600))?;
-                Ok(format!("set the clock of {name} {hours} h ahead"))
+                Ok(format!("set {name}'s clock {hours} h ahead"))
             }
-            Kind::Rolling => Ok("restart one server after the other".to_owned()),
+            Kind::Rolling => Ok("restart the servers one at a time".to_owned()),
             Kind::SlowDisk => {
-                let writes = among(draw, 3, 60);
-                if let (Some(brake), Some(process)) = (&self.brake, self.servers[victim].id()) {
-                    brake.hold(process, writes)?;
+                let writes = draw_between(draw, 3, 60);
+                if let (Some(brake), Some(process)) = (&self.throttle, self.servers[victim].pid()) {
+                    brake.throttle(process, writes)?;
                 }
                 Ok(format!("limit {name} to {writes} writes per second"))
             }
@@ -215,8 +215,9 @@ impl Stage {
                 let clients = self.servers.len();
                 let (common, network) = (&self.common, &self.network);
                 let id = self.servers[victim].id;
-                let away = Away::begin(&common.cluster, &network.servers, id, network.host(clients))?;
-                self.away.insert(number, away);
+                let away =
+                    TemporaryRemoval::begin(&common.cluster, &network.servers, id, network.host(clients))?;
+                self.removals.insert(number, away);
                 Ok(format!("remove {name}"))
             }
             Kind::CopiedFolder => {
@@ -231,7 +232,7 @@ impl Stage {
                 self.servers[victim].kill()?;
                 damage_snapshot(&self.servers[victim].disk(&self.common).join(name))?;
                 self.servers[victim].start(&self.common, Clock::Usual)?;
-                Ok(format!("damage the newest snapshot of {name}"))
+                Ok(format!("damage {name}'s newest snapshot"))
             }
             // These proceed step by step.
             Kind::LostDisk | Kind::OutdatedCopy | Kind::LostMajority => Ok(String::new()),
@@ -240,14 +241,14 @@ impl Stage {
 
     /// Fills a server's disk. The server may also be restarted on the full disk.
     fn fill_disk(&mut self, victim: usize, restarts: bool) -> io::Result<String> {
-        self.small.get(&victim).map_or(Ok(()), Small::fill)?;
+        self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::fill)?;
         let server = &mut self.servers[victim];
         if restarts {
             server.kill()?;
             server.start(&self.common, Clock::Usual)?;
         }
         let more = if restarts { ", which restarts" } else { "" };
-        Ok(format!("fill the disk of {}{more}", server.name()))
+        Ok(format!("fill the disk on {}{more}", server.name()))
     }
 
     /// Ends a fault.
@@ -256,8 +257,8 @@ impl Stage {
             return Ok(());
         };
         let mut ended = self.active.remove(place);
-        self.go_on(&mut ended, u64::MAX)?;
-        let Active { planned, victim, all, loss, .. } = ended;
+        self.run_due_steps(&mut ended, u64::MAX)?;
+        let ActiveFault { planned, victim, all, loss, .. } = ended;
         self.network.end(number)?;
         match planned.kind {
             Kind::Kill if all => {
@@ -270,21 +271,21 @@ impl Stage {
                 self.servers[victim].start(&self.common, Clock::Usual)
             }
             Kind::Members => {
-                self.away.get(&number).inspect(|away| away.end());
+                self.removals.get(&number).inspect(|away| away.request_rejoin());
                 Ok(())
             }
             Kind::LostDisk | Kind::OutdatedCopy => self.replace(&loss.lost(), true),
             Kind::CopiedFolder => self.end_copy(number, planned.draw.is_multiple_of(2)),
-            Kind::DamagedSnapshot if self.servers[victim].id().is_none() => self.replace(&[victim], true),
-            Kind::SlowDisk => self.brake.as_ref().map_or(Ok(()), Brake::release),
+            Kind::DamagedSnapshot if self.servers[victim].pid().is_none() => self.replace(&[victim], true),
+            Kind::SlowDisk => self.throttle.as_ref().map_or(Ok(()), DiskThrottle::release),
             Kind::FullDisk => {
-                self.small.get(&victim).map_or(Ok(()), Small::clear)?;
+                self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::clear)?;
                 // It may have stopped because of the full disk.
                 self.servers[victim].start(&self.common, Clock::Usual)
             }
-            // A server that has not stopped yet exceeds its time.
+            // A server that has not stopped by now is out of time, so kill it.
             Kind::Rolling => self.servers.iter_mut().try_for_each(|server| {
-                if server.told {
+                if server.stop_requested {
                     server.kill()?
                 }
                 server.start(&self.common, Clock::Usual)
@@ -293,58 +294,58 @@ impl Stage {
         }
     }
 
-    /// Stops a copy. Unless it is a clone, it must not have started.
+    /// Stops a copy. Unless it is a clone, it must have refused to start.
     fn end_copy(&mut self, number: usize, is_clone: bool) -> io::Result<()> {
         let Some(mut copy) = self.copies.remove(&number) else { return Ok(()) };
-        let was_refused = copy.ended().is_some_and(|status| !status.success());
+        let was_refused = copy.exit_status().is_some_and(|status| !status.success());
         if !is_clone && !was_refused {
-            self.ended.push(format!("a copy of the folder of {} was not rejected", copy.name()));
+            self.failures.push(format!("a copy of {}'s folder was not rejected", copy.name()));
         }
         copy.kill()?;
         remove(&copy.disk(&self.common))
     }
 
     /// Monitors the servers: continues a rolling restart, and restarts servers that stopped unexpectedly.
-    pub(crate) fn look(&mut self, since_ms: u64) -> io::Result<()> {
+    pub(crate) fn supervise(&mut self, since_ms: u64) -> io::Result<()> {
         let mut active = std::mem::take(&mut self.active);
-        let gone_on = active.iter_mut().try_for_each(|active| self.go_on(active, since_ms));
+        let gone_on = active.iter_mut().try_for_each(|active| self.run_due_steps(active, since_ms));
         self.active = active;
         gone_on?;
-        if self.servers.iter().any(|server| server.waits) && self.is_whole() {
-            self.servers.iter_mut().for_each(|server| server.waits = false);
+        if self.servers.iter().any(|server| server.is_joining) && self.has_full_membership() {
+            self.servers.iter_mut().for_each(|server| server.is_joining = false);
         }
         for active in self.active.iter_mut().filter(|active| active.planned.kind == Kind::Rolling) {
-            let turn = (since_ms.saturating_sub(active.planned.at_ms) / ROLLING_MS) as usize;
+            let turn = (since_ms.saturating_sub(active.planned.at_ms) / ROLLING_STEP_MS) as usize;
             if turn < self.servers.len() && active.turn != Some(turn) {
                 active.turn = Some(turn);
-                self.servers[turn].tell_to_end();
+                self.servers[turn].request_stop();
             }
         }
         for (number, server) in self.servers.iter_mut().enumerate() {
-            let told = server.told;
-            let Some(status) = server.ended() else { continue };
+            let told = server.stop_requested;
+            let Some(status) = server.exit_status() else { continue };
             // A server that cannot write or has lost its data may stop. It is restarted or replaced when the fault
             // ends.
-            let may_end = |active: &Active| {
+            let may_end = |active: &ActiveFault| {
                 matches!(active.planned.kind, Kind::FullDisk | Kind::DamagedSnapshot)
                     && active.victim == number
             };
             // A server that has lost its disk may stop, because the cluster does not admit it.
-            if server.forgot || self.active.iter().any(may_end) {
+            if server.lost_data || self.active.iter().any(may_end) {
                 continue;
             }
             if !told || !status.success() {
                 let how = if told { "failed to shut down cleanly" } else { "stopped unexpectedly" };
-                let said = last_words(&server.log(&self.common));
-                self.ended.push(format!("{} {how} ({status}): {said}", server.name()));
+                let said = last_errors(&server.log(&self.common));
+                self.failures.push(format!("{} {how} ({status}): {said}", server.name()));
             }
             server.start(&self.common, Clock::Usual)?;
         }
         Ok(())
     }
 
-    /// Performs the steps of a loss that are due.
-    fn go_on(&mut self, active: &mut Active, now_ms: u64) -> io::Result<()> {
+    /// Performs the disk loss steps that are due.
+    fn run_due_steps(&mut self, active: &mut ActiveFault, now_ms: u64) -> io::Result<()> {
         let planned = active.planned;
         let thousandths = now_ms.saturating_sub(planned.at_ms).saturating_mul(1000) / planned.lasts_ms.max(1);
         while let Some((_, act, place)) =
@@ -353,17 +354,17 @@ impl Stage {
             active.done += 1;
             let server = &mut self.servers[place];
             match act {
-                Act::Kill => server.kill()?,
-                Act::Start => server.start(&self.common, Clock::Usual)?,
-                Act::Pause => server.pause()?,
-                Act::Resume => server.resume()?,
-                Act::Copy => server.store_copy(&self.common)?,
-                Act::PutBack => {
+                Action::Kill => server.kill()?,
+                Action::Start => server.start(&self.common, Clock::Usual)?,
+                Action::Pause => server.pause()?,
+                Action::Resume => server.resume()?,
+                Action::Copy => server.store_copy(&self.common)?,
+                Action::RestoreCopy => {
                     server.kill()?;
                     server.restore_disk(&self.common)?;
-                    server.forgot = true;
+                    server.lost_data = true;
                 }
-                Act::Lose => {
+                Action::EraseDisk => {
                     if planned.kind == Kind::LostMajority {
                         server.kill()?;
                         server.store_disk(&self.common)?;
@@ -372,7 +373,7 @@ impl Stage {
                 }
             }
             if planned.kind == Kind::LostMajority && active.loss.lost().last() == Some(&place) {
-                self.stands_since.get_or_insert_with(Instant::now);
+                self.majority_lost_at.get_or_insert_with(Instant::now);
             }
         }
         Ok(())
@@ -381,7 +382,7 @@ impl Stage {
     fn lose_disk(&mut self, place: usize) -> io::Result<()> {
         let server = &mut self.servers[place];
         server.kill()?;
-        server.forgot = true;
+        server.lost_data = true;
         // For a small disk, this folder is the mount point, which remains.
         for entry in fs::read_dir(server.disk(&self.common))? {
             fs::remove_dir_all(entry?.path())?;
@@ -389,8 +390,8 @@ impl Stage {
         Ok(())
     }
 
-    /// Replaces these servers with new ones, as described in the operators' manual. With `instead`, the old servers are
-    /// still members.
+    /// Replaces these servers with new ones, as described in the operators' manual. `instead` means that the old
+    /// servers are still members and must be swapped out.
     pub(crate) fn replace(&mut self, places: &[usize], instead: bool) -> io::Result<()> {
         for place in places {
             self.lose_disk(*place)?;
@@ -401,20 +402,20 @@ impl Stage {
         Ok(())
     }
 
-    /// Shuts down all servers. Returns a sentence for each that took too long.
-    pub(crate) fn end_all(&mut self) -> io::Result<Vec<String>> {
+    /// Shuts down all servers. Returns a message for each server that took too long.
+    pub(crate) fn shut_down_all(&mut self) -> io::Result<Vec<String>> {
         let mut slow = Vec::new();
         for server in &mut self.servers {
             let name = server.name();
-            match server.end()? {
-                End::Orderly => {}
+            match server.shut_down()? {
+                Shutdown::Orderly => {}
                 // The cluster did not admit it.
-                End::Failed(_) if server.forgot => {}
-                End::Failed(status) => {
-                    let said = last_words(&server.log(&self.common));
-                    self.ended.push(format!("{name} failed to shut down cleanly ({status}): {said}"));
+                Shutdown::Failed(_) if server.lost_data => {}
+                Shutdown::Failed(status) => {
+                    let said = last_errors(&server.log(&self.common));
+                    self.failures.push(format!("{name} failed to shut down cleanly ({status}): {said}"));
                 }
-                End::Killed(after) => slow.push(format!(
+                Shutdown::Killed(after) => slow.push(format!(
                     "{name} was still running {} s after it was told to stop",
                     after.as_secs()
                 )),

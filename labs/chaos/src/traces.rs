@@ -8,28 +8,28 @@ use tracecheck::read::Reader;
 use tracecheck::schema::{Event, Header, Node, Record, Stamp};
 use tracecheck::{Offline, Verdict, explain_violation};
 
-/// The results of the rules.
+/// The results of checking the rules.
 #[derive(Debug, Default)]
-pub(crate) struct Judged {
+pub(crate) struct RuleResults {
     /// How many rules were exercised and held, and how often they were checked in total.
     pub(crate) held: (usize, u64),
     /// The broken rules: a sentence for each, and the events that prove it.
     pub(crate) broken: Vec<(String, String)>,
     /// The inconclusive rules, with the reason.
-    pub(crate) open: Vec<String>,
+    pub(crate) inconclusive: Vec<String>,
 }
 
 /// Checks the traces in a folder.
 ///
 /// # Errors
 /// Returns an error that names the trace that cannot be read.
-pub(crate) fn judge(folder: &Path, header: &Header) -> Result<Judged, String> {
+pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults, String> {
     let mut records = Vec::new();
     for path in files(folder)? {
         read(&path, header, &mut records)?;
     }
-    // This keeps the number of records that wait for their causes small. Records with equal times keep the order of
-    // their process.
+    // Sorting minimizes the number of records that have to wait for their causes. Records with equal times keep their
+    // per-process order.
     records.sort_by_key(|record| (record.t_ns, record.at));
     let t_ns = records.last().map_or(0, |record| record.t_ns);
     let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
@@ -40,7 +40,7 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<Judged, String> {
         offline.push(line, record.clone());
     }
     let (verdicts, _) = offline.finish(false);
-    let mut judged = Judged::default();
+    let mut judged = RuleResults::default();
     let mut witnesses: BTreeMap<Stamp, &Record> = BTreeMap::new();
     let wanted: Vec<Stamp> =
         verdicts.failed().flat_map(|violation| &violation.witnesses).map(|witness| witness.at).collect();
@@ -53,9 +53,10 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<Judged, String> {
         match verdict {
             Verdict::Pass(times) => judged.held = (judged.held.0 + 1, judged.held.1 + times),
             Verdict::Vacuous => {}
-            // Linearizability. All clients of a run belong to one process, and their history is checked separately.
+            // K6 is linearizability. All clients of a run belong to one process, and their history is checked
+            // separately.
             Verdict::Unknown(_) if rule.id == "K6" => {}
-            Verdict::Unknown(why) => judged.open.push(format!("{}: {why}", rule.id)),
+            Verdict::Unknown(why) => judged.inconclusive.push(format!("{}: {why}", rule.id)),
             Verdict::Fail(violation) => {
                 let proof = explain_violation(violation, |at| witnesses.get(&at).copied());
                 judged.broken.push((violation.to_string(), proof));

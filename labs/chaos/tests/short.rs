@@ -1,7 +1,7 @@
-//! Short runs with real servers that are killed, isolated and paused, or lose their disks; and checks that nothing
-//! remains when a run is stopped.
+//! Short runs with real servers that are killed, isolated or paused, or that lose their disks. Also checks that a
+//! stopped run leaves nothing behind.
 //!
-//! No verdict depends on real time: whatever a busy machine makes too slow is inconclusive.
+//! No verdict depends on real time: a check that times out on a busy machine is inconclusive.
 
 #![cfg(target_os = "linux")]
 
@@ -14,10 +14,10 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// If something takes longer than this, it hangs.
-const DEADLINE: Duration = Duration::from_secs(60);
+/// Anything that takes longer than this is considered hung.
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the program `kvserver`. `cargo test` builds it, but testing only this package does not.
+/// Returns the path to the `kvserver` binary. `cargo test` builds it, but testing only this package does not.
 fn kvserver() -> PathBuf {
     let test = env::current_exe().expect("this test has a path");
     let program = test.parent().and_then(Path::parent).expect("it is in a build folder").join("kvserver");
@@ -29,7 +29,7 @@ fn kvserver() -> PathBuf {
     program
 }
 
-/// Performs a run of this duration. No check may fail, and all faults must have happened.
+/// Performs a run of this duration, and asserts that no check failed and that all faults happened.
 fn run(seconds: u64, faults: &[Kind]) {
     let folder = tempfile::tempdir().expect("a folder");
     let plan = Plan {
@@ -47,16 +47,18 @@ fn run(seconds: u64, faults: &[Kind]) {
     let report = play(&plan, &AtomicBool::new(false), |_, _, _| {}).expect("the run can be performed");
     for finding in &report.findings {
         match finding {
-            Finding::Right { .. } => {}
-            Finding::Open { sentence } | Finding::Late { sentence } => eprintln!("inconclusive: {sentence}"),
-            Finding::Wrong { sentence, proof } => {
+            Finding::Passed { .. } => {}
+            Finding::Inconclusive { sentence } | Finding::TimedOut { sentence } => {
+                eprintln!("inconclusive: {sentence}")
+            }
+            Finding::Failed { sentence, proof } => {
                 let kept = folder.keep();
                 panic!("{sentence}\n{proof}\nTraces, logs and disks: {}", kept.display());
             }
         }
     }
-    let count = report.happened.len() + report.left_out;
-    assert!(count >= faults.len(), "only these faults happened: {:?}", report.happened);
+    let count = report.faults.len() + report.skipped;
+    assert!(count >= faults.len(), "only these faults happened: {:?}", report.faults);
 }
 
 #[test]
@@ -83,7 +85,11 @@ fn processes(folder: &Path, but: u32) -> Vec<String> {
 fn wait(what: &str, until: impl Fn() -> bool) {
     let since = Instant::now();
     while !until() {
-        assert!(since.elapsed() < DEADLINE, "timed out after {} s; expected: {what}", DEADLINE.as_secs());
+        assert!(
+            since.elapsed() < TEST_TIMEOUT,
+            "timed out after {} s; expected: {what}",
+            TEST_TIMEOUT.as_secs()
+        );
         thread::sleep(Duration::from_millis(50));
     }
 }

@@ -5,21 +5,21 @@
 //! of a first build, or print two extra lines before every command. An alias can also build only one command at a time;
 //! the next command may need the same dependencies with other features, which would then be built twice.
 //!
-//! Has no dependencies.
+//! It has no dependencies.
 
 use std::env;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::process::{Command, ExitCode, Stdio};
 
-/// Commands of `cargo kit` that used to be commands of `cargo grade`, and still work there.
-const ONCE_OF_GRADE: [&str; 8] =
+/// Subcommands that moved from `cargo grade` to `cargo kit`, and still work under the old name.
+const MOVED_TO_KIT: [&str; 8] =
     ["mutants", "variants", "book", "explore", "shrink", "demos", "reports", "page"];
 
 fn main() -> ExitCode {
     let mut arguments = env::args_os().skip(1).peekable();
     let package = arguments.next().unwrap_or_default();
-    let is_of_kit = arguments.peek().is_some_and(|first| ONCE_OF_GRADE.iter().any(|name| first == name));
+    let is_of_kit = arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
     // `cargo labs chaos` is a separate program, because the code of real servers would slow down every student's first
     // build.
     let is_chaos = package == "labs" && arguments.next_if(|first| first == "chaos").is_some();
@@ -71,7 +71,7 @@ fn build(packages: &[&str]) -> io::Result<bool> {
     Ok(child.wait()?.success())
 }
 
-/// Runs the command, which cargo has built in the directory of this program.
+/// Runs the program, which cargo has built next to this executable.
 fn run(program: &str, arguments: impl Iterator<Item = OsString>) -> io::Result<ExitCode> {
     let path = env::current_exe()?.with_file_name(program).with_extension(env::consts::EXE_EXTENSION);
     let mut command = Command::new(path);

@@ -2,7 +2,7 @@
 //!
 //! Exit codes: 0 only the unsafe servers lost a write, 1 any other outcome, 2 the lesson could not be run.
 
-use chaos::{Lesson, Outcome, teach};
+use chaos::{Lesson, Outcome, run_lesson};
 use clap::{Parser, ValueEnum};
 use std::env;
 use std::fs;
@@ -10,19 +10,20 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Show on real servers what is lost when a membership change omits a step, and that the complete change loses nothing
+/// Demonstrate on real servers that omitting a step of a membership change loses data, and that the full procedure does
+/// not
 #[derive(Debug, Parser)]
 #[command(name = "cargo kit lesson", bin_name = "cargo kit lesson", version)]
 struct Arguments {
     /// The step to omit
-    lesson: Name,
+    lesson: LessonName,
     /// New directory for disks, logs and traces [default: target/raftlab/lesson, emptied each time]
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Name {
+enum LessonName {
     /// Joint consensus: two leaders commit at the same index
     NoJoint,
     /// Catching up: new servers vote before they have the log
@@ -43,8 +44,8 @@ fn main() -> ExitCode {
 /// Runs the lesson. Returns whether only the unsafe servers lost a write.
 fn run(arguments: &Arguments) -> Result<bool, String> {
     let lesson = match arguments.lesson {
-        Name::NoJoint => Lesson::NoJoint,
-        Name::EarlyVote => Lesson::EarlyVote,
+        LessonName::NoJoint => Lesson::NoJoint,
+        LessonName::EarlyVote => Lesson::EarlyVote,
     };
     let own = env::current_exe().map_err(|why| why.to_string())?;
     let out = match &arguments.out {
@@ -65,7 +66,8 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
         println!("\n== {cluster}");
         let began = Instant::now();
         let mut tell = |what: &str| println!("{:>5.1} s  {what}.", began.elapsed().as_secs_f64());
-        let outcome = teach(lesson, &own.with_file_name(program), cluster, &out.join(cluster), &mut tell)?;
+        let outcome =
+            run_lesson(lesson, &own.with_file_name(program), cluster, &out.join(cluster), &mut tell)?;
         print(&outcome);
         Ok::<_, String>(outcome)
     };
@@ -76,7 +78,7 @@ fn run(arguments: &Arguments) -> Result<bool, String> {
 }
 
 fn print(outcome: &Outcome) {
-    println!("\n{}", if outcome.kept { "Nothing was lost." } else { "A confirmed write was LOST." });
+    println!("\n{}", if outcome.kept { "Nothing was lost." } else { "An acknowledged write was LOST." });
     for (sentence, proof) in &outcome.broken {
         println!("\nBROKEN  {sentence}");
         proof.lines().for_each(|line| println!("        {line}"));

@@ -1,10 +1,10 @@
-//! The program `kvserver-lesson`: a server that omits a step of membership changes and therefore loses data. Otherwise
-//! it is identical to `kvserver`.
+//! The `kvserver-lesson` binary: a server that omits one step of a membership change and therefore loses data. It is
+//! otherwise identical to `kvserver`.
 
 use raft::core::UnsafeMode;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    UnsafeMode::teach();
+    UnsafeMode::allow();
     raftlab_kvserver::main()
 }

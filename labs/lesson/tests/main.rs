@@ -1,4 +1,4 @@
-//! Servers for lessons never share data or a cluster with normal servers.
+//! Tests that lesson servers never share data or a cluster with normal servers.
 
 #![cfg(target_os = "linux")]
 
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 const LESSON: &str = "unsafe-no-joint";
 
 /// Returns the path of the normal server program.
-fn safe() -> PathBuf {
+fn normal_binary() -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_kvserver-lesson")).with_file_name("kvserver");
     assert!(
         program.is_file(),
@@ -22,7 +22,7 @@ fn safe() -> PathBuf {
     program
 }
 
-fn lesson() -> PathBuf {
+fn lesson_binary() -> PathBuf {
     env!("CARGO_BIN_EXE_kvserver-lesson").into()
 }
 
@@ -36,7 +36,7 @@ fn server(program: &Path, what: &str, cluster: &str, address: &str, folder: &Tem
 }
 
 /// Checks that the command fails with a single line that contains `why`.
-fn refuses(command: &mut Command, why: &str) {
+fn assert_fails_with(command: &mut Command, why: &str) {
     let Output { status, stderr, .. } = command.output().expect("the program starts");
     let said = String::from_utf8_lossy(&stderr);
     assert!(!status.success() && said.contains(why), "{status}: {said}");
@@ -60,19 +60,28 @@ fn data_directories_cannot_switch_between_lessons_and_normal_use() {
     let address = free_addresses(1).expect("a port")[0].to_string();
     let folder = || TempDir::new().expect("a folder");
     let (taught, kept) = (folder(), folder());
-    drop(start(&lesson(), LESSON, &address, &taught));
-    drop(start(&safe(), "kv", &address, &kept));
+    drop(start(&lesson_binary(), LESSON, &address, &taught));
+    drop(start(&normal_binary(), "kv", &address, &kept));
 
     let run = |program: &Path, what, cluster, folder| server(program, what, cluster, &address, folder);
-    refuses(&mut run(&safe(), "run", "kv", &taught), "belongs to the cluster \"unsafe-no-joint\"");
-    refuses(&mut run(&safe(), "run", LESSON, &taught), "is for lessons and deliberately loses data");
-    refuses(run(&safe(), "recover", LESSON, &taught).arg("--yes"), "is for lessons");
-    refuses(&mut run(&lesson(), "run", "unsafe-early-vote", &taught), "belongs to the cluster");
-    refuses(&mut run(&lesson(), "run", LESSON, &kept), "belongs to the cluster \"kv\"");
-    refuses(&mut run(&lesson(), "run", "kv", &kept), "Choose a name that starts with");
-    refuses(run(&lesson(), "recover", "kv", &kept).arg("--yes"), "is for lessons");
+    assert_fails_with(
+        &mut run(&normal_binary(), "run", "kv", &taught),
+        "belongs to the cluster \"unsafe-no-joint\"",
+    );
+    assert_fails_with(
+        &mut run(&normal_binary(), "run", LESSON, &taught),
+        "is for lessons and deliberately loses data",
+    );
+    assert_fails_with(run(&normal_binary(), "recover", LESSON, &taught).arg("--yes"), "is for lessons");
+    assert_fails_with(
+        &mut run(&lesson_binary(), "run", "unsafe-early-vote", &taught),
+        "belongs to the cluster",
+    );
+    assert_fails_with(&mut run(&lesson_binary(), "run", LESSON, &kept), "belongs to the cluster \"kv\"");
+    assert_fails_with(&mut run(&lesson_binary(), "run", "kv", &kept), "Choose a name that starts with");
+    assert_fails_with(run(&lesson_binary(), "recover", "kv", &kept).arg("--yes"), "is for lessons");
     // The data directory is unchanged.
-    drop(start(&safe(), "kv", &address, &kept));
+    drop(start(&normal_binary(), "kv", &address, &kept));
 }
 
 #[test]
@@ -83,11 +92,11 @@ fn no_server_joins_a_cluster_of_the_other_kind() {
         let _running = start(&here, theirs, &at[0], &running);
         let mut newcomer = server(&program, "run", own, &at[1], &folder);
         newcomer.arg(format!("--cluster-join={}", at[0]));
-        refuses(&mut newcomer, &format!("the caller expected the cluster `{own}`"));
+        assert_fails_with(&mut newcomer, &format!("the caller expected the cluster `{own}`"));
     };
     // Each attempt takes ten seconds.
     thread::scope(|scope| {
-        scope.spawn(|| refused((lesson(), LESSON), (safe(), "kv"), &addresses[..2]));
-        scope.spawn(|| refused((safe(), "kv"), (lesson(), LESSON), &addresses[2..]));
+        scope.spawn(|| refused((lesson_binary(), LESSON), (normal_binary(), "kv"), &addresses[..2]));
+        scope.spawn(|| refused((normal_binary(), "kv"), (lesson_binary(), LESSON), &addresses[2..]));
     });
 }

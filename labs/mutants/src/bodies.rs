@@ -6,7 +6,7 @@ use syn::visit::{self, Visit};
 /// A function and its body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Body {
-    /// The name of the function, with the type that it belongs to: `Counter::next`.
+    /// The name of the function, qualified by its type: `Counter::next`.
     pub name: String,
     /// The byte range of the body, including the braces.
     pub bytes: Range<usize>,
@@ -19,7 +19,7 @@ pub struct Body {
 /// Returns an error if the file is not valid Rust.
 pub fn bodies(text: &str) -> syn::Result<Vec<Body>> {
     let mut found = Vec::new();
-    each(&crate::parse(text)?, |name, _, block| found.push(Body { name, bytes: bytes(block) }));
+    for_each_function(&crate::parse(text)?, |name, _, block| found.push(Body { name, bytes: bytes(block) }));
     Ok(found)
 }
 
@@ -30,20 +30,20 @@ pub(crate) fn bytes(block: &syn::Block) -> Range<usize> {
 }
 
 /// Calls `visit` with the name, signature and block of each function that [`bodies`] returns.
-pub(crate) fn each(file: &syn::File, visit: impl FnMut(String, &syn::Signature, &syn::Block)) {
-    Functions { of: None, visit }.visit_file(file);
+pub(crate) fn for_each_function(file: &syn::File, visit: impl FnMut(String, &syn::Signature, &syn::Block)) {
+    Functions { self_type: None, visit }.visit_file(file);
 }
 
 struct Functions<F> {
     /// The type whose methods are being visited.
-    of: Option<String>,
+    self_type: Option<String>,
     visit: F,
 }
 
 impl<F: FnMut(String, &syn::Signature, &syn::Block)> Functions<F> {
     fn add(&mut self, signature: &syn::Signature, block: &syn::Block) {
         if signature.constness.is_none() {
-            let of = self.of.as_deref().map(|of| format!("{of}::")).unwrap_or_default();
+            let of = self.self_type.as_deref().map(|of| format!("{of}::")).unwrap_or_default();
             (self.visit)(format!("{of}{}", signature.ident), signature, block);
         }
     }
@@ -57,12 +57,12 @@ impl<'ast, F: FnMut(String, &syn::Signature, &syn::Block)> Visit<'ast> for Funct
     }
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
-        let before = self.of.take();
+        let before = self.self_type.take();
         if let syn::Type::Path(path) = &*item.self_ty {
-            self.of = path.path.segments.last().map(|last| last.ident.to_string());
+            self.self_type = path.path.segments.last().map(|last| last.ident.to_string());
         }
         visit::visit_item_impl(self, item);
-        self.of = before;
+        self.self_type = before;
     }
 
     fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {

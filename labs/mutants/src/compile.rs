@@ -1,8 +1,8 @@
 //! Finds the mutants that compile, and builds all of them as one program.
 
 use crate::program::{self, Program, Version};
-use crate::sources::{Generated, Sources};
-use crate::tree::{Built, Tree, spinner};
+use crate::sources::{GeneratedMutant, Sources};
+use crate::tree::{BuildOutcome, Tree, spinner};
 use labs::error::CliError;
 use labs::run::Suite;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,36 +11,36 @@ use std::collections::{BTreeMap, BTreeSet};
 /// correct, and reports errors in one function only after others are fixed.
 const MAX_ROUNDS: usize = 12;
 
-/// Returns the mutants that compile, in order, and the test suites of the single program that contains them all. The
-/// number of the first mutant is 1. The next program with the same `name` replaces this one.
+/// Returns the mutants that compile, in order, and the test suites of the single program that contains them all.
+/// Mutants are numbered from 1. The next build with the same `name` overwrites this program.
 pub fn build(
     tree: &mut Tree<'_>,
     sources: &Sources,
     package: &str,
     name: &str,
-    mut mutants: Vec<Generated>,
-) -> Result<(Vec<Generated>, Vec<Suite>), CliError> {
+    mut mutants: Vec<GeneratedMutant>,
+) -> Result<(Vec<GeneratedMutant>, Vec<Suite>), CliError> {
     let spinner = spinner(String::new());
     let changed: BTreeSet<String> = mutants.iter().map(|one| sources.package(&one.path)).collect();
     for round in 1..=MAX_ROUNDS {
         spinner.set_message(format!("{package}: checking {} changes, round {round}", mutants.len()));
-        let programs = combined(sources, &mutants)?;
+        let programs = combine_mutants(sources, &mutants)?;
         let texts = texts(&programs);
-        let errors = tree.checked(&texts, &changed)?;
+        let errors = tree.errors(&texts, &changed)?;
         if errors.is_empty() {
             spinner.set_message(format!("{package}: building {} mutants", mutants.len()));
-            let built = tree.with(&texts, package, name)?;
+            let built = tree.build_with(&texts, package, name)?;
             spinner.finish_and_clear();
             return match built {
-                Built::Suites(suites) => Ok((mutants, suites)),
-                Built::Refused(said) => {
+                BuildOutcome::Suites(suites) => Ok((mutants, suites)),
+                BuildOutcome::CompileError(said) => {
                     Err(CliError::failed(format!("the mutants do not compile in one program:\n{said}")))
                 }
             };
         }
         let mut refused = BTreeSet::new();
         for error in &errors {
-            let place = error.places.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
+            let place = error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
             refused.extend(place);
         }
         if refused.is_empty() {
@@ -64,7 +64,10 @@ fn texts(programs: &BTreeMap<String, Program>) -> BTreeMap<String, String> {
 }
 
 /// Returns the source files with all of these mutants, numbered from 1.
-fn combined(sources: &Sources, mutants: &[Generated]) -> Result<BTreeMap<String, Program>, CliError> {
+fn combine_mutants(
+    sources: &Sources,
+    mutants: &[GeneratedMutant],
+) -> Result<BTreeMap<String, Program>, CliError> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
     for (number, one) in (1..).zip(mutants) {
         let (text, body) = (sources.text(&one.path), one.mutant.body);

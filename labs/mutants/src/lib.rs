@@ -1,39 +1,39 @@
 //! Generates mutants, which are small bugs in any solution, and builds all of them as one program.
 //!
-//! - [`find`] reads a file and returns every small change of its functions, each as one edit of the text.
+//! - [`find`] reads a file and returns every possible small change to its functions, each as a single text edit.
 //! - [`program`] writes each function with all of its changed bodies. An environment variable selects one of them when
 //!   the program starts, so a thousand mutants need only one build.
 //! - [`compile`] builds this program in a copy of the workspace ([`tree`]), which shares all unchanged packages with
 //!   the course ([`sharing`]).
 //!
-//! Decision: a mutant is an edit of the text, and the compiler decides which edits are valid. Reason: the same edit can
-//! be used in a combined program, in a plain file for readers, and in an exam, and this crate does not need to know
-//! types or lifetimes. Rejected: switches inside expressions. Patterns, places and borrows cannot contain them, and
-//! they affect type inference.
+//! Decision: a mutant is a text edit, and the compiler decides which edits are valid. Reason: the same edit can be used
+//! in a combined program, in a plain file for readers, and in an exam, and this crate does not need to know types or
+//! lifetimes. Rejected: switches inside expressions. Patterns, places and borrows cannot contain them, and they affect
+//! type inference.
 //!
 //! Nothing here depends on what a solution does.
 
 mod bodies;
 pub mod compile;
+pub mod coverage;
 mod find;
 mod names;
 pub mod program;
-pub mod reach;
 pub mod regions;
 pub mod sharing;
 pub mod sources;
 pub mod tree;
 
 pub use bodies::{Body, bodies};
-pub use find::{Found, find};
+pub use find::{FileMutants, find};
 pub use names::Names;
 
 use std::ops::Range;
 
 /// Parses a file so that its spans are byte positions in `text`.
 ///
-/// `syn::parse_file` does not count a byte-order mark or a first line such as `#!/usr/bin/env …`, so edits would be
-/// applied too early in the text.
+/// `syn::parse_file` strips a byte-order mark or a shebang line such as `#!/usr/bin/env …`, which would shift the
+/// offsets of all edits.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
@@ -56,9 +56,9 @@ pub enum Kind {
     /// A condition is removed, negated, or replaced with a constant.
     Condition,
     /// A statement is removed.
-    Lost,
+    Removed,
     /// A statement is swapped with the one before it.
-    Moved,
+    Swapped,
     /// The function returns early.
     Return,
     /// A number is one too high or one too low.
@@ -74,13 +74,13 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns a short name of the kind, for tables.
+    /// Returns a short name for the kind, for use in tables.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Comparison => "comparison",
             Kind::Condition => "condition",
-            Kind::Lost => "lost statement",
-            Kind::Moved => "moved statement",
+            Kind::Removed => "lost statement",
+            Kind::Swapped => "moved statement",
             Kind::Return => "early return",
             Kind::OffByOne => "off by one",
             Kind::Operator => "operator",
@@ -96,9 +96,9 @@ impl Kind {
 pub struct Mutant {
     /// The kind of change.
     pub kind: Kind,
-    /// The function that is changed, as its position in the file's [`bodies`].
+    /// The index of the changed function in the file's [`bodies`].
     pub body: usize,
-    /// The line on which the change starts, from 1.
+    /// The 1-based line on which the change starts.
     pub line: usize,
     /// The byte range that is replaced.
     pub at: Range<usize>,

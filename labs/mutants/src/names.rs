@@ -37,8 +37,8 @@ impl Names {
     }
 }
 
-/// Returns the type as text. Types are considered equal if they are written in the same way.
-fn written(tokens: &impl syn::spanned::Spanned) -> String {
+/// Returns the type as text. Types are considered equal if they are spelled the same.
+fn type_text(tokens: &impl syn::spanned::Spanned) -> String {
     tokens.span().source_text().unwrap_or_default().split_whitespace().collect()
 }
 
@@ -47,7 +47,7 @@ impl<'ast> Visit<'ast> for Names {
         let fields: Vec<(String, String)> = item
             .fields
             .iter()
-            .filter_map(|field| Some((field.ident.as_ref()?.to_string(), written(&field.ty))))
+            .filter_map(|field| Some((field.ident.as_ref()?.to_string(), type_text(&field.ty))))
             .collect();
         for (name, kind) in &fields {
             let alike = fields.iter().filter(|(other, same)| other != name && same == kind);
@@ -60,7 +60,7 @@ impl<'ast> Visit<'ast> for Names {
         let variants = item.variants.iter().map(|variant| {
             let holds = match &variant.fields {
                 syn::Fields::Unit => String::new(),
-                fields => written(fields),
+                fields => type_text(fields),
             };
             (variant.ident.to_string(), holds)
         });

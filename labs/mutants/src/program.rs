@@ -8,31 +8,31 @@ use std::fmt::Write;
 use std::ops::Range;
 use syn::visit::{self, Visit};
 
-/// The environment variable that selects a mutant by its number, from 1. Without it, the program behaves like the
+/// The environment variable that selects a mutant by its 1-based number. If it is not set, the program behaves like the
 /// original.
-pub const MUTANT: &str = "RAFTLAB_MUTANT";
+pub const MUTANT_VAR: &str = "RAFTLAB_MUTANT";
 
-/// The environment variable with the path of a coverage file. If it is set and [`MUTANT`] is [`PROBE`], the program
+/// The environment variable with the path of a coverage file. If it is set and [`MUTANT_VAR`] is [`PROBE`], the program
 /// behaves like the original, and adds a line to the file for each block that it enters: the path of the source file
 /// and the number of the block.
-pub const REACHED: &str = "RAFTLAB_REACHED";
-/// A number that no mutant has.
+pub const COVERAGE_VAR: &str = "RAFTLAB_REACHED";
+/// A reserved number that matches no mutant.
 pub const PROBE: usize = 1_000_000_000;
 
-/// The version of the generated code. Increase it when programs with the same mutants change their behaviour or their
-/// output, so that cached programs are built again.
+/// The version of the generated code. Increment it whenever the behaviour or output of a program with the same mutants
+/// changes, so that cached programs are rebuilt.
 pub const FORMAT_VERSION: u32 = 2;
 
-/// The maximum number of iterations of a loop. No loop of a correct solution reaches it. A mutant that never leaves a
-/// loop panics there, always at the same point.
+/// The maximum number of iterations of a loop. A correct solution never reaches it. A mutant with an infinite loop
+/// panics at this limit, always at the same point.
 const MAX_ITERATIONS: u32 = 200_000;
 
 /// An alternative body of a function.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// The function, as its position in the file's bodies.
+    /// The index of the function in the file's bodies.
     pub body: usize,
-    /// The mutant's number, from 1.
+    /// The mutant's 1-based number.
     pub mutant: usize,
     /// The body, including the braces.
     pub text: String,
@@ -44,14 +44,14 @@ pub struct Program {
     /// The text of the file.
     pub text: String,
     /// The byte range of each mutant's versions in the text.
-    pub places: Vec<(usize, Range<usize>)>,
+    pub ranges: Vec<(usize, Range<usize>)>,
 }
 
 impl Program {
     /// Returns the mutant whose version contains these bytes.
     pub fn mutant_at(&self, bytes: &Range<usize>) -> Option<usize> {
         let inside = |place: &Range<usize>| place.start <= bytes.start && bytes.end <= place.end;
-        self.places
+        self.ranges
             .iter()
             .find(|(mutant, place)| *mutant != PROBE && inside(place))
             .map(|(mutant, _)| *mutant)
@@ -60,14 +60,14 @@ impl Program {
 
 /// Returns the file with these versions in addition to the original functions.
 ///
-/// If a `path` is given, the program can record which blocks it enters ([`REACHED`]), and the number of loop iterations
+/// If a `path` is given, the program can record which blocks it enters ([`COVERAGE_VAR`]), and the number of loop iterations
 /// is limited. The limit also applies to the original functions, because a mutant elsewhere may prevent them from
 /// finishing.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
 pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -> syn::Result<Program> {
-    let ending = |body: &str| if path.is_some() { with_ends(body) } else { body.to_owned() };
+    let ending = |body: &str| if path.is_some() { with_loop_limits(body) } else { body.to_owned() };
     let mut program = Program::default();
     let mut done = 0;
     for (number, body) in bodies(original)?.into_iter().enumerate() {
@@ -81,9 +81,9 @@ pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -
         let mut arms: Vec<(usize, String)> =
             own.iter().map(|version| (version.mutant, ending(&version.text))).collect();
         if let Some(path) = path {
-            arms.push((PROBE, with_marks(path, original, &body.bytes)?));
+            arms.push((PROBE, with_coverage(path, original, &body.bytes)?));
         }
-        choose(&arms, &ending(&original[body.bytes]), &mut program);
+        write_dispatch(&arms, &ending(&original[body.bytes]), &mut program);
     }
     program.text.push_str(&original[done..]);
     Ok(program)
@@ -91,12 +91,12 @@ pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -
 
 /// Writes a function body that runs the selected version. It reads the environment variable only once, because some
 /// functions run a million times per second.
-fn choose(arms: &[(usize, String)], original: &str, program: &mut Program) {
+fn write_dispatch(arms: &[(usize, String)], original: &str, program: &mut Program) {
     let _ = write!(
         program.text,
         "{{
     static MUTANT: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {{
-        std::env::var({MUTANT:?}).ok().and_then(|number| number.parse().ok()).unwrap_or(0)
+        std::env::var({MUTANT_VAR:?}).ok().and_then(|number| number.parse().ok()).unwrap_or(0)
     }});
     match *MUTANT {{"
     );
@@ -104,7 +104,7 @@ fn choose(arms: &[(usize, String)], original: &str, program: &mut Program) {
         let _ = write!(program.text, "\n        {mutant} => ");
         let start = program.text.len();
         program.text.push_str(body);
-        program.places.push((*mutant, start..program.text.len()));
+        program.ranges.push((*mutant, start..program.text.len()));
     }
     let _ = write!(program.text, "\n        _ => {original}\n    }}\n}}");
 }
@@ -120,17 +120,17 @@ pub fn blocks(text: &str) -> syn::Result<Vec<Range<usize>>> {
     Ok(blocks.0)
 }
 
-/// Returns the name of the innermost block around these bytes, as written to the [`REACHED`] file.
+/// Returns the name of the innermost block around these bytes, as written to the [`COVERAGE_VAR`] file.
 ///
-/// Decision: blocks are numbered. Byte positions would change with every comment, and then no entry of a cached program
-/// would match.
-pub fn mark(path: &str, blocks: &[Range<usize>], at: &Range<usize>) -> String {
+/// Decision: blocks are identified by number. Byte offsets would shift with every comment edit, and would no longer
+/// match a cached program.
+pub fn block_name(path: &str, blocks: &[Range<usize>], at: &Range<usize>) -> String {
     let around = blocks.iter().rposition(|block| block.start < at.start && at.end < block.end);
     format!("{path}#{}", around.map_or(0, |number| number + 1))
 }
 
-/// Adds code to each block of a function body that records once that the block was entered.
-fn with_marks(path: &str, text: &str, body: &Range<usize>) -> syn::Result<String> {
+/// Instruments each block of a function body to record the first time that the block is entered.
+fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<String> {
     let (mut out, mut done) = (String::new(), body.start);
     let blocks = (1..).zip(blocks(text)?);
     for (number, block) in blocks.filter(|(_, block)| body.start <= block.start && block.end <= body.end) {
@@ -138,7 +138,7 @@ fn with_marks(path: &str, text: &str, body: &Range<usize>) -> syn::Result<String
         let _ = write!(
             out,
             "{} {{ static SEEN: std::sync::Once = std::sync::Once::new(); SEEN.call_once(|| {{
-                if let Ok(path) = std::env::var({REACHED:?}) {{
+                if let Ok(path) = std::env::var({COVERAGE_VAR:?}) {{
                     let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
                     let _ = std::io::Write::write_all(&mut file.expect(\"the list can be written\"), b\"{path}#{number}\\n\");
                 }}
@@ -160,8 +160,8 @@ impl<'ast> Visit<'ast> for Blocks {
     }
 }
 
-/// Adds an iteration counter to each loop of a function body that might not end.
-fn with_ends(body: &str) -> String {
+/// Adds an iteration counter to each loop in a function body that might not terminate.
+fn with_loop_limits(body: &str) -> String {
     let Ok(block) = syn::parse_str::<syn::Block>(body) else { return body.to_owned() };
     let mut loops = Loops(Vec::new());
     loops.visit_block(&block);

@@ -26,7 +26,7 @@ pub struct Region {
     pub function: String,
     /// The return type of the function, as written. `None` if it returns nothing.
     pub output: Option<String>,
-    /// The line of the marker, from 1.
+    /// The 1-based line of the marker.
     pub line: usize,
     /// The byte range of the body, including the braces.
     body: Range<usize>,
@@ -44,7 +44,7 @@ impl Region {
 /// An invalid marker, or a file that is not valid Rust.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MarkerError {
-    /// The line, from 1.
+    /// The 1-based line number.
     pub line: usize,
     /// What is wrong, and how to fix it.
     pub sentence: String,
@@ -53,8 +53,8 @@ pub struct MarkerError {
 /// Returns the regions of a file, in order.
 ///
 /// # Errors
-/// Returns an error for the first marker that is misspelt or does not belong to exactly one function, and if the file
-/// is not valid Rust.
+/// Returns an error if the file is not valid Rust, or for the first marker that is misspelt or does not belong to
+/// exactly one function.
 pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let lines: Vec<&str> = text.lines().collect();
     let markers = lines.iter().enumerate().filter_map(|(at, line)| {
@@ -136,7 +136,7 @@ pub fn replace_bodies<'a>(
     out
 }
 
-/// Returns a body that fails with the sentence of the region, formatted in the same way as by rustfmt.
+/// Returns a body that fails with the region's sentence, formatted as rustfmt would format it.
 pub fn stub(region: &Region) -> String {
     let Region { lab, sentence, function, indent, .. } = region;
     let message = format!("{lab}: {function}: {sentence}");

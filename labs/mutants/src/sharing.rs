@@ -1,14 +1,14 @@
-//! Lets a copy of the course reuse the compiled packages of the course.
+//! Lets a copy of the course reuse the original's build artifacts.
 //!
 //! Cargo identifies a compiled package by its path in the workspace and its settings, and checks the modification times
-//! of the source files. So a copy that uses the same build directory can reuse the packages of the course, if its files
-//! have the same modification times.
+//! of the source files. A copy that uses the same build directory can therefore reuse the course's artifacts, as long
+//! as its files have the same modification times.
 //!
 //! Invariants:
-//! - A package that differs from the course has different settings. Otherwise Cargo would use one in place of the
-//!   other.
-//! - Copies are outside the build directory. For source files inside it, Cargo records the paths of the copy, and would
-//!   not notice later changes in the course.
+//! - A package that differs from the original is built with different settings. Otherwise Cargo would mistake one for
+//!   the other.
+//! - Copies are outside the build directory. For source files inside it, Cargo records the copy's paths, and would not
+//!   notice later changes to the course.
 
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
@@ -24,8 +24,8 @@ const EMBEDDED_FILE: &str = labs::student_files::PATH;
 ///
 /// # Errors
 /// Returns an error message if the directory cannot be written.
-pub fn place(root: &Path, name: &str) -> Result<PathBuf, String> {
-    let copies = root.join(files::COPIES);
+pub fn copy_directory(root: &Path, name: &str) -> Result<PathBuf, String> {
+    let copies = root.join(files::COPIES_DIR);
     let place = copies.join(name);
     let made =
         std::fs::create_dir_all(&place).and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
@@ -35,29 +35,28 @@ pub fn place(root: &Path, name: &str) -> Result<PathBuf, String> {
     Ok(place)
 }
 
-/// The packages of a copy that differ from those of the course.
+/// The packages in a copy that differ from the course's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Own {
+pub struct ModifiedPackages {
     /// The directories of these packages.
     folders: BTreeSet<String>,
     names: Vec<String>,
-    /// The arguments with which Cargo builds them separately.
+    /// The Cargo arguments that build these packages separately.
     arguments: Vec<String>,
 }
 
-impl Own {
-    /// Returns the packages that contain one of these files and may therefore differ from those of the course. `debug`
-    /// is the level of debug information. Cargo uses it to distinguish these packages from those of the course and of
-    /// other copies.
+impl ModifiedPackages {
+    /// Returns the packages that contain one of these files and may therefore differ from the course's. `debug` is the
+    /// debug info level, which Cargo uses to distinguish these packages from those in the course and in other copies.
     ///
     /// # Errors
     /// Returns an error message if a manifest cannot be read.
-    pub fn of<'a>(
+    pub fn containing<'a>(
         files: &Files,
         differ: impl IntoIterator<Item = &'a str>,
         debug: &str,
-    ) -> Result<Own, String> {
-        let mut own = Own::default();
+    ) -> Result<ModifiedPackages, String> {
+        let mut own = ModifiedPackages::default();
         for path in differ {
             if path == EMBEDDED_FILE {
                 // In this case, every package of the kit may differ.
@@ -67,12 +66,12 @@ impl Own {
             own.folders.extend(package_of(files, path));
         }
         own.names = own.folders.iter().map(|folder| name(files, folder)).collect::<Result<_, _>>()?;
-        Ok(own.with(&format!("debug={debug}")))
+        Ok(own.with_setting(&format!("debug={debug}")))
     }
 
     /// Returns the same packages with one more profile setting.
     #[must_use]
-    pub fn with(mut self, setting: &str) -> Own {
+    pub fn with_setting(mut self, setting: &str) -> ModifiedPackages {
         let arguments = self
             .names
             .iter()
@@ -82,7 +81,7 @@ impl Own {
     }
 
     /// Whether the file belongs to one of these packages.
-    pub fn has(&self, files: &Files, path: &str) -> bool {
+    pub fn contains(&self, files: &Files, path: &str) -> bool {
         package_of(files, path).is_some_and(|folder| self.folders.contains(&folder))
     }
 
@@ -91,13 +90,13 @@ impl Own {
         &self.arguments
     }
 
-    /// Sets the modification times of the files in all other packages to those in the course.
+    /// Copies the modification times of the files in all other packages from the course.
     ///
     /// # Errors
-    /// Returns an error message if the time of a file cannot be read or set.
-    pub fn take_times(&self, files: &Files, course: &Path, copy: &Path) -> Result<(), String> {
+    /// Returns an error message if a modification time cannot be read or set.
+    pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> Result<(), String> {
         for path in files.keys().filter(|path| path.ends_with(".rs") || path.contains("/src/")) {
-            if self.has(files, path) {
+            if self.contains(files, path) {
                 continue;
             }
             let taken = std::fs::metadata(course.join(path))
@@ -109,9 +108,9 @@ impl Own {
     }
 }
 
-/// Returns the files of a copy that may make a package differ from the one in the course. Manifests are not included,
-/// because they are not compiled into a package.
-pub fn differing<'a>(copy: &'a Files, course: &Files) -> Vec<&'a str> {
+/// Returns the files in a copy that could make a package differ from the course's. Manifests are excluded, because they
+/// are not compiled into a package.
+pub fn differing_files<'a>(copy: &'a Files, course: &Files) -> Vec<&'a str> {
     let differs =
         |(path, bytes): &(&String, &Vec<u8>)| !path.ends_with(MANIFEST) && course.get(*path) != Some(bytes);
     copy.iter().filter(differs).map(|(path, _)| path.as_str()).collect()
@@ -137,15 +136,15 @@ fn folder(path: &str, file: &str) -> Option<String> {
 ///
 /// # Errors
 /// Returns an error message if the manifest is missing or not valid TOML.
-pub fn document(files: &Files, path: &str) -> Result<DocumentMut, String> {
-    let bytes = files.get(path).ok_or_else(|| format!("{path} is missing in the workspace"))?;
+pub fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, String> {
+    let bytes = files.get(path).ok_or_else(|| format!("{path} is missing from the workspace"))?;
     String::from_utf8_lossy(bytes).parse().map_err(|why| format!("cannot read {path}: {why}"))
 }
 
 /// Returns the package name in the manifest of this directory.
 fn name(files: &Files, folder: &str) -> Result<String, String> {
     let path = format!("{folder}/{MANIFEST}");
-    let manifest = document(files, &path)?;
+    let manifest = parse_manifest(files, &path)?;
     let name = manifest.get("package").and_then(|package| package.get("name")?.as_str().map(str::to_owned));
     name.ok_or_else(|| format!("{path} does not contain a package name"))
 }

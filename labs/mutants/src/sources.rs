@@ -15,26 +15,26 @@ const RAFT_PARTS: [&str; 5] = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
 
 /// A generated mutant and its location.
 #[derive(Clone, Debug)]
-pub struct Generated {
+pub struct GeneratedMutant {
     /// The path of the file.
     pub path: String,
     /// The name of the function, for example `Machine::execute`.
     pub function: String,
     /// The part in which students write the function.
     pub lab: String,
-    /// Whether students write the function. Other functions in the same file are given.
-    pub is_students: bool,
+    /// Whether students write the function. Other functions in the same file come with the starter.
+    pub is_student_code: bool,
     /// The package with the scenarios that test the function.
     pub package: String,
-    /// The name of the block around the change, as a program reports it when it enters the block.
-    pub mark: String,
+    /// The name of the block that encloses the change, as it appears in the coverage file.
+    pub block: String,
     /// The change itself.
     pub mutant: Mutant,
 }
 
-impl Generated {
-    /// Whether `name` selects this mutant. It can be a part, a function, a file, or a file with a line number.
-    pub fn is(&self, name: &str) -> bool {
+impl GeneratedMutant {
+    /// Whether `name` selects this mutant. `name` can be a part, a function, a file, or a file with a line number.
+    pub fn matches(&self, name: &str) -> bool {
         let file = self.path.rsplit('/').next().unwrap_or_default();
         let place = format!("{file}:{}", self.mutant.line);
         self.lab == name
@@ -45,7 +45,7 @@ impl Generated {
     }
 }
 
-impl Generated {
+impl GeneratedMutant {
     /// Returns a key that stays the same when the surrounding code changes: the change, its line of code, and a number
     /// if the same change is possible several times in that line.
     pub fn key(&self, text: &str) -> String {
@@ -59,7 +59,7 @@ impl Generated {
 }
 
 /// Returns the packages whose scenarios test these mutants.
-pub fn packages(all: &[Generated]) -> BTreeSet<String> {
+pub fn packages(all: &[GeneratedMutant]) -> BTreeSet<String> {
     all.iter().map(|one| one.package.clone()).collect()
 }
 
@@ -135,7 +135,10 @@ impl Sources {
     }
 
     /// Returns all mutants for which `wanted` is true, ordered by file and line.
-    pub fn generate(&self, wanted: impl Fn(&Generated) -> bool) -> Result<Vec<Generated>, CliError> {
+    pub fn generate(
+        &self,
+        wanted: impl Fn(&GeneratedMutant) -> bool,
+    ) -> Result<Vec<GeneratedMutant>, CliError> {
         let mut all = Vec::new();
         for (path, source) in &self.files {
             let found = crate::find(&source.text, &self.names)
@@ -146,8 +149,16 @@ impl Sources {
                 let (lab, is_students) = source.labs[mutant.body].clone();
                 let package = if RAFT_PARTS.contains(&lab.as_str()) { "raft" } else { "kvserver" }.to_owned();
                 let function = source.bodies[mutant.body].name.clone();
-                let mark = crate::program::mark(path, &blocks, &mutant.at);
-                Generated { path: path.clone(), mark, function, lab, is_students, package, mutant }
+                let mark = crate::program::block_name(path, &blocks, &mutant.at);
+                GeneratedMutant {
+                    path: path.clone(),
+                    block: mark,
+                    function,
+                    lab,
+                    is_student_code: is_students,
+                    package,
+                    mutant,
+                }
             });
             all.extend(generated.filter(&wanted));
         }

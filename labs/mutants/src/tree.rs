@@ -1,11 +1,11 @@
-//! A copy of the workspace in which mutants are built, one after the other.
+//! A copy of the workspace in which mutants are built one at a time.
 //!
-//! Decision: the edits of a mutant are applied to the copy, and only the scenarios of its package are built again.
-//! Reason: the workspace itself is never modified, and the copy is kept, so the next command builds only what has
-//! changed. Rejected: one copy and one build per processor, because it would take minutes until the first mutant runs;
-//! cheaper build settings, because the runs would be slower.
+//! Decision: a mutant's edits are applied to the copy, and only its package's scenarios are rebuilt. Reason: the
+//! workspace itself is never modified, and the copy is kept, so the next command builds only what has changed.
+//! Rejected: one copy and one build per processor, because the first mutant would take minutes to start; cheaper build
+//! settings, because the runs would be slower.
 
-use crate::sharing::{self, Own};
+use crate::sharing::{self, ModifiedPackages};
 use indicatif::ProgressBar;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -20,17 +20,17 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Debug information would take a third of the build time, and is not needed for mutants. This setting also lets Cargo
-/// distinguish the packages that a mutant changes from those of the course.
+/// distinguish mutated packages from the course's.
 const DEBUG: &str = "false";
 
-/// A copy of the workspace. Between two builds, its files are the same as in the workspace.
+/// A copy of the workspace. Between builds, its files are identical to the workspace's.
 #[derive(Debug)]
 pub struct Tree<'a> {
     workspace: Workspace,
     course: PathBuf,
     files: &'a Files,
     /// The files that may make a package differ from the one in the course.
-    differ: Vec<String>,
+    differing_files: Vec<String>,
     /// Whether the copy may still contain edits because restoring the files failed.
     edited: bool,
     /// Whether packages that differ are built without optimization.
@@ -41,26 +41,25 @@ pub struct Tree<'a> {
 
 /// The result of a build.
 #[derive(Debug)]
-pub enum Built {
+pub enum BuildOutcome {
     /// The programs that contain the scenarios.
     Suites(Vec<Suite>),
-    /// The errors of the compiler, if the code does not compile.
-    Refused(String),
+    /// The compiler errors, if the code does not compile.
+    CompileError(String),
 }
 
 /// A compiler error or warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     /// The files and byte ranges that it refers to, the primary one first.
-    pub places: Vec<(String, Range<usize>)>,
+    pub spans: Vec<(String, Range<usize>)>,
     /// The text of the message.
     pub text: String,
 }
 
 impl Diagnostic {
-    /// Parses a message from Cargo. Returns `None` if it is not a compiler message of this `level`, which is compared
-    /// as a prefix.
-    fn read(line: &str, level: &str) -> Option<Diagnostic> {
+    /// Parses a message from Cargo. Returns `None` unless it is a compiler message whose level starts with `level`.
+    fn parse(line: &str, level: &str) -> Option<Diagnostic> {
         let message: serde_json::Value = serde_json::from_str(line).ok()?;
         let message = &message["message"];
         // The final summary of all errors has no location.
@@ -80,7 +79,7 @@ impl Diagnostic {
             })
         };
         let places = main.into_iter().chain(others).flat_map(calls).filter_map(place).collect();
-        Some(Diagnostic { places, text: message["rendered"].as_str().unwrap_or_default().to_owned() })
+        Some(Diagnostic { spans: places, text: message["rendered"].as_str().unwrap_or_default().to_owned() })
     }
 }
 
@@ -90,19 +89,19 @@ impl<'a> Tree<'a> {
     /// # Errors
     /// Returns an error if another command is using the copy, or it cannot be written.
     pub fn open(root: &Path, files: &'a Files) -> Result<Tree<'a>, CliError> {
-        let place = sharing::place(root, "mutants").map_err(CliError::failed)?;
+        let place = sharing::copy_directory(root, "mutants").map_err(CliError::failed)?;
         let lock = lock(&place)?;
         let target = targets::directory(root);
         let workspace = Workspace { root: place.join("tree"), target_directory: Some(target) };
         let course = files::read(root, files.keys().cloned()).map_err(CliError::failed)?;
-        let differ = sharing::differing(files, &course).into_iter().map(str::to_owned);
+        let differ = sharing::differing_files(files, &course).into_iter().map(str::to_owned);
         let list = StudentFiles::load(root).map_err(CliError::usage)?;
         let differ = differ.chain(list.files().into_iter().map(str::to_owned)).collect();
         let tree = Tree {
             workspace,
             course: root.to_owned(),
             files,
-            differ,
+            differing_files: differ,
             edited: false,
             quick: false,
             _lock: lock,
@@ -111,8 +110,7 @@ impl<'a> Tree<'a> {
         Ok(tree)
     }
 
-    /// Uses the settings with the shortest build time from now on. The programs are slower, so use this only for short
-    /// runs.
+    /// Switches to the fastest build settings. The resulting programs are slower, so use this only for short runs.
     pub fn build_quickly(&mut self) {
         self.quick = true;
     }
@@ -120,20 +118,20 @@ impl<'a> Tree<'a> {
     /// Makes the copy identical to the workspace.
     fn mirror(&self) -> Result<(), CliError> {
         files::mirror(self.files, &self.workspace.root).map_err(CliError::failed)?;
-        self.take_times()
+        self.copy_mtimes()
     }
 
-    /// Sets the modification times of the files so that Cargo can reuse the packages of the course.
-    fn take_times(&self) -> Result<(), CliError> {
-        let own = self.own(&BTreeMap::new())?;
-        own.take_times(self.files, &self.course, &self.workspace.root).map_err(CliError::failed)
+    /// Sets the files' modification times so that Cargo can reuse the course's build artifacts.
+    fn copy_mtimes(&self) -> Result<(), CliError> {
+        let own = self.modified_packages(&BTreeMap::new())?;
+        own.copy_mtimes(self.files, &self.course, &self.workspace.root).map_err(CliError::failed)
     }
 
     /// Returns the packages that differ from the course when the copy contains these texts.
-    fn own(&self, texts: &BTreeMap<String, String>) -> Result<Own, CliError> {
-        let differ = self.differ.iter().chain(texts.keys()).map(String::as_str);
-        let own = Own::of(self.files, differ, DEBUG).map_err(CliError::failed)?;
-        Ok(if self.quick { own.with("opt-level=0") } else { own })
+    fn modified_packages(&self, texts: &BTreeMap<String, String>) -> Result<ModifiedPackages, CliError> {
+        let differ = self.differing_files.iter().chain(texts.keys()).map(String::as_str);
+        let own = ModifiedPackages::containing(self.files, differ, DEBUG).map_err(CliError::failed)?;
+        Ok(if self.quick { own.with_setting("opt-level=0") } else { own })
     }
 
     /// Returns the files of the workspace.
@@ -141,18 +139,18 @@ impl<'a> Tree<'a> {
         self.files
     }
 
-    /// Builds the scenarios of a package with these texts in place of the files at their paths.
-    pub fn with(
+    /// Builds a package's scenarios, with `texts` replacing the contents of the corresponding files.
+    pub fn build_with(
         &mut self,
         texts: &BTreeMap<String, String>,
         package: &str,
         name: &str,
-    ) -> Result<Built, CliError> {
-        let own = self.own(texts)?;
+    ) -> Result<BuildOutcome, CliError> {
+        let own = self.modified_packages(texts)?;
         self.with_texts(texts, |tree| tree.build(package, name, &own))
     }
 
-    /// Runs `work` while these texts replace the files at their paths, and restores the files afterwards.
+    /// Replaces the files in `texts`, runs `work`, and then restores the files.
     fn with_texts<T>(
         &mut self,
         texts: &BTreeMap<String, String>,
@@ -167,45 +165,45 @@ impl<'a> Tree<'a> {
         for path in texts.keys() {
             self.files.get(path).map_or(Ok(()), |bytes| self.write(path, bytes))?;
         }
-        self.take_times()?;
+        self.copy_mtimes()?;
         self.edited = false;
         done
     }
 
-    /// Returns the compiler errors in these packages when these texts replace the files at their paths.
-    pub fn checked(
+    /// Returns the compiler errors in these packages, with `texts` replacing the contents of the corresponding files.
+    pub fn errors(
         &mut self,
         texts: &BTreeMap<String, String>,
         packages: &BTreeSet<String>,
     ) -> Result<Vec<Diagnostic>, CliError> {
-        self.told(texts, packages, "error")
+        self.diagnostics(texts, packages, "error")
     }
 
-    /// Returns the compiler warnings in these packages when these texts replace the files at their paths.
+    /// Returns the compiler warnings in these packages, with `texts` replacing the contents of the corresponding files.
     pub fn warnings(
         &mut self,
         texts: &BTreeMap<String, String>,
         packages: &BTreeSet<String>,
     ) -> Result<Vec<Diagnostic>, CliError> {
-        self.told(texts, packages, "warning")
+        self.diagnostics(texts, packages, "warning")
     }
 
-    fn told(
+    fn diagnostics(
         &mut self,
         texts: &BTreeMap<String, String>,
         packages: &BTreeSet<String>,
         level: &str,
     ) -> Result<Vec<Diagnostic>, CliError> {
-        let own = self.own(texts)?;
+        let own = self.modified_packages(texts)?;
         self.with_texts(texts, |tree| {
             let mut command = tree.workspace.cargo();
             command.args(["check", "--lib", "--message-format=json"]).stdin(Stdio::null());
             command.args(own.arguments());
             command.args(packages.iter().flat_map(|name| ["--package", name]));
-            let output = command.output().map_err(targets::no_cargo)?;
+            let output = command.output().map_err(targets::cargo_spawn_error)?;
             let said = String::from_utf8_lossy(&output.stdout);
             let told: Vec<Diagnostic> =
-                said.lines().filter_map(|line| Diagnostic::read(line, level)).collect();
+                said.lines().filter_map(|line| Diagnostic::parse(line, level)).collect();
             if !output.status.success() && told.is_empty() {
                 return Err(CliError::failed(String::from_utf8_lossy(&output.stderr).into_owned()));
             }
@@ -214,13 +212,14 @@ impl<'a> Tree<'a> {
     }
 
     /// Builds the scenarios of a package with the unchanged files of the workspace.
-    pub fn reference(&mut self, package: &str) -> Result<Vec<Suite>, CliError> {
+    pub fn build_reference(&mut self, package: &str) -> Result<Vec<Suite>, CliError> {
         let spinner = spinner("building the reference solution".to_owned());
-        let built = self.own(&BTreeMap::new()).and_then(|own| self.build(package, "reference", &own));
+        let built =
+            self.modified_packages(&BTreeMap::new()).and_then(|own| self.build(package, "reference", &own));
         spinner.finish_and_clear();
         match built? {
-            Built::Suites(suites) => Ok(suites),
-            Built::Refused(said) => Err(CliError::failed(format!(
+            BuildOutcome::Suites(suites) => Ok(suites),
+            BuildOutcome::CompileError(said) => Err(CliError::failed(format!(
                 "the reference solution does not compile, so no test was \
                     run:\n{said}"
             ))),
@@ -234,7 +233,7 @@ impl<'a> Tree<'a> {
 
     /// Sets the modification time of every file to the current time. This is needed for commands that build the copy
     /// without the settings that keep its packages separate.
-    pub fn renew(&self) -> Result<(), CliError> {
+    pub fn touch_all(&self) -> Result<(), CliError> {
         let now = SystemTime::now();
         for path in self.files.keys() {
             let file = File::options().append(true).open(self.workspace.root.join(path));
@@ -259,16 +258,19 @@ impl<'a> Tree<'a> {
             .map_err(|why| CliError::failed(format!("cannot write {}: {why}", path.display())))
     }
 
-    fn build(&self, package: &str, name: &str, own: &Own) -> Result<Built, CliError> {
-        let mut command = self.workspace.building_of([package]);
+    fn build(&self, package: &str, name: &str, own: &ModifiedPackages) -> Result<BuildOutcome, CliError> {
+        let mut command = self.workspace.build_command_for([package]);
         command.args(own.arguments()).stderr(Stdio::piped());
-        let output = command.output().map_err(targets::no_cargo)?;
+        let output = command.output().map_err(targets::cargo_spawn_error)?;
         if !output.status.success() {
-            return Ok(Built::Refused(String::from_utf8_lossy(&output.stderr).trim_end().to_owned()));
+            return Ok(BuildOutcome::CompileError(
+                String::from_utf8_lossy(&output.stderr).trim_end().to_owned(),
+            ));
         }
         let binaries = targets::binaries(&String::from_utf8_lossy(&output.stdout));
-        let named: Result<Vec<Binary>, CliError> = binaries.iter().map(|binary| binary.aside(name)).collect();
-        Ok(Built::Suites(run::listed(named?)?))
+        let named: Result<Vec<Binary>, CliError> =
+            binaries.iter().map(|binary| binary.move_aside(name)).collect();
+        Ok(BuildOutcome::Suites(run::list_suites(named?)?))
     }
 }
 
@@ -295,7 +297,7 @@ pub fn spinner(message: String) -> ProgressBar {
     spinner
 }
 
-/// Returns the real time since then in milliseconds. It is used only for output and never affects a result.
-pub fn millis(since: Instant) -> u64 {
+/// Returns the real time elapsed since `since`, in milliseconds. It is used only for output and never affects a result.
+pub fn elapsed_ms(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX)
 }

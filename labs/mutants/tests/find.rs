@@ -4,7 +4,7 @@ use mutants::{Kind, Names, bodies, find};
 use std::path::Path;
 
 /// Returns the changed bodies of the only function in a file.
-fn changed(text: &str) -> Vec<String> {
+fn mutated_bodies(text: &str) -> Vec<String> {
     let mut names = Names::default();
     names.read(
         "struct Server { commit: u64, applied: u64, log: Log } enum Role { Leader, Follower, At(u64) }",
@@ -14,16 +14,16 @@ fn changed(text: &str) -> Vec<String> {
     found.mutants.iter().map(|mutant| mutant.body(text, body)).collect()
 }
 
-fn has(text: &str, expected: &[&str]) {
-    let changed = changed(text);
+fn assert_has_mutants(text: &str, expected: &[&str]) {
+    let changed = mutated_bodies(text);
     for one in expected {
         assert!(changed.iter().any(|body| body == one), "{one} is missing in {changed:#?}");
     }
 }
 
 #[test]
-fn comparisons_get_other_boundaries() {
-    has(
+fn comparison_boundaries_are_shifted() {
+    assert_has_mutants(
         "fn f(a: u64, b: u64) -> bool { a < b }",
         &["{ a <= b }", "{ a >= b }", "{ a == b }", "{ b < b }", "{ a < a }", "{ return true; a < b }"],
     );
@@ -31,7 +31,7 @@ fn comparisons_get_other_boundaries() {
 
 #[test]
 fn conditions_are_dropped_and_negated() {
-    has(
+    assert_has_mutants(
         "fn f(&mut self) { if self.is_up() && let Some(x) = self.next() { self.go(x); } }",
         &[
             "{ if let Some(x) = self.next() { self.go(x); } }",
@@ -40,7 +40,7 @@ fn conditions_are_dropped_and_negated() {
             "{  }",
         ],
     );
-    has(
+    assert_has_mutants(
         "fn f(&self) { if self.up() { g() } else { h() } }",
         &[
             "{ if true { g() } else { h() } }",
@@ -52,7 +52,7 @@ fn conditions_are_dropped_and_negated() {
 
 #[test]
 fn statements_are_removed_swapped_and_skipped() {
-    has(
+    assert_has_mutants(
         "fn f(&mut self) { let a = g(); self.x = a; h(a); }",
         &[
             "{ let a = g();  h(a); }",
@@ -64,7 +64,7 @@ fn statements_are_removed_swapped_and_skipped() {
 
 #[test]
 fn names_are_replaced_by_others_of_the_same_type() {
-    has(
+    assert_has_mutants(
         "fn f(&self, a: u64, b: &u64, c: bool) -> Role { g(a, self.commit, Role::Leader) }",
         &[
             "{ g(b, self.commit, Role::Leader) }",
@@ -73,13 +73,13 @@ fn names_are_replaced_by_others_of_the_same_type() {
             "{ g(a + 1, self.commit, Role::Leader) }",
         ],
     );
-    let all = changed("fn f(&self, a: u64, c: bool) { g(a, self.commit) }");
+    let all = mutated_bodies("fn f(&self, a: u64, c: bool) { g(a, self.commit) }");
     assert!(!all.iter().any(|body| body.contains("g(c") || body.contains("self.log")), "{all:#?}");
 }
 
 #[test]
 fn match_arms_get_the_body_of_a_neighbour() {
-    has(
+    assert_has_mutants(
         "fn f(x: u8) -> u8 { match x { 0 => g(), 1 if h(x) => i(), _ => 7 } }",
         &[
             "{ match x { 0 => i(), 1 if h(x) => i(), _ => 7 } }",
@@ -93,7 +93,7 @@ fn match_arms_get_the_body_of_a_neighbour() {
 #[test]
 fn changes_without_effect_are_skipped() {
     let lacks = |text: &str, unwanted: &[&str]| {
-        let changed = changed(text);
+        let changed = mutated_bodies(text);
         assert!(changed.iter().all(|body| !unwanted.contains(&body.as_str())), "{changed:#?}");
     };
     lacks("fn f(a: u64) -> bool { a == 0 }", &["{ a <= 0 }", "{ a >= 0 }"]);
@@ -101,12 +101,15 @@ fn changes_without_effect_are_skipped() {
     lacks("fn f() -> bool { g(); false }", &["{ g(); return false; false }"]);
     lacks("fn f() -> Result<(), E> { g()?; Ok(()) }", &["{ g()?; return Ok(Default::default()); Ok(()) }"]);
     lacks("fn f() { assert_eq!(a, b); g(); }", &["{  g(); }"]);
-    has("fn f() -> bool { g(); false }", &["{ g(); return true; false }", "{ return false; g(); false }"]);
+    assert_has_mutants(
+        "fn f() -> bool { g(); false }",
+        &["{ g(); return true; false }", "{ return false; g(); false }"],
+    );
 }
 
 #[test]
 fn macros_with_expressions_are_changed_and_others_reported() {
-    has(
+    assert_has_mutants(
         "fn f(a: u64) -> Vec<u64> { vec![a.max(3)] }",
         &["{ vec![a.min(3)] }", "{ vec![a] }", "{ vec![a.max(4)] }"],
     );
@@ -115,7 +118,7 @@ fn macros_with_expressions_are_changed_and_others_reported() {
 }
 
 #[test]
-fn every_change_of_the_solution_stays_within_one_function() {
+fn every_change_to_the_solution_stays_within_one_function() {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
     let mut kinds = std::collections::BTreeMap::<Kind, usize>::new();
@@ -140,8 +143,8 @@ fn every_change_of_the_solution_stays_within_one_function() {
     assert_eq!(kinds.len(), 10, "not every kind of change occurs: {kinds:?}");
 }
 
-/// Editors on Windows write a byte-order mark, and scripts start with a line that names their interpreter. syn removes
-/// both before it parses the file.
+/// Editors on Windows write a byte-order mark, and scripts start with a shebang line. syn strips both before it parses
+/// the file.
 #[test]
 fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
     let code = "/// é\nfn f(a: u64) -> bool { if a > 1 { g(); } a < 2 }\n";

@@ -2,7 +2,7 @@
 //! loops.
 
 use mutants::bodies;
-use mutants::program::{MUTANT, PROBE, REACHED, Version, blocks, mark, with_versions};
+use mutants::program::{COVERAGE_VAR, MUTANT_VAR, PROBE, Version, block_name, blocks, with_versions};
 use std::process::{Command, Output};
 
 const ORIGINAL: &str = "\
@@ -22,10 +22,10 @@ fn main() {
 }
 ";
 
-struct Built(tempfile::TempDir);
+struct TestProgram(tempfile::TempDir);
 
-impl Built {
-    fn of(path: Option<&str>) -> Built {
+impl TestProgram {
+    fn build(path: Option<&str>) -> TestProgram {
         let version = |body, mutant, text: &str| Version { body, mutant, text: text.to_owned() };
         let versions = [
             version(0, 1, "{ if from == 5 { return 50 } from }"),
@@ -35,7 +35,7 @@ impl Built {
         ];
         let folder = tempfile::tempdir().expect("a temporary directory can be created");
         let program = with_versions(ORIGINAL, &versions, path).expect("the text is valid Rust");
-        for (mutant, place) in &program.places {
+        for (mutant, place) in &program.ranges {
             assert!(
                 *mutant == PROBE || program.mutant_at(&(place.start + 1..place.start + 2)) == Some(*mutant)
             );
@@ -45,36 +45,36 @@ impl Built {
         rustc.args(["--edition=2024", "-o", "program", "main.rs"]).current_dir(folder.path());
         let built = rustc.output().expect("rustc starts");
         assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-        Built(folder)
+        TestProgram(folder)
     }
 
     fn run(&self, told: Option<usize>) -> Output {
         let mut command = Command::new(self.0.path().join("program"));
-        command.env_remove(MUTANT).envs(told.map(|told| (MUTANT, told.to_string())));
-        command.env(REACHED, self.0.path().join("reached")).output().expect("the program starts")
+        command.env_remove(MUTANT_VAR).envs(told.map(|told| (MUTANT_VAR, told.to_string())));
+        command.env(COVERAGE_VAR, self.0.path().join("reached")).output().expect("the program starts")
     }
 
-    fn says(&self, told: Option<usize>) -> String {
+    fn stdout(&self, told: Option<usize>) -> String {
         String::from_utf8(self.run(told).stdout).expect("the output is valid UTF-8")
     }
 }
 
 #[test]
 fn the_program_runs_the_selected_mutant() {
-    let built = Built::of(None);
+    let built = TestProgram::build(None);
     assert_eq!(
-        [built.says(None), built.says(Some(0))],
+        [built.stdout(None), built.stdout(Some(0))],
         ["6 6\n", "6 6\n"],
         "without a mutant, the program \
         should behave like the original"
     );
-    assert_eq!([1, 2, 3].map(|mutant| built.says(Some(mutant))), ["50 6\n", "other\n", "1 6\n"]);
+    assert_eq!([1, 2, 3].map(|mutant| built.stdout(Some(mutant))), ["50 6\n", "other\n", "1 6\n"]);
 }
 
 #[test]
 fn the_program_records_blocks_and_stops_endless_loops() {
-    let built = Built::of(Some("src/main.rs"));
-    assert_eq!(built.says(Some(PROBE)), "6 6\n");
+    let built = TestProgram::build(Some("src/main.rs"));
+    assert_eq!(built.stdout(Some(PROBE)), "6 6\n");
     let reached = std::fs::read_to_string(built.0.path().join("reached")).expect(
         "the program has written \
         the file",
@@ -82,7 +82,10 @@ fn the_program_records_blocks_and_stops_endless_loops() {
     let blocks = blocks(ORIGINAL).expect("the text is valid Rust");
     let marked = |text: &str| {
         let at = ORIGINAL.find(text).expect("the original contains this text");
-        reached.lines().filter(|line| **line == mark("src/main.rs", &blocks, &(at..at + text.len()))).count()
+        reached
+            .lines()
+            .filter(|line| **line == block_name("src/main.rs", &blocks, &(at..at + text.len())))
+            .count()
     };
     assert_eq!([marked("from + self.by"), marked("println"), marked("return from")], [1, 1, 0], "{reached}");
 

@@ -1,8 +1,8 @@
-//! Tests that a copy of the course reuses its compiled packages, and that neither ever uses a changed package of the
-//! other.
+//! Tests that a copy of the course reuses the original's build artifacts, and that neither ever picks up the other's
+//! modified packages.
 
 use labs::files::{self, Files};
-use mutants::sharing::{Own, differing, place};
+use mutants::sharing::{ModifiedPackages, copy_directory, differing_files};
 use std::path::Path;
 use std::process::Command;
 
@@ -20,7 +20,7 @@ fn course() -> Files {
     files.into_iter().map(|(path, text)| (path.to_owned(), text.into_bytes())).collect()
 }
 
-/// Runs the student's program in this workspace. Returns its output, and whether the kit was compiled for it.
+/// Runs the student's program in this workspace. Returns its output, and whether the kit had to be compiled.
 fn run(root: &Path, target: &Path, arguments: &[String]) -> (String, bool) {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--offline", "--package", "own"]).args(arguments).current_dir(root);
@@ -39,18 +39,19 @@ fn a_copy_shares_the_kit_and_nothing_else() {
     let is = |text: &str, builds: bool| (text.to_owned(), builds);
 
     // Build the copy first, so that the course has to reuse the kit that was compiled there.
-    let copy = place(root, "copy").expect("the directory can be written");
+    let copy = copy_directory(root, "copy").expect("the directory can be written");
     let mut changed = course.clone();
     changed
         .insert("own/src/main.rs".to_owned(), b"fn main() { println!(\"{} copy\", kit::word()) }\n".to_vec());
     files::write(&changed, &copy).expect("the files can be written");
-    let own = Own::of(&changed, differing(&changed, &course), "false").expect("the manifests are valid");
-    assert!(own.has(&changed, "own/src/main.rs") && !own.has(&changed, "kit/src/lib.rs"));
-    own.take_times(&changed, root, &copy).expect("the files have modification times");
+    let own = ModifiedPackages::containing(&changed, differing_files(&changed, &course), "false")
+        .expect("the manifests are valid");
+    assert!(own.contains(&changed, "own/src/main.rs") && !own.contains(&changed, "kit/src/lib.rs"));
+    own.copy_mtimes(&changed, root, &copy).expect("the files have modification times");
     assert_eq!(run(&copy, &target, own.arguments()), is("kit copy", true));
     assert_eq!(run(root, &target, &[]), is("kit own", false));
 
-    // A change of the kit in the course must be detected, even if the copy compiled the kit last.
+    // A change to the kit in the course must be detected, even if the copy compiled the kit last.
     std::fs::write(root.join("kit/src/lib.rs"), "pub fn word() -> &'static str { \"new\" }\n")
         .expect("the file can be written");
     assert_eq!(run(root, &target, &[]), is("new own", true));

@@ -1,13 +1,13 @@
-//! Builds the student's code and every small change of it as one program.
+//! Builds the student's code and all of its small changes into one program.
 
 use labs::error::CliError;
 use labs::files;
 use labs::fingerprint;
-use labs::run::{Suite, listed};
+use labs::run::{Suite, list_suites};
 use labs::student_files::StudentFiles;
 use labs::targets::{Binary, Workspace};
-use mutants::program::{FORMAT_VERSION, MUTANT};
-use mutants::sources::{Generated, Sources};
+use mutants::program::{FORMAT_VERSION, MUTANT_VAR};
+use mutants::sources::{GeneratedMutant, Sources};
 use mutants::tree::Tree;
 use mutants::{compile, sharing};
 use serde::{Deserialize, Serialize};
@@ -19,48 +19,54 @@ const MIN_CHANGES: usize = 150;
 
 /// A program that contains the student's code and its changes.
 #[derive(Debug)]
-pub struct Changed {
+pub struct MutatedProgram {
     /// The root of the workspace.
     pub root: PathBuf,
     /// The student's source files.
     pub sources: Sources,
     /// The changes. Their numbers start at 1.
-    pub changes: Vec<Generated>,
+    pub changes: Vec<GeneratedMutant>,
     /// The built programs and their tests.
     pub suites: Vec<Suite>,
     /// Identifies the code and the changes from which the program was built.
-    pub code: String,
+    pub fingerprint: String,
 }
 
-/// A cached build for a part. It is valid while the code has not changed.
+/// A cached build for a part. It is valid as long as the code does not change.
 #[derive(Debug, Serialize, Deserialize)]
-struct Built {
+struct CachedBuild {
     code: String,
-    /// The positions of the changes that compile, in the list of all changes.
+    /// The indexes of the changes that compile, in the list of all changes.
     kept: Vec<usize>,
     programs: Vec<(PathBuf, PathBuf)>,
 }
 
-impl Changed {
+impl MutatedProgram {
     /// Builds the program for a part, or reuses the cached build if the code has not changed. `most` limits the number
     /// of changes, because each one adds to the build time.
     ///
     /// # Errors
     /// Returns an error if the part is unknown or the code does not compile.
-    pub fn open(workspace: &Workspace, part: &str, most: Option<usize>) -> Result<Changed, CliError> {
-        let files = files::of_workspace(&workspace.root).map_err(CliError::failed)?;
+    pub fn open(workspace: &Workspace, part: &str, most: Option<usize>) -> Result<MutatedProgram, CliError> {
+        let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let position = |lab: &str| list.parts.iter().position(|part| part.lab == lab);
         let all = sources.generate(|one| position(&one.lab) <= position(part))?;
-        let all = chosen(all, part, most.unwrap_or(usize::MAX));
-        let Some(first) = all.first() else { return Err(unknown(&list, part)) };
-        let place = sharing::place(&workspace.root, "mutants").map_err(CliError::failed)?;
+        let all = select_changes(all, part, most.unwrap_or(usize::MAX));
+        let Some(first) = all.first() else { return Err(unknown_part_error(&list, part)) };
+        let place = sharing::copy_directory(&workspace.root, "mutants").map_err(CliError::failed)?;
         let note = place.join(format!("{part}.json"));
         let code = fingerprint::code(&files).map_err(CliError::failed)?;
         let code = format!("{code}-{}-{FORMAT_VERSION}", all.len());
-        if let Some((changes, suites)) = built(&note, &code, &all) {
-            return Ok(Changed { root: workspace.root.clone(), sources, changes, suites, code });
+        if let Some((changes, suites)) = load_cached_build(&note, &code, &all) {
+            return Ok(MutatedProgram {
+                root: workspace.root.clone(),
+                sources,
+                changes,
+                suites,
+                fingerprint: code,
+            });
         }
         remove_programs(&note);
         let mut tree = Tree::open(&workspace.root, &files)?;
@@ -70,32 +76,32 @@ impl Changed {
         let (changes, suites) =
             compile::build(&mut tree, &sources, &first.package.clone(), &name, all.clone())?;
         drop(tree);
-        let is_kept = |one: &Generated| {
+        let is_kept = |one: &GeneratedMutant| {
             changes.iter().any(|kept| (&kept.path, &kept.mutant) == (&one.path, &one.mutant))
         };
         let kept = (0..all.len()).filter(|place| is_kept(&all[*place])).collect();
         let programs =
             suites.iter().map(|suite| (suite.binary.path().to_owned(), suite.binary.directory().to_owned()));
-        let built = Built { code: code.clone(), kept, programs: programs.collect() };
+        let built = CachedBuild { code: code.clone(), kept, programs: programs.collect() };
         // If the cache entry cannot be written, the next run builds the program again.
         let _ = std::fs::write(&note, serde_json::to_vec(&built).unwrap_or_default());
-        Ok(Changed { root: workspace.root.clone(), sources, changes, suites, code })
+        Ok(MutatedProgram { root: workspace.root.clone(), sources, changes, suites, fingerprint: code })
     }
 
-    /// Whether runs can be converted to scripts. Only the tests of Raft support this.
+    /// Whether runs can be converted to scripts. Only the Raft tests support this.
     pub fn has_scripts(&self) -> bool {
         self.changes.first().is_some_and(|change| change.package == "raft")
     }
 
-    /// Returns the program with the change of this number. Number 0 is the student's unchanged code.
+    /// Returns the program with change `number` enabled. Number 0 is the student's unchanged code.
     pub fn program(&self, binary: &Binary, number: usize) -> Binary {
-        binary.with_variable(MUTANT, &number.to_string())
+        binary.with_variable(MUTANT_VAR, &number.to_string())
     }
 }
 
-/// Deletes the programs of the previous build.
+/// Deletes the binaries from the previous build.
 fn remove_programs(note: &Path) {
-    let built = std::fs::read(note).ok().and_then(|text| serde_json::from_slice::<Built>(&text).ok());
+    let built = std::fs::read(note).ok().and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
     for (path, _) in built.into_iter().flat_map(|built| built.programs) {
         // The file may have been deleted already.
         let _ = std::fs::remove_file(path);
@@ -103,35 +109,40 @@ fn remove_programs(note: &Path) {
 }
 
 /// Returns the cached build if it is valid for this code.
-fn built(note: &Path, code: &str, all: &[Generated]) -> Option<(Vec<Generated>, Vec<Suite>)> {
-    let built: Built = serde_json::from_slice(&std::fs::read(note).ok()?).ok()?;
+fn load_cached_build(
+    note: &Path,
+    code: &str,
+    all: &[GeneratedMutant],
+) -> Option<(Vec<GeneratedMutant>, Vec<Suite>)> {
+    let built: CachedBuild = serde_json::from_slice(&std::fs::read(note).ok()?).ok()?;
     if built.code != code || built.programs.iter().any(|(path, _)| !path.is_file()) {
         return None;
     }
-    let changes: Option<Vec<Generated>> = built.kept.iter().map(|place| all.get(*place).cloned()).collect();
+    let changes: Option<Vec<GeneratedMutant>> =
+        built.kept.iter().map(|place| all.get(*place).cloned()).collect();
     let programs = built.programs.into_iter().map(|(path, directory)| Binary::at(path, directory));
-    Some((changes?, listed(programs.collect()).ok()?))
+    Some((changes?, list_suites(programs.collect()).ok()?))
 }
 
 /// Selects the changes for a part. If the part has few, changes from earlier parts are added: students wrote those
 /// functions, too, and the tests of this part depend on them.
 ///
 /// Decision: a function is selected with all of its changes or not at all, because the questions compare them.
-/// Functions that students write come before given ones. Within each group the order is random, so that the questions
-/// are not always about the first functions of a file.
-pub fn chosen(all: Vec<Generated>, part: &str, most: usize) -> Vec<Generated> {
+/// Functions that students write come before provided ones. Within each group the order is random, so that the
+/// questions are not always about the first functions in a file.
+pub fn select_changes(all: Vec<GeneratedMutant>, part: &str, most: usize) -> Vec<GeneratedMutant> {
     let Some(package) = all.iter().find(|one| one.lab == part).map(|one| one.package.clone()) else {
         return Vec::new();
     };
-    let mut functions: BTreeMap<(String, usize), Vec<Generated>> = BTreeMap::new();
+    let mut functions: BTreeMap<(String, usize), Vec<GeneratedMutant>> = BTreeMap::new();
     for one in all.into_iter().filter(|one| one.package == package) {
         functions.entry((one.path.clone(), one.mutant.body)).or_default().push(one);
     }
-    let mut functions: Vec<Vec<Generated>> = functions.into_values().collect();
+    let mut functions: Vec<Vec<GeneratedMutant>> = functions.into_values().collect();
     let size = functions.iter().map(Vec::len).sum::<usize>();
     fastrand::Rng::with_seed(size as u64).shuffle(&mut functions);
-    functions.sort_by_key(|changes| (changes[0].lab != part, !changes[0].is_students));
-    let mut chosen: Vec<Generated> = Vec::new();
+    functions.sort_by_key(|changes| (changes[0].lab != part, !changes[0].is_student_code));
+    let mut chosen: Vec<GeneratedMutant> = Vec::new();
     for changes in functions {
         let enough = if changes[0].lab == part { most } else { most.min(MIN_CHANGES) };
         if chosen.len() < enough {
@@ -142,7 +153,7 @@ pub fn chosen(all: Vec<Generated>, part: &str, most: usize) -> Vec<Generated> {
     chosen
 }
 
-fn unknown(list: &StudentFiles, part: &str) -> CliError {
+fn unknown_part_error(list: &StudentFiles, part: &str) -> CliError {
     let names: Vec<&str> =
         list.parts.iter().map(|part| part.lab.as_str()).filter(|lab| *lab != "lab4b").collect();
     CliError::usage(format!("no questions for part `{part}`; available parts: {}", names.join(", ")))

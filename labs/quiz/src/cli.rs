@@ -9,9 +9,9 @@ use std::path::PathBuf;
 #[command(
     name = "cargo labs hunt",
     bin_name = "cargo labs hunt",
-    after_help = "The bug compiles without warnings, and some of the part's tests fail because of it. Any \
-        fix is accepted that makes all tests pass.\n\nExamples:\n  cargo labs hunt lab2b\n  cargo labs \
-        hunt lab2b --folder /tmp/hunt\n  cargo labs hunt lab2b --reveal"
+    after_help = "The bug compiles without warnings, and some of the part's tests fail because of it. Any fix that \
+        makes all tests pass is accepted.\n\nExamples:\n  cargo labs hunt lab2b\n  cargo labs hunt lab2b --folder \
+        /tmp/hunt\n  cargo labs hunt lab2b --reveal"
 )]
 pub struct HuntArguments {
     /// The part in which the bug is planted, for example `lab2b`.
@@ -20,16 +20,16 @@ pub struct HuntArguments {
     /// Write the copy to this directory, which must not exist yet [default: `hunt-PART` next to this workspace].
     #[arg(long, value_name = "DIR")]
     pub folder: Option<PathBuf>,
-    /// Plant the bug with this number again [default: random].
+    /// Seed that selects the bug; reuse it to plant the same bug again [default: random].
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
-    /// Build at most this many changes of the code. This is faster, and enough for one bug.
+    /// Build at most this many changes to the code. This is faster, and enough for one bug.
     #[arg(long, value_name = "N", hide = true)]
     pub changes: Option<usize>,
-    /// Do not plant a bug, but print how difficult this many bugs are to find.
+    /// Instead of planting a bug, sample this many bugs and print how hard each is to find.
     #[arg(long, value_name = "N", hide = true)]
     pub measure: Option<usize>,
-    /// Show the bug that was planted last.
+    /// Show the most recently planted bug.
     #[arg(long, conflicts_with_all = ["folder", "seed"])]
     pub reveal: bool,
 }
@@ -61,20 +61,20 @@ pub struct Arguments {
     /// Print the address of the page without opening a browser.
     #[arg(long, requires = "page")]
     pub no_browser: bool,
-    /// Show one small change of your code, and ask for a script that makes the two versions behave differently. With
+    /// Show one small change to your code, and ask for a script that makes the two versions behave differently. With
     /// FILE, check that script.
     #[arg(long, value_name = "FILE", num_args = 0..=1, conflicts_with_all = ["page", "count", "json"])]
     pub script: Option<Option<PathBuf>>,
     /// With `--script`: print a short script that shows the difference.
     #[arg(long, requires = "script")]
     pub reveal: bool,
-    /// Repeat the questions with this seed [default: random].
+    /// Seed that selects the questions; reuse it to get the same questions again [default: random].
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
-    /// Build at most this many changes of the code. This is faster, and enough for a few questions.
+    /// Build at most this many changes to the code. This is faster, and enough for a few questions.
     #[arg(long, value_name = "N", hide = true)]
     pub changes: Option<usize>,
-    /// Start with the question of this number, which determines its kind.
+    /// Start at this question number, which determines the kind of question.
     #[arg(long, value_name = "N", hide = true, default_value = "1")]
     pub first: usize,
     /// Print each question and its answer as a line of JSON instead of asking.

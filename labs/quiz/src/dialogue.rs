@@ -1,10 +1,10 @@
 //! Asks the questions in the terminal.
 
-use crate::changed::Changed;
+use crate::changed::MutatedProgram;
 use crate::cli::Arguments;
 use crate::maker::QuestionMaker;
 use crate::question::Question;
-use crate::tell_apart;
+use crate::script_question;
 use labs::cli::StepArguments;
 use labs::error::CliError;
 use labs::targets::Workspace;
@@ -29,18 +29,18 @@ struct Score {
 /// Returns an error if the code cannot be built or run.
 pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     if let Some(script) = &arguments.script {
-        return tell_apart::main(arguments, script.as_deref());
+        return script_question::main(arguments, script.as_deref());
     }
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     let seed = arguments.seed();
-    let changed = Changed::open(&workspace, &arguments.part, arguments.changes)?;
+    let changed = MutatedProgram::open(&workspace, &arguments.part, arguments.changes)?;
     let mut maker = QuestionMaker::new(changed, &arguments.part, seed)?;
     if arguments.page {
-        return page(maker, arguments);
+        return run_in_browser(maker, arguments);
     }
     let mut score = Score::default();
     let count = arguments.count.get();
-    maker.expect(count);
+    maker.set_expected_count(count);
     for number in 1..=count {
         let Some(question) = maker.question(number - 1 + arguments.first)? else {
             println!("There are no more questions for {}.", arguments.part);
@@ -51,9 +51,9 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
             continue;
         }
         println!("\nQuestion {number} of {count} (test {}, seed {})\n", question.test, question.seed);
-        print!("{}", shown(&question));
-        let Some(answer) = answer(question.choices.len())? else { break };
-        print!("\n{}", explained(&question, answer));
+        print!("{}", format_question(&question));
+        let Some(answer) = read_answer(question.choices.len())? else { break };
+        print!("\n{}", format_explanation(&question, answer));
         let of = if question.is_about_own_code { &mut score.own } else { &mut score.raft };
         of.0 += usize::from(answer == question.right);
         of.1 += 1;
@@ -62,7 +62,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     println!(
-        "\n{}\nTo repeat these questions: cargo labs quiz {} --seed {seed}",
+        "\n{}\nTo get the same questions again: cargo labs quiz {} --seed {seed}",
         score.sentence(),
         arguments.part
     );
@@ -70,12 +70,12 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
 }
 
 /// Asks the questions in the browser, on the page of `cargo labs step`.
-fn page(mut maker: QuestionMaker, arguments: &Arguments) -> Result<ExitCode, CliError> {
+fn run_in_browser(mut maker: QuestionMaker, arguments: &Arguments) -> Result<ExitCode, CliError> {
     maker.with_scripts = true;
     let mut questions = Vec::new();
     while questions.len() < arguments.count.get() {
         let Some(question) = maker.what_next(questions.len() % 2 == 1)? else { break };
-        questions.extend(question.for_page());
+        questions.extend(question.to_page_json());
     }
     let program = maker.code().suites.first().map(|suite| suite.binary.path().to_owned());
     if questions.is_empty() {
@@ -110,41 +110,38 @@ impl Score {
     }
 }
 
-fn filled(text: &str, indent: &str) -> String {
+fn wrap(text: &str, indent: &str) -> String {
     textwrap::fill(text, textwrap::Options::new(WIDTH).subsequent_indent(indent)) + "\n"
 }
 
 /// Formats the question with its choices.
-pub fn shown(question: &Question) -> String {
-    let mut out = format!("{}\n{}\n", question.before, filled(&question.text, ""));
+pub fn format_question(question: &Question) -> String {
+    let mut out = format!("{}\n{}\n", question.before, wrap(&question.text, ""));
     for (number, choice) in (1..).zip(&question.choices) {
-        out.push_str(&filled(&format!("  {number}  {}", choice.text), "     "));
+        out.push_str(&wrap(&format!("  {number}  {}", choice.text), "     "));
     }
     out
 }
 
 /// Explains the correct answer, and what the other choices mean.
-pub fn explained(question: &Question, answer: usize) -> String {
+pub fn format_explanation(question: &Question, answer: usize) -> String {
     let is_right = answer == question.right;
     let mut out = if is_right {
         "Yes.\n".to_owned()
     } else {
-        format!("No. The correct answer is {}.\n", question.right + 1)
+        format!("Incorrect. The answer is {}.\n", question.right + 1)
     };
     if !question.after.is_empty() {
         out.push_str(&format!("\n{}\n", question.after));
     }
     for (number, choice) in question.choices.iter().enumerate() {
         if number != question.right && (is_right || number == answer) {
-            out.push_str(&filled(&format!("  {} {}", number + 1, choice.why), "    "));
+            out.push_str(&wrap(&format!("  {} {}", number + 1, choice.why), "    "));
         }
     }
-    out.push_str(&filled(
-        &format!("  Lines that determine the answer: {}", question.lines.join(", ")),
-        "    ",
-    ));
+    out.push_str(&wrap(&format!("  Lines that determine the answer: {}", question.lines.join(", ")), "    "));
     let Question { source, test, seed, .. } = question;
-    out.push_str(&filled(
+    out.push_str(&wrap(
         &format!("  Reference: {source}. To see the run: cargo labs replay {test} {seed}"),
         "    ",
     ));
@@ -152,7 +149,7 @@ pub fn explained(question: &Question, answer: usize) -> String {
 }
 
 /// Reads the number of a choice. Returns `None` if the user quits.
-fn answer(choices: usize) -> Result<Option<usize>, CliError> {
+fn read_answer(choices: usize) -> Result<Option<usize>, CliError> {
     let unread = |why| CliError::failed(format!("cannot read your answer: {why}"));
     loop {
         print!("\nYour answer (1 to {choices}, or q to quit): ");

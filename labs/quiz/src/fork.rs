@@ -4,7 +4,7 @@ use crate::run::{Step, Trace};
 use tracecheck::phrase;
 use tracecheck::schema::{Event, Record, Role, State};
 
-/// Longer choices are truncated.
+/// Maximum number of phrases in a choice. Longer choices are truncated.
 const MAX_PHRASES: usize = 4;
 
 /// What a server does in a step, as short phrases.
@@ -30,8 +30,8 @@ pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
 pub struct Fork {
     /// The step.
     pub step: Step,
-    /// The position of the first record in which the runs differ.
-    pub place: usize,
+    /// The index of the first record in which the runs differ.
+    pub position: usize,
 }
 
 impl Fork {
@@ -40,11 +40,13 @@ impl Fork {
     /// differs.
     pub fn at(records: &[Record], place: usize, other: &[Record]) -> Option<Fork> {
         let (own, other) = (records.get(place)?, other.first()?);
-        let last = place.checked_sub(1).map(|last| Step::of(&records[last]));
+        let last = place.checked_sub(1).map(|last| Step::from_record(&records[last]));
         // One run continues this step, but the other may already have left it.
-        let goes_on = last.filter(|last| *last == Step::of(own) || *last == Step::of(other));
-        let step = goes_on.or_else(|| Some(Step::of(own)).filter(|step| *step == Step::of(other)))?;
-        Some(Fork { step, place })
+        let goes_on =
+            last.filter(|last| *last == Step::from_record(own) || *last == Step::from_record(other));
+        let step = goes_on
+            .or_else(|| Some(Step::from_record(own)).filter(|step| *step == Step::from_record(other)))?;
+        Some(Fork { step, position: place })
     }
 
     /// Returns the step in which a server behaves differently in the other run, if there is one.
@@ -57,9 +59,9 @@ impl Fork {
 
     /// Returns the position of the step's last record.
     pub fn end(self, records: &[Record]) -> usize {
-        let now = records[self.place..].iter().take_while(|record| record.t_ns == self.step.t_ns);
+        let now = records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
         let last = now.enumerate().filter(|(_, record)| record.at.node == self.step.node).last();
-        self.place + last.map_or(0, |(place, _)| place)
+        self.position + last.map_or(0, |(place, _)| place)
     }
 
     /// Returns what the server does from this position on, as short phrases.
@@ -67,7 +69,7 @@ impl Fork {
         let step: Vec<&Record> = self.step.rest(rest).collect();
         let mut told = Outcome::new();
         for (number, record) in step.iter().enumerate() {
-            let again = step[number + 1..].iter().any(|next| replaces(&next.event, &record.event));
+            let again = step[number + 1..].iter().any(|next| supersedes(&next.event, &record.event));
             let phrase = phrase(record);
             if is_action(&record.event) && !again && !told.contains(&phrase) {
                 told.push(phrase);
@@ -100,7 +102,7 @@ pub fn is_action(event: &Event) -> bool {
 }
 
 /// Whether the later event makes the earlier one redundant.
-fn replaces(later: &Event, earlier: &Event) -> bool {
+fn supersedes(later: &Event, earlier: &Event) -> bool {
     let advances = |event: &Event| {
         matches!(event, Event::CoordCommit { .. } | Event::ServerCommit { .. } | Event::Apply { .. })
     };

@@ -4,16 +4,16 @@
 //! breaks a rule or an expectation of a test instead of causing a panic, the debugger shows this within a limited
 //! number of steps, and the compiler prints no new warning.
 
-use crate::changed::Changed;
+use crate::changed::MutatedProgram;
 use crate::cli::HuntArguments;
 use crate::maker::QuestionMaker;
-use crate::question::{changed, difference};
+use crate::question::{describe_change, format_diff};
 use labs::error::CliError;
 use labs::files;
-use labs::step::retold;
+use labs::step::convert_run;
 use labs::targets::Workspace;
 use mutants::sharing;
-use mutants::sources::Generated;
+use mutants::sources::GeneratedMutant;
 use mutants::tree::Tree;
 use scenario::line::{CauseKind, RunLine, RunVerdict};
 use serde_json::json;
@@ -31,10 +31,10 @@ const MAX_STEPS: usize = 200;
 #[derive(Clone, Debug)]
 pub struct PlantedBug {
     /// The change that introduces the bug.
-    pub change: Generated,
+    pub change: GeneratedMutant,
     /// The tests that fail because of it.
-    pub noticed_by: Vec<String>,
-    /// The total number of tests of the part.
+    pub failing_tests: Vec<String>,
+    /// The total number of tests in the part.
     pub tests: usize,
     /// The rules and test expectations that it breaks.
     pub breaks: BTreeSet<String>,
@@ -47,9 +47,9 @@ pub struct PlantedBug {
 /// # Errors
 /// Returns an error if the code cannot be built or run, or the copy cannot be written.
 pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     let part = &arguments.part;
-    let note = sharing::place(&workspace.root, "mutants")
+    let note = sharing::copy_directory(&workspace.root, "mutants")
         .map_err(CliError::failed)?
         .join(format!("hunt-{part}.txt"));
     if arguments.reveal {
@@ -71,7 +71,7 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let seed = arguments.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
-    let changed = Changed::open(&workspace, part, arguments.changes)?;
+    let changed = MutatedProgram::open(&workspace, part, arguments.changes)?;
     let mut maker = QuestionMaker::new(changed, part, seed)?;
     if let Some(count) = arguments.measure {
         return measure(&mut maker, count);
@@ -79,20 +79,19 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     let planted = maker.find_bug(&workspace)?;
     let revealed = format!(
         "{}\nFailing tests: {}.\n",
-        difference(&planted.change, &maker.code().sources),
-        planted.noticed_by.join(", ")
+        format_diff(&planted.change, &maker.code().sources),
+        planted.failing_tests.join(", ")
     );
     std::fs::write(&note, revealed)
         .map_err(|why| CliError::failed(format!("cannot write {}: {why}", note.display())))?;
     plant(&workspace, &planted.change, maker.code(), &folder)?;
     println!(
-        "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests fail \
-         because of it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and explain in one \
-         sentence what was wrong. Any fix is accepted that makes all tests pass. The first build takes a \
-         few minutes.\nTo see the bug: cargo labs hunt {part} --reveal\nTo plant the same bug again: cargo \
-         labs hunt {part} --seed {seed}",
+        "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests fail because of \
+         it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and explain in one sentence what was \
+         wrong. Any fix that makes all tests pass is accepted. The first build takes a few minutes.\nTo see the \
+         bug: cargo labs hunt {part} --reveal\nTo plant the same bug again: cargo labs hunt {part} --seed {seed}",
         folder.display(),
-        planted.noticed_by.len(),
+        planted.failing_tests.len(),
         planted.tests,
         folder.display(),
         planted.change.package,
@@ -100,15 +99,17 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints how difficult this many bugs are to find, one line of JSON per bug.
+/// Samples `count` bugs and prints how hard each is to find, as one line of JSON per bug.
 fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError> {
     let mut left = count;
     for number in maker.candidates()? {
         if left == 0 {
             break;
         }
-        if let Some(PlantedBug { change, noticed_by, tests, breaks, steps }) = maker.evaluate(number)? {
-            let what = changed(&change, &maker.code().sources);
+        if let Some(PlantedBug { change, failing_tests: noticed_by, tests, breaks, steps }) =
+            maker.evaluate(number)?
+        {
+            let what = describe_change(&change, &maker.code().sources);
             let line = json!({
                 "change": what, "noticed_by": noticed_by, "tests": tests, "breaks": breaks, "steps": steps,
             });
@@ -121,8 +122,13 @@ fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError
 
 /// Writes the workspace with this change to a new directory, without the Git history, build output and results of
 /// earlier runs.
-fn plant(workspace: &Workspace, change: &Generated, code: &Changed, folder: &Path) -> Result<(), CliError> {
-    let mut files = files::of_workspace(&workspace.root).map_err(CliError::failed)?;
+fn plant(
+    workspace: &Workspace,
+    change: &GeneratedMutant,
+    code: &MutatedProgram,
+    folder: &Path,
+) -> Result<(), CliError> {
+    let mut files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
     files.insert(change.path.clone(), change.mutant.apply(code.sources.text(&change.path)).into_bytes());
     files::write(&files, folder).map_err(CliError::failed)
 }
@@ -135,17 +141,17 @@ impl QuestionMaker {
     pub fn find_bug(&mut self, workspace: &Workspace) -> Result<PlantedBug, CliError> {
         for number in self.candidates()?.into_iter().take(MAX_CHANGES) {
             let Some(planted) = self.evaluate(number)? else { continue };
-            if is_silent(workspace, &planted.change, &self.changed)? {
+            if compiles_without_warnings(workspace, &planted.change, &self.changed)? {
                 return Ok(planted);
             }
         }
-        Err(CliError::failed("no small change of this code is suitable as a planted bug"))
+        Err(CliError::failed("no small change to this code is suitable as a planted bug"))
     }
 
     /// Returns the changes in the functions that students write for this part, in random order.
     fn candidates(&mut self) -> Result<Vec<usize>, CliError> {
         // A test that fails without the change would be attributed to the planted bug.
-        let own = self.all_tests(0, |_| false)?;
+        let own = self.run_all_tests(0, |_| false)?;
         if let Some(failed) = own.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
                 "your code fails {} with seed {}; a bug can be planted only in code that passes all tests \
@@ -153,7 +159,7 @@ impl QuestionMaker {
                 failed.scenario, failed.seed
             )));
         }
-        if let Some(name) = self.without_result(&own) {
+        if let Some(name) = self.unfinished_test(&own) {
             return Err(CliError::usage(format!(
                 "test {name} does not finish in time with your code; fix \
                 this first"
@@ -161,7 +167,7 @@ impl QuestionMaker {
         }
         let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).collect();
         self.rng.shuffle(&mut numbers);
-        numbers.retain(|number| self.is_of_part(*number));
+        numbers.retain(|number| self.belongs_to_part(*number));
         Ok(numbers)
     }
 
@@ -171,14 +177,14 @@ impl QuestionMaker {
         let failed = |lines: &[RunLine]| -> Vec<RunLine> {
             lines.iter().filter(|line| line.verdict != RunVerdict::Pass).cloned().collect()
         };
-        // Each test stops at its first failure, so it occurs at most once.
+        // Each test stops at its first failure, so no test is listed twice.
         let is_seen = |failed: &[RunLine]| {
-            failed.len() * 2 <= tests && failed.iter().all(|line| breaks(line).is_some())
+            failed.len() * 2 <= tests && failed.iter().all(|line| broken_check(line).is_some())
         };
-        let lines = self.all_tests(number, |lines| !is_seen(&failed(lines)))?;
+        let lines = self.run_all_tests(number, |lines| !is_seen(&failed(lines)))?;
         let mut failed = failed(&lines);
         // A run that does not finish cannot be shown in the debugger.
-        if failed.is_empty() || !is_seen(&failed) || self.without_result(&lines).is_some() {
+        if failed.is_empty() || !is_seen(&failed) || self.unfinished_test(&lines).is_some() {
             return Ok(None);
         }
         let noticed_by = failed.iter().map(|line| line.scenario.clone()).collect();
@@ -189,9 +195,9 @@ impl QuestionMaker {
         }
         Ok(Some(PlantedBug {
             change: self.change(number).clone(),
-            noticed_by,
+            failing_tests: noticed_by,
             tests,
-            breaks: failed.iter().filter_map(breaks).collect(),
+            breaks: failed.iter().filter_map(broken_check).collect(),
             steps,
         }))
     }
@@ -200,13 +206,13 @@ impl QuestionMaker {
     fn steps(&self, number: usize, line: &RunLine) -> Option<usize> {
         let suite = self.changed.suites.first().filter(|_| self.changed.has_scripts())?;
         let program = self.changed.program(&suite.binary, number);
-        let (script, _) = retold(&program, &line.scenario, line.seed, &self.changed.root).ok()?;
+        let (script, _) = convert_run(&program, &line.scenario, line.seed, &self.changed.root).ok()?;
         Some(script.steps.len())
     }
 }
 
 /// Returns the rule or test expectation that this run breaks. Returns `None` if the code panicked or did not finish.
-fn breaks(line: &RunLine) -> Option<String> {
+fn broken_check(line: &RunLine) -> Option<String> {
     let cause = line.cause.as_ref()?;
     match cause.kind {
         CauseKind::Rule => cause.rule.clone(),
@@ -216,8 +222,12 @@ fn breaks(line: &RunLine) -> Option<String> {
 }
 
 /// Whether the change causes no new compiler warning. A warning would reveal the line.
-fn is_silent(workspace: &Workspace, change: &Generated, code: &Changed) -> Result<bool, CliError> {
-    let files = files::of_workspace(&workspace.root).map_err(CliError::failed)?;
+fn compiles_without_warnings(
+    workspace: &Workspace,
+    change: &GeneratedMutant,
+    code: &MutatedProgram,
+) -> Result<bool, CliError> {
+    let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
     let mut tree = Tree::open(&workspace.root, &files)?;
     let packages = BTreeSet::from([code.sources.package(&change.path)]);
     let own = code.sources.text(&change.path).to_owned();

@@ -23,7 +23,7 @@ pub mod maker;
 mod played;
 pub mod question;
 pub mod run;
-pub mod tell_apart;
+pub mod script_question;
 pub mod what_if;
 pub mod what_next;
 mod which_line;

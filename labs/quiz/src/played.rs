@@ -15,7 +15,7 @@ pub(crate) struct Run {
     pub(crate) binary: Binary,
     pub(crate) test: Listed,
     pub(crate) seed: u64,
-    /// The same run as a script and the file of that script, if the run can be converted.
+    /// The same run as a script, and the path to that script, if the run can be converted.
     pub(crate) script: Option<(Script, PathBuf)>,
     pub(crate) trace: Trace,
 }
@@ -26,7 +26,7 @@ pub(crate) type Outcomes = BTreeMap<Outcome, Vec<usize>>;
 pub(crate) type Moment = (String, u64, usize);
 
 /// A run that was also replayed with each of its changes.
-pub(crate) struct Played {
+pub(crate) struct ReplayedRun {
     pub(crate) run: Run,
     pub(crate) records: Vec<Record>,
     /// The forks at which some change makes a server behave differently, with the outcomes of these changes.
@@ -34,14 +34,14 @@ pub(crate) struct Played {
     /// The changes that were replayed. For each line, either all changes are included or none.
     pub(crate) numbers: Vec<usize>,
     /// The changes whose runs finished, with their effects.
-    pub(crate) changed: BTreeMap<usize, Change>,
+    pub(crate) effects: BTreeMap<usize, ChangeEffect>,
 }
 
 /// The effect of a change on a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
-    /// The position of the first record that differs.
-    pub(crate) place: usize,
+pub(crate) struct ChangeEffect {
+    /// The index of the first record that differs.
+    pub(crate) position: usize,
     /// The step in which a server behaves differently, and what it does there, if the difference belongs to one step.
     pub(crate) fork: Option<(Fork, Outcome)>,
     /// The first broken rule as a sentence. `None` if the run fails for another reason.
@@ -50,15 +50,15 @@ pub(crate) struct Change {
     pub(crate) consequence: Option<String>,
 }
 
-impl Played {
+impl ReplayedRun {
     /// Whether the run with this change finished, and was identical up to and including this position.
     pub(crate) fn makes_no_difference_until(&self, change: usize, place: usize) -> bool {
-        self.changed.get(&change).is_some_and(|changed| changed.place > place)
+        self.effects.get(&change).is_some_and(|changed| changed.position > place)
     }
 
-    /// Returns the consequence of each change. With `rules`, includes only broken rules and changes without an effect.
+    /// Returns the consequence of each change. With `rules`, failures of test-specific expectations are omitted.
     pub(crate) fn consequences(&self, rules: bool) -> BTreeMap<usize, &str> {
-        let told = self.changed.iter().filter_map(|(number, changed)| {
+        let told = self.effects.iter().filter_map(|(number, changed)| {
             let told = if rules { &changed.rule } else { &changed.consequence };
             Some((*number, told.as_deref()?))
         });
@@ -66,12 +66,12 @@ impl Played {
     }
 
     pub(crate) fn passes(&self, change: usize) -> bool {
-        self.changed.get(&change).and_then(|changed| changed.consequence.as_deref()).is_some_and(is_pass)
+        self.effects.get(&change).and_then(|changed| changed.consequence.as_deref()).is_some_and(is_pass)
     }
 
     /// Returns the test, its seed and the position in the trace.
     pub(crate) fn moment(&self, fork: Fork) -> Moment {
-        (self.run.test.name.clone(), self.run.seed, fork.place)
+        (self.run.test.name.clone(), self.run.seed, fork.position)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use labs::step::Script;
 use mutants::Mutant;
-use mutants::sources::{Generated, Sources};
+use mutants::sources::{GeneratedMutant, Sources};
 use serde::Serialize;
 use serde_json::json;
 
@@ -22,11 +22,12 @@ pub struct Question {
     pub text: String,
     /// The possible answers.
     pub choices: Vec<Choice>,
-    /// The position of the correct answer.
+    /// The index of the correct answer.
     pub right: usize,
     /// What is shown after the answer: what the server did.
     pub after: String,
-    /// Whether the answer differs between correct programs, so that it depends on this code and not only on Raft.
+    /// Whether the answer differs between correct programs, and therefore depends on this code rather than on Raft
+    /// alone.
     pub is_about_own_code: bool,
     /// The lines of code that determine the answer.
     pub lines: Vec<String>,
@@ -48,7 +49,7 @@ pub struct Moment {
 
 impl Moment {
     /// Returns the point in a script at this time.
-    pub fn of(script: &Script, t_ns: u64) -> Moment {
+    pub fn at(script: &Script, t_ns: u64) -> Moment {
         // Each step takes at least one millisecond.
         let steps = script.steps.iter().take((t_ns / 1_000_000) as usize).cloned().collect();
         Moment { script: Script { head: script.head.clone(), steps }, t_ns }
@@ -56,8 +57,8 @@ impl Moment {
 }
 
 impl Question {
-    /// Returns the data with which the debugger's page asks the question.
-    pub fn for_page(&self) -> Option<serde_json::Value> {
+    /// Returns the data that the debugger page needs to ask the question.
+    pub fn to_page_json(&self) -> Option<serde_json::Value> {
         let Moment { script, t_ns } = self.moment.as_ref()?;
         let choices: Vec<_> =
             self.choices.iter().map(|one| json!({ "text": one.text, "why": one.why })).collect();
@@ -78,23 +79,27 @@ pub struct Choice {
 }
 
 /// Returns the file name and line of a change.
-pub fn place(change: &Generated) -> String {
+pub fn change_location(change: &GeneratedMutant) -> String {
     format!("{}:{}", change.path.rsplit('/').next().unwrap_or_default(), change.mutant.line)
 }
 
-/// Describes a change of the code, as a phrase that can follow a colon.
-pub fn changed(change: &Generated, sources: &Sources) -> String {
+/// Describes a change to the code, as a phrase that can follow a colon.
+pub fn describe_change(change: &GeneratedMutant, sources: &Sources) -> String {
     let what = change.mutant.sentence(sources.text(&change.path));
-    format!("{what}, in {} ({})", place(change), change.function)
+    format!("{what}, in {} ({})", change_location(change), change.function)
 }
 
 /// Returns the diff of a change, with its location as the heading.
-pub fn difference(change: &Generated, sources: &Sources) -> String {
-    format!("  {}\n\n{}", place(change), difference_in(sources.text(&change.path), &change.mutant))
+pub fn format_diff(change: &GeneratedMutant, sources: &Sources) -> String {
+    format!(
+        "  {}\n\n{}",
+        change_location(change),
+        diff_with_context(sources.text(&change.path), &change.mutant)
+    )
 }
 
 /// Returns the diff of a change with a few lines of context. Removed lines start with `-`, and added lines with `+`.
-pub fn difference_in(text: &str, change: &Mutant) -> String {
+pub fn diff_with_context(text: &str, change: &Mutant) -> String {
     let new = change.apply(text);
     let (old, new): (Vec<&str>, Vec<&str>) = (text.lines().collect(), new.lines().collect());
     let same = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {

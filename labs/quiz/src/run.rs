@@ -10,13 +10,14 @@ use tracecheck::schema::{Line, Node, Record, read_line};
 
 /// The file name of the trace in its directory.
 const TRACE_FILE: &str = "trace.jsonl";
-/// The timeout of a run, in real time. Runs normally stop in virtual time, which depends only on the seed. The timeout
-/// is long, so that a slow machine does not change the questions.
+/// The real-time timeout for a run. Runs normally stop at a virtual time that depends only on the seed. The timeout is
+/// long, so that a slow machine does not change the questions.
 pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(120);
-/// The number of records of a changed run that are read after it diverges from the original. No step has more.
+/// The maximum number of records to read from a changed run after it diverges from the original. No step is longer than
+/// this.
 const MAX_STEP_RECORDS: usize = 200;
 
-/// A trace, as lines with one record each.
+/// A trace, with one record per line.
 #[derive(Clone, Debug)]
 pub struct Trace {
     text: String,
@@ -29,7 +30,7 @@ impl Trace {
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
-    pub fn of(program: &Binary, test: &str, seed: u64) -> Result<Option<Trace>, CliError> {
+    pub fn from_test(program: &Binary, test: &str, seed: u64) -> Result<Option<Trace>, CliError> {
         let (folder, program) = with_folder(program)?;
         let file = folder.path().join(TRACE_FILE);
         let traces = Traces::File(file.clone());
@@ -46,7 +47,7 @@ impl Trace {
     ///
     /// # Errors
     /// Returns an error if the program cannot be started, or the script cannot be played.
-    pub fn played(program: &Binary, script: &Path) -> Result<Trace, CliError> {
+    pub fn from_script(program: &Binary, script: &Path) -> Result<Trace, CliError> {
         let (folder, program) = with_folder(program)?;
         let file = folder.path().join(TRACE_FILE);
         let line = program.play(script, Some(&file))?;
@@ -59,7 +60,7 @@ impl Trace {
     }
 
     /// Returns the time limit for a run with a change, in seconds of virtual time. Most effects of a change are visible
-    /// by then, and a server that waits for ever does not block the quiz.
+    /// by then, and a server that waits forever does not block the quiz.
     pub(crate) fn time_limit(&self) -> String {
         (self.line.virtual_ns * 2 / 1_000_000_000 + 20).to_string()
     }
@@ -76,7 +77,7 @@ impl Trace {
 
     /// Returns all records.
     pub fn records(&self) -> Vec<Record> {
-        self.lines().map_while(record).collect()
+        self.lines().map_while(parse_record).collect()
     }
 
     /// Returns the position of the first record in which the other run differs, and the records of the other run from
@@ -86,12 +87,12 @@ impl Trace {
         let (lines, others) = (self.lines().count(), other.lines().count());
         // One run may be a prefix of the other.
         let place = differs.or_else(|| (lines != others).then_some(lines.min(others)))?;
-        let records = other.lines().skip(place).take(MAX_STEP_RECORDS).map_while(record);
+        let records = other.lines().skip(place).take(MAX_STEP_RECORDS).map_while(parse_record);
         Some((place, records.collect()))
     }
 }
 
-/// Returns the program with its own temporary directory, which is deleted when the first value is dropped. In the
+/// Gives the program its own temporary directory, which is deleted when the returned `TempDir` is dropped. In the
 /// grader's sandbox, a program owns the directory that it writes to, so two programs cannot share one.
 ///
 /// # Errors
@@ -103,7 +104,7 @@ pub(crate) fn with_folder(program: &Binary) -> Result<(TempDir, Binary), CliErro
     Ok((folder, program))
 }
 
-fn record(line: &str) -> Option<Record> {
+fn parse_record(line: &str) -> Option<Record> {
     match read_line(line, false) {
         Ok(Line::Record(record)) => Some(record),
         _ => None,
@@ -121,7 +122,7 @@ pub struct Step {
 
 impl Step {
     /// Returns the step to which a record belongs.
-    pub fn of(record: &Record) -> Step {
+    pub fn from_record(record: &Record) -> Step {
         Step { node: record.at.node, t_ns: record.t_ns }
     }
 

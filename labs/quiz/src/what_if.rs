@@ -1,9 +1,9 @@
-//! "What if your code had this change?": asks for the first failure that the change causes. The changed code was run to
-//! find out.
+//! "What if your code had this change?": asks for the first failure that the change causes. The answer comes from
+//! running the changed code.
 
 use crate::maker::QuestionMaker;
-use crate::played::Played;
-use crate::question::{Choice, Question, changed, difference, place};
+use crate::played::ReplayedRun;
+use crate::question::{Choice, Question, change_location, describe_change, format_diff};
 use labs::error::CliError;
 use std::collections::BTreeMap;
 
@@ -18,12 +18,16 @@ impl QuestionMaker {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_if(&mut self) -> Result<Option<Question>, CliError> {
-        self.first_of(|this, played, number| this.consequence_in(played, number < RULE_RUNS))
+        self.find_in_runs(|this, played, number| this.consequence_question(played, number < RULE_RUNS))
     }
 
     /// Creates a question about this run if different changes cause different failures. With `rules`, considers only
     /// broken rules, not expectations that only this test has.
-    fn consequence_in(&mut self, played: &Played, rules: bool) -> Result<Option<Question>, CliError> {
+    fn consequence_question(
+        &mut self,
+        played: &ReplayedRun,
+        rules: bool,
+    ) -> Result<Option<Question>, CliError> {
         let run = &played.run;
         let mut consequences: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (number, consequence) in played.consequences(rules) {
@@ -37,7 +41,7 @@ impl QuestionMaker {
         all.truncate(MAX_CHOICES);
         // Show each change only once.
         let new = |numbers: &Vec<usize>| -> Vec<usize> {
-            numbers.iter().copied().filter(|number| !self.shown.contains(number)).collect()
+            numbers.iter().copied().filter(|number| !self.used_changes.contains(number)).collect()
         };
         let new: Vec<(usize, Vec<usize>)> = all
             .iter()
@@ -51,17 +55,17 @@ impl QuestionMaker {
             return Ok(None);
         }
         let choice = |(text, numbers): &(String, Vec<usize>)| {
-            let other = changed(self.change(numbers[0]), &self.changed.sources);
+            let other = describe_change(self.change(numbers[0]), &self.changed.sources);
             Choice { text: text.clone(), why: format!("is the result of a different change: {other}.") }
         };
         let choices = all.iter().map(choice).collect();
         let change = self.change(number).clone();
-        self.asked.push(change.function.clone());
-        self.shown.insert(number);
+        self.used_functions.push(change.function.clone());
+        self.used_changes.insert(number);
         Ok(Some(Question {
             test: run.test.name.clone(),
             seed: run.seed,
-            before: difference(&change, &self.changed.sources),
+            before: format_diff(&change, &self.changed.sources),
             text: format!(
                 "What if your code had this change? Consider the following test: {} What is the first thing \
                  that goes wrong, if anything?",
@@ -71,7 +75,7 @@ impl QuestionMaker {
             right,
             after: String::new(),
             is_about_own_code: false,
-            lines: vec![place(&change)],
+            lines: vec![change_location(&change)],
             source: run.test.source.clone(),
             moment: None,
         }))

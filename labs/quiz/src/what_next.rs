@@ -2,17 +2,17 @@
 
 use crate::fork::{Fork, Outcome, choices, describe_state, is_action};
 use crate::maker::QuestionMaker;
-use crate::played::{Outcomes, Played};
-use crate::question::{Choice, Moment, Question, changed, place};
+use crate::played::{Outcomes, ReplayedRun};
+use crate::question::{Choice, Moment, Question, change_location, describe_change};
 use crate::run::Step;
 use labs::error::CliError;
 use tracecheck::schema::{Event, Node, Record};
 use tracecheck::{ColumnOptions, columns, phrase};
 
 /// The maximum number of wrong answers.
-const MAX_WRONG: usize = 3;
-/// The number of runs to search for a question in which correct programs differ, before another question is accepted.
-const OWN_RUNS: usize = 6;
+const MAX_WRONG_ANSWERS: usize = 3;
+/// The number of runs to search for a question on which correct programs differ, before falling back to any question.
+const MAX_OWN_CODE_RUNS: usize = 6;
 /// The number of changes with the same outcome that are checked against all tests.
 const MAX_CHECKED: usize = 3;
 /// The maximum number of table rows before and after a question.
@@ -25,7 +25,7 @@ struct Answer {
     outcome: Outcome,
     /// The changes that lead to this outcome. Empty for the unchanged code.
     changes: Vec<usize>,
-    /// One of these changes with which the code passes all tests, if there is one.
+    /// One of these changes that passes all tests, if there is one.
     accepted: Option<usize>,
 }
 
@@ -37,28 +37,30 @@ impl Answer {
 }
 
 impl QuestionMaker {
-    /// Asks what happens next. With `own`, prefers a behaviour in which correct programs differ.
+    /// Asks what happens next. With `own`, prefers behaviour that differs between correct programs.
     ///
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_next(&mut self, own: bool) -> Result<Option<Question>, CliError> {
-        self.first_of(|this, played, number| this.next_of(played, own && number < OWN_RUNS))
+        self.find_in_runs(|this, played, number| {
+            this.next_step_question(played, own && number < MAX_OWN_CODE_RUNS)
+        })
     }
 
-    fn next_of(&mut self, played: &Played, own: bool) -> Result<Option<Question>, CliError> {
-        for (fork, outcomes) in self.forks(played) {
+    fn next_step_question(&mut self, played: &ReplayedRun, own: bool) -> Result<Option<Question>, CliError> {
+        for (fork, outcomes) in self.unused_forks(played) {
             if outcomes.len() < 2 {
                 continue;
             }
-            let wrong = self.wrong(played, outcomes, own)?;
+            let wrong = self.wrong_answers(played, outcomes, own)?;
             if own && wrong.iter().all(|answer| answer.accepted.is_none()) {
                 continue;
             }
-            let Some((question, numbers)) = self.ask(played, *fork, wrong) else { continue };
-            let form = form(question.choices.iter().map(|choice| choice.text.as_str()));
+            let Some((question, numbers)) = self.build_question(played, *fork, wrong) else { continue };
+            let form = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
             if self.is_new(&form) && self.is_repeatable(played, &numbers)? {
                 self.remember(played, *fork, outcomes);
-                self.told.insert(form);
+                self.used_topics.insert(form);
                 return Ok(Some(question));
             }
         }
@@ -66,7 +68,12 @@ impl QuestionMaker {
     }
 
     /// Returns the wrong answers, the best ones first. With `own`, answers of programs that pass all tests come first.
-    fn wrong(&mut self, played: &Played, outcomes: &Outcomes, own: bool) -> Result<Vec<Answer>, CliError> {
+    fn wrong_answers(
+        &mut self,
+        played: &ReplayedRun,
+        outcomes: &Outcomes,
+        own: bool,
+    ) -> Result<Vec<Answer>, CliError> {
         let mut wrong = Vec::new();
         for (outcome, changes) in outcomes {
             let mut accepted = None;
@@ -85,15 +92,20 @@ impl QuestionMaker {
     }
 
     /// Creates the question, and returns it with the changes that lead to its wrong answers.
-    fn ask(&mut self, played: &Played, fork: Fork, wrong: Vec<Answer>) -> Option<(Question, Vec<usize>)> {
-        let Played { run, records, .. } = played;
+    fn build_question(
+        &mut self,
+        played: &ReplayedRun,
+        fork: Fork,
+        wrong: Vec<Answer>,
+    ) -> Option<(Question, Vec<usize>)> {
+        let ReplayedRun { run, records, .. } = played;
         let own =
-            Answer { outcome: fork.outcome(&records[fork.place..]), changes: Vec::new(), accepted: None };
+            Answer { outcome: fork.outcome(&records[fork.position..]), changes: Vec::new(), accepted: None };
         let mut all = vec![own];
         for answer in wrong {
             all.push(answer);
             // If two answers read the same, both would be correct.
-            if all.len() > MAX_WRONG + 1 || !are_distinct(&texts(&all)) {
+            if all.len() > MAX_WRONG_ANSWERS + 1 || !are_distinct(&texts(&all)) {
                 all.pop();
             }
         }
@@ -107,9 +119,9 @@ impl QuestionMaker {
         let mut changes: Vec<_> =
             all.iter().flat_map(|answer| &answer.changes).map(|one| self.change(*one)).collect();
         changes.sort_by_key(|change| (&change.path, change.mutant.line));
-        let mut lines: Vec<String> = changes.into_iter().map(place).collect();
+        let mut lines: Vec<String> = changes.into_iter().map(change_location).collect();
         lines.dedup();
-        let (before, rest) = records.split_at(fork.place);
+        let (before, rest) = records.split_at(fork.position);
         let question = Question {
             test: run.test.name.clone(),
             seed: run.seed,
@@ -121,14 +133,14 @@ impl QuestionMaker {
             is_about_own_code: all.iter().any(|answer| answer.accepted.is_some()),
             lines,
             source: run.test.source.clone(),
-            moment: run.script.as_ref().map(|(script, _)| Moment::of(script, fork.step.t_ns)),
+            moment: run.script.as_ref().map(|(script, _)| Moment::at(script, fork.step.t_ns)),
         };
         Some((question, numbers))
     }
 
     fn choice(&self, text: String, answer: &Answer) -> Choice {
         let why = answer.change().map(|number| {
-            let change = changed(self.change(number), &self.changed.sources);
+            let change = describe_change(self.change(number), &self.changed.sources);
             let tests = if answer.accepted.is_some() { " All tests pass with this change, too." } else { "" };
             format!("is what your code would do with this change: {change}.{tests}")
         });
@@ -141,10 +153,11 @@ pub(crate) fn situation(fork: Fork, before: &[Record], rest: &[Record]) -> Strin
     let node = fork.step.node;
     let state = before.iter().rev().filter(|record| record.at.node == node).find_map(|record| record.state);
     let state = state.map_or_else(String::new, |state| format!("{node} {}. ", describe_state(&state)));
-    let begun = before.iter().rposition(|record| Step::of(record) != fork.step).map_or(0, |last| last + 1);
+    let begun =
+        before.iter().rposition(|record| Step::from_record(record) != fork.step).map_or(0, |last| last + 1);
     let mut step = before[begun..].iter().chain(rest.first());
     let trigger = step.find(|record| record.at.node == node && is_trigger(&record.event)).map(phrase);
-    // The timers that the server sets would reveal a part of the answer.
+    // The timers that the server sets would give away part of the answer.
     let trigger = trigger.as_deref().and_then(|phrase| phrase.split(", arms ").next());
     let now = trigger.map_or_else(String::new, |trigger| format!("Now: {trigger}. "));
     format!("{state}{now}")
@@ -164,7 +177,7 @@ fn is_trigger(event: &Event) -> bool {
 }
 
 /// Returns the choices without their numbers, to detect a similar question about other servers or entries.
-pub fn form<'a>(choices: impl Iterator<Item = &'a str>) -> String {
+pub fn normalize_choices<'a>(choices: impl Iterator<Item = &'a str>) -> String {
     let mut choices: Vec<String> =
         choices.map(|text| text.chars().filter(|letter| !letter.is_ascii_digit()).collect()).collect();
     choices.sort();
@@ -191,7 +204,7 @@ pub fn are_distinct(texts: &[String]) -> bool {
     !pairs.any(|(one, other)| is_alike(one, other))
 }
 
-/// Formats the first or the last of these records as a table with one column per node, up to a maximum number of nodes.
+/// Formats the first or last few of these records as a table with one column per node, up to a maximum number of nodes.
 pub(crate) fn table<'a>(records: impl Iterator<Item = &'a Record>, last: bool) -> String {
     let mut told: Vec<&Record> = records.filter(|record| is_action(&record.event)).collect();
     if last {

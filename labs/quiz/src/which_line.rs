@@ -1,12 +1,12 @@
 //! "Which of these lines is responsible?": the student has to know the code or look it up.
 //!
-//! Decision: the choices are line numbers and do not show the code. Rejected: choices that show changes of the code.
-//! Readers chose the right one by its words, even if they did not know Raft.
+//! Decision: the choices are line numbers and do not show the code. Rejected: choices that show the code changes.
+//! Readers picked the right one from its wording, even if they did not know Raft.
 
 use crate::fork::Fork;
 use crate::maker::{Kind, QuestionMaker};
-use crate::played::{Outcomes, Played, Run, is_pass};
-use crate::question::{Choice, Moment, Question, changed, place};
+use crate::played::{Outcomes, ReplayedRun, Run, is_pass};
+use crate::question::{Choice, Moment, Question, change_location, describe_change};
 use crate::what_next::{situation, table};
 use labs::error::CliError;
 use std::collections::BTreeMap;
@@ -16,35 +16,37 @@ const CHOICES: usize = 4;
 /// The maximum number of phrases that describe what a server does.
 const MAX_PHRASES: usize = 3;
 
-/// The correct line, the change on it that is named in the explanation, and the wrong lines.
-type Lines = (String, usize, Vec<String>);
+/// The correct line, the change to it that the explanation mentions, and the wrong lines.
+type LineChoices = (String, usize, Vec<String>);
 
 impl QuestionMaker {
-    /// Asks which line is responsible for what a server does. Where the trace does not show that, asks on which line
-    /// the result of a test depends.
+    /// Asks which line is responsible for what a server does. If the trace does not show that, asks which line
+    /// determines the result of a test.
     ///
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn which_line(&mut self) -> Result<Option<Question>, CliError> {
-        if !self.over.contains(&Kind::Next)
-            && let Some(question) = self.first_of(|this, played, _| this.line_of_step(played))?
+        if !self.exhausted.contains(&Kind::Next)
+            && let Some(question) = self.find_in_runs(|this, played, _| this.step_line_question(played))?
         {
             return Ok(Some(question));
         }
-        self.first_of(|this, played, _| this.line_of_consequence(played))
+        self.find_in_runs(|this, played, _| this.failure_line_question(played))
     }
 
-    fn line_of_step(&mut self, played: &Played) -> Result<Option<Question>, CliError> {
-        for (fork, outcomes) in self.forks(played) {
-            let own = fork.outcome(&played.records[fork.place..]);
+    fn step_line_question(&mut self, played: &ReplayedRun) -> Result<Option<Question>, CliError> {
+        for (fork, outcomes) in self.unused_forks(played) {
+            let own = fork.outcome(&played.records[fork.position..]);
             if own.is_empty() || own.len() > MAX_PHRASES {
                 continue;
             }
-            let Some((right, change, wrong)) = self.lines_of_step(played, *fork, outcomes) else { continue };
+            let Some((right, change, wrong)) = self.select_step_lines(played, *fork, outcomes) else {
+                continue;
+            };
             if !self.is_repeatable(played, &[change])? {
                 continue;
             }
-            let (before, rest) = played.records.split_at(fork.place);
+            let (before, rest) = played.records.split_at(fork.position);
             let (node, situation) = (fork.step.node, situation(*fork, before, rest));
             if situation.contains(&own.join("; ")) {
                 // The question would already contain the answer.
@@ -55,30 +57,35 @@ impl QuestionMaker {
                  that? A small change in that line would change what {node} does.",
                 own.join("; ")
             );
-            let mut question = self.about_lines(&played.run, right, change, wrong);
+            let mut question = self.build_line_question(&played.run, right, change, wrong);
             (question.text, question.before) = (text, table(before.iter(), true));
             question.moment =
-                played.run.script.as_ref().map(|(script, _)| Moment::of(script, fork.step.t_ns));
+                played.run.script.as_ref().map(|(script, _)| Moment::at(script, fork.step.t_ns));
             self.remember(played, *fork, outcomes);
-            self.told.extend(question.lines.iter().cloned());
+            self.used_topics.extend(question.lines.iter().cloned());
             return Ok(Some(question));
         }
         Ok(None)
     }
 
-    fn lines_of_step(&mut self, played: &Played, fork: Fork, outcomes: &Outcomes) -> Option<Lines> {
+    fn select_step_lines(
+        &mut self,
+        played: &ReplayedRun,
+        fork: Fork,
+        outcomes: &Outcomes,
+    ) -> Option<LineChoices> {
         let mut deciding: Vec<usize> = outcomes.values().flatten().copied().collect();
-        deciding.retain(|change| self.is_new(&place(self.change(*change))));
+        deciding.retain(|change| self.is_new(&change_location(self.change(*change))));
         let change = *self.rng.choice(&deciding)?;
         // A line that affects only a later part of this step would be a correct answer, too.
         let end = fork.end(&played.records);
         let is_without_effect = |changes: &Vec<usize>| {
             changes.iter().all(|change| played.makes_no_difference_until(*change, end))
         };
-        self.lines(&played.numbers, change, is_without_effect)
+        self.select_lines(&played.numbers, change, is_without_effect)
     }
 
-    fn line_of_consequence(&mut self, played: &Played) -> Result<Option<Question>, CliError> {
+    fn failure_line_question(&mut self, played: &ReplayedRun) -> Result<Option<Question>, CliError> {
         let (run, consequences) = (&played.run, played.consequences(false));
         let wrong: Vec<usize> =
             consequences.iter().filter_map(|(number, one)| (!is_pass(one)).then_some(*number)).collect();
@@ -87,14 +94,14 @@ impl QuestionMaker {
         let is_without_it = |changes: &Vec<usize>| {
             changes.iter().all(|change| consequences.get(change).is_some_and(|one| *one != consequence))
         };
-        let Some((right, change, others)) = self.lines(&played.numbers, change, is_without_it) else {
+        let Some((right, change, others)) = self.select_lines(&played.numbers, change, is_without_it) else {
             return Ok(None);
         };
         if !self.is_new(&right) || !self.is_repeatable(played, &[change])? {
             return Ok(None);
         }
-        self.told.insert(right.clone());
-        let mut question = self.about_lines(run, right, change, others);
+        self.used_topics.insert(right.clone());
+        let mut question = self.build_line_question(run, right, change, others);
         question.text = format!(
             "Consider the following test: {} A small change in one of these lines causes this failure: \
              {consequence} Which line is it?",
@@ -103,22 +110,22 @@ impl QuestionMaker {
         Ok(Some(question))
     }
 
-    /// Selects the line of this change, and other lines for whose changes `is_wrong` holds.
+    /// Selects the line that this change is on, plus other lines whose changes satisfy `is_wrong`.
     ///
     /// Decision: all lines are in one function, or two each in two functions of a file. Otherwise the correct line is
     /// often far away from the others, and can be guessed from its number.
-    fn lines(
+    fn select_lines(
         &mut self,
         played: &[usize],
         change: usize,
         is_wrong: impl Fn(&Vec<usize>) -> bool,
-    ) -> Option<Lines> {
+    ) -> Option<LineChoices> {
         let mut lines: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         let (path, function) = (self.change(change).path.clone(), self.change(change).function.clone());
         for number in played.iter().filter(|number| self.change(**number).path == path) {
-            lines.entry(place(self.change(*number))).or_default().push(*number);
+            lines.entry(change_location(self.change(*number))).or_default().push(*number);
         }
-        let right = place(self.change(change));
+        let right = change_location(self.change(change));
         let mut functions: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (line, changes) in lines.into_iter().filter(|(line, changes)| *line != right && is_wrong(changes))
         {
@@ -136,13 +143,13 @@ impl QuestionMaker {
         (wrong.len() == CHOICES - 1).then_some((right, change, wrong))
     }
 
-    fn about_lines(&self, run: &Run, right: String, change: usize, wrong: Vec<String>) -> Question {
+    fn build_line_question(&self, run: &Run, right: String, change: usize, wrong: Vec<String>) -> Question {
         let mut lines: Vec<String> = wrong.into_iter().chain([right.clone()]).collect();
-        // In the order of the file, the position reveals nothing.
+        // Sort by line number, so that the position of a choice reveals nothing.
         lines.sort_by_key(|line| (line.len(), line.clone()));
         let why = |line: &String| match *line == right {
             true => String::new(),
-            false => "is not the line: no small change there has this effect.".to_owned(),
+            false => "is wrong: no small change to that line has this effect.".to_owned(),
         };
         let choices = lines.iter().map(|line| Choice { text: line.clone(), why: why(line) }).collect();
         Question {
@@ -154,7 +161,7 @@ impl QuestionMaker {
             right: lines.iter().position(|line| *line == right).unwrap_or_default(),
             after: format!(
                 "  An example of such a change: {}",
-                changed(self.change(change), &self.changed.sources)
+                describe_change(self.change(change), &self.changed.sources)
             ),
             is_about_own_code: true,
             lines: vec![right],

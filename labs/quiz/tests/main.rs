@@ -1,8 +1,8 @@
 //! Tests how runs become questions, with artificial runs and changes.
 
-use mutants::sources::Generated;
+use mutants::sources::GeneratedMutant;
 use mutants::{Kind, Mutant};
-use quiz::changed::chosen;
+use quiz::changed::select_changes;
 use quiz::fork::{Fork, choices};
 use quiz::what_next::are_distinct;
 use tracecheck::schema::{Event, Node, Record, Server, Stamp};
@@ -16,7 +16,7 @@ fn vote(server: u8, seq: u64, t_ns: u64, term: u64) -> Record {
 #[test]
 fn runs_diverge_in_a_step_of_one_server() {
     let own = [vote(1, 1, 10, 1), vote(1, 2, 10, 2), vote(2, 1, 20, 3)];
-    // The changed server does something else, or nothing more.
+    // The changed server does something else, or nothing further.
     let other = [vote(1, 2, 10, 7), vote(2, 1, 20, 3)];
     let fork = Fork::at(&own, 1, &other).expect("the runs diverge in one step");
     assert_eq!(fork.outcome(&own[1..]), ["votes for s3 t2"]);
@@ -25,7 +25,7 @@ fn runs_diverge_in_a_step_of_one_server() {
     assert_eq!(fork.outcome(&[vote(2, 1, 20, 3)]), [""; 0]);
     let first = Fork::at(&own, 0, &other).expect("the runs diverge in one step");
     assert_eq!([first.end(&own), fork.end(&own)], [1, 1], "both records belong to the same step");
-    // A difference in time only does not belong to any step.
+    // A difference in timing alone does not belong to any step.
     assert_eq!(Fork::at(&own, 2, &[vote(2, 1, 25, 3)]), None);
 }
 
@@ -45,7 +45,7 @@ fn choices_show_only_differences_and_are_distinct() {
 
 #[test]
 fn similar_questions_about_other_servers_are_detected() {
-    let form = |choices: [&'static str; 2]| quiz::what_next::form(choices.into_iter());
+    let form = |choices: [&'static str; 2]| quiz::what_next::normalize_choices(choices.into_iter());
     assert_eq!(form(["commits 2 (t1)", "sends 2 to s1 t1"]), form(["sends 3 to s5 t4", "commits 13 (t4)"]));
     assert_ne!(form(["commits 2 (t1)", "sends 2 to s1 t1"]), form(["commits 2 (t1)", "votes for s1 t1"]));
 }
@@ -54,24 +54,24 @@ fn similar_questions_about_other_servers_are_detected() {
 fn a_change_is_shown_as_a_diff() {
     let text = "fn f() {\n    a();\n    b();\n    c();\n}\n";
     let at = text.find("b();").expect("the text contains it");
-    let mutant = Mutant { kind: Kind::Lost, body: 0, line: 3, at: at..at + 4, new: "d();".to_owned() };
-    let shown = quiz::question::difference_in(text, &mutant);
+    let mutant = Mutant { kind: Kind::Removed, body: 0, line: 3, at: at..at + 4, new: "d();".to_owned() };
+    let shown = quiz::question::diff_with_context(text, &mutant);
     assert_eq!(shown, "    fn f() {\n        a();\n  -     b();\n  +     d();\n        c();\n    }\n");
     assert_eq!(
-        quiz::question::place(&generated("raft/src/core/election.rs", "lab2a", mutant)),
+        quiz::question::change_location(&generated("raft/src/core/election.rs", "lab2a", mutant)),
         "election.rs:3"
     );
 }
 
-fn generated(path: &str, lab: &str, mutant: Mutant) -> Generated {
+fn generated(path: &str, lab: &str, mutant: Mutant) -> GeneratedMutant {
     let package = if lab < "lab3" { "raft" } else { "kvserver" };
-    Generated {
+    GeneratedMutant {
         path: path.to_owned(),
         function: "f".to_owned(),
         lab: lab.to_owned(),
-        is_students: true,
+        is_student_code: true,
         package: package.to_owned(),
-        mark: String::new(),
+        block: String::new(),
         mutant,
     }
 }
@@ -81,7 +81,7 @@ fn a_small_part_includes_changes_of_earlier_parts() {
     // Creates this many functions with ten changes each.
     let functions = |lab: &str, count: usize| {
         let change = |number: usize| Mutant {
-            kind: Kind::Lost,
+            kind: Kind::Removed,
             body: number / 10,
             line: number,
             at: number..number,
@@ -90,13 +90,13 @@ fn a_small_part_includes_changes_of_earlier_parts() {
         (0..count * 10).map(|number| generated(&format!("{lab}.rs"), lab, change(number))).collect::<Vec<_>>()
     };
     let all = [functions("lab2b", 30), functions("lab2c", 4), functions("lab3a", 9)].concat();
-    let of = |changes: &[Generated], lab: &str| changes.iter().filter(|one| one.lab == lab).count();
-    let small = chosen(all.clone(), "lab2c", usize::MAX);
+    let of = |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|one| one.lab == lab).count();
+    let small = select_changes(all.clone(), "lab2c", usize::MAX);
     assert_eq!((of(&small, "lab2c"), of(&small, "lab2b"), of(&small, "lab3a")), (40, 110, 0));
     // A large part has enough changes of its own. For a few questions, some of its functions are enough, each with all
     // of its changes.
-    assert_eq!(chosen(all.clone(), "lab2b", usize::MAX).len(), 300);
-    let few = chosen(all, "lab2b", 45);
+    assert_eq!(select_changes(all.clone(), "lab2b", usize::MAX).len(), 300);
+    let few = select_changes(all, "lab2b", 45);
     assert_eq!(few.len(), 50);
     assert!(
         few.chunks(10).all(|changes| changes.iter().all(|one| one.mutant.body == changes[0].mutant.body))

@@ -14,17 +14,18 @@ const CONTEXT_ROWS: usize = 6;
 /// Number of rows that [`Focus::LastEvents`] shows.
 const LAST_EVENTS: usize = 8;
 
-/// Maximum number of lines printed by the code that are shown.
+/// Maximum number of lines of printed output to show.
 pub(crate) const MAX_PRINTS: usize = 8;
 /// Number of rows that [`Focus::LastChanges`] shows.
 const LAST_CHANGES: usize = 10;
 /// Maximum number of columns. With more, they become too narrow for text.
 const MAX_COLUMNS: usize = 4;
-/// Maximum number of unanswered operations that are shown.
+/// Maximum number of unanswered operations to show.
 const MAX_UNANSWERED: usize = 3;
 /// Number of rows of the same server shown before a witness of [`Focus::LastChanges`].
 const ROWS_BEFORE: usize = 3;
-/// Maximum age of such a change in virtual nanoseconds: many election timeouts.
+/// Maximum age of a change that [`Focus::LastChanges`] shows, in virtual nanoseconds. This spans many election
+/// timeouts.
 const MAX_AGE_NS: u64 = 4_000_000_000;
 
 /// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing to show.
@@ -44,7 +45,7 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
     };
     chosen.extend(prints(&run.records).rev().take(MAX_PRINTS));
     let mut text = draw(run, &chosen, &witnesses, width);
-    // If the table is too long, the first rows that are not witnesses are removed.
+    // If the table is too long, drop the earliest rows that are not witnesses.
     let is_witness = |place: &usize| witnesses.iter().any(|witness| witness.at == run.records[*place].at);
     while text.lines().count() > MAX_LINES
         && let Some(first) = chosen.iter().copied().find(|place| !is_witness(place))
@@ -77,12 +78,12 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     chosen
 }
 
-/// Returns the last changes of roles, logs and client requests at the servers of the witnesses, or at all servers if
-/// there are no witnesses, together with the witnesses that are still worth showing. Returns `None` if there are no
-/// such changes.
+/// Returns the last role changes, log changes and client requests on the witnesses' servers, or on all servers if there
+/// are no witnesses, together with the witnesses that are still worth showing. Returns `None` if there are no such
+/// changes.
 ///
-/// They explain an expectation that was not met. Rejected: the last events, which are heartbeats. For the same reason,
-/// a witness that is only the last record of its server is omitted.
+/// These changes explain an unmet expectation. Rejected: the last events, which are heartbeats. For the same reason, a
+/// witness that is merely its server's last record is omitted.
 fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usize>, Cow<'a, [Witness]>)> {
     let records = &run.records;
     let shown = positions(records, witnesses.iter().map(|witness| witness.at));
@@ -99,7 +100,7 @@ fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usi
         if !wanted || !is_change(records, *place, served) {
             return false;
         }
-        // Clients may use at most half of the columns, so that the servers fit.
+        // Clients get at most half of the columns, so that the servers fit.
         let clients = columns.iter().filter(|node| client(node)).count();
         let has_room = columns.len() < MAX_COLUMNS && !(client(&node) && clients >= MAX_COLUMNS / 2);
         columns.contains(&node) || has_room && columns.insert(node)
@@ -134,8 +135,8 @@ fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
     asked.into_iter().take(MAX_UNANSWERED)
 }
 
-/// Returns whether this record shows a change of a role or an attempt at one, or a change of a log. In runs that have
-/// `served` clients, the progress of a request counts instead of the log.
+/// Returns whether this record shows an actual or attempted role change, or a log change. In runs that have `served`
+/// clients, the progress of a request counts instead of the log.
 fn is_change(records: &[Record], place: usize, served: bool) -> bool {
     let record = &records[place];
     let mut step = records[place + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
@@ -174,7 +175,7 @@ pub(crate) fn prints(records: &[Record]) -> impl DoubleEndedIterator<Item = usiz
     (0..records.len()).filter(|place| matches!(records[*place].event, Event::Printed { .. }))
 }
 
-/// Returns the last events, of the given node only if there is one.
+/// Returns the last events, restricted to `node` if it is given.
 fn last_events(records: &[Record], node: Option<Node>) -> BTreeSet<usize> {
     let wanted = |place: &usize| {
         let record = &records[*place];

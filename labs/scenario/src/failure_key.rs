@@ -3,9 +3,9 @@
 use crate::judge::Failure;
 use crate::line::CauseKind;
 
-/// Returns the rule's ID, with a suffix unless the rule was violated; or the location of a panic; or the failure's
-/// sentence as masked by [`of_sentence`].
-pub(crate) fn of_failure(failure: &Failure) -> String {
+/// Returns the key for a failure: the rule's ID (with a suffix unless the rule was violated), the location of a panic,
+/// or the failure's sentence as masked by [`from_sentence`].
+pub(crate) fn from_failure(failure: &Failure) -> String {
     match (failure.kind, failure.rule, failure.place()) {
         (CauseKind::Rule, Some(rule), _) => rule.to_owned(),
         (CauseKind::Undecided, Some(rule), _) => format!("{rule} undecided"),
@@ -13,12 +13,12 @@ pub(crate) fn of_failure(failure: &Failure) -> String {
         (CauseKind::Panic, _, Some(place)) => format!("panic at {place}"),
         // Function names may contain numbers.
         (CauseKind::NotImplemented, ..) => failure.sentence().to_owned(),
-        _ => of_sentence(failure.sentence()),
+        _ => from_sentence(failure.sentence()),
     }
 }
 
 /// Returns the sentence with `#` in place of every number, and with a single server in place of a list of servers.
-pub(crate) fn of_sentence(sentence: &str) -> String {
+pub(crate) fn from_sentence(sentence: &str) -> String {
     let masked = mask_numbers(sentence);
     let mut out: Vec<&str> = Vec::new();
     for word in masked.split(' ') {

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 pub(crate) fn line() -> &'static GuaranteeLine {
     static LINE: OnceLock<GuaranteeLine> = OnceLock::new();
-    LINE.get_or_init(|| match guard::protects() {
+    LINE.get_or_init(|| match guard::is_protection_enabled() {
         true => to_line(Guarantee::test()),
         false => GuaranteeLine {
             sentence: "RAFTLAB_UNPROTECTED is set: runs use real clocks and real randomness, and may not be \

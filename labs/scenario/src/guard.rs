@@ -1,13 +1,13 @@
-//! Runs code on a dedicated thread, isolated from everything that the seed does not determine, and abandons the thread
-//! if it gets stuck.
+//! Runs code on a dedicated thread, isolated from all sources of nondeterminism, and abandons the thread if it gets
+//! stuck.
 //!
-//! Invariants: every run has a new thread, so no state of an earlier run can reach it. Endless loops are detected by
-//! CPU time, never by real time. A wait for a lock counts as a deadlock only in a run without concurrent runs, which
-//! could hold that lock.
+//! Invariants: every run gets a new thread, so no state can leak in from an earlier run. Infinite loops are detected by
+//! CPU time, never by real time. Waiting for a lock counts as a deadlock only if there are no concurrent runs that
+//! could be holding it.
 //!
 //! This module never terminates a thread and never waits for one that is stuck.
 
-use crate::endless;
+use crate::endless_loops;
 use crate::panics::{self, RUN_THREAD_PREFIX};
 use crate::scenario::{Ending, Run};
 use crate::thread_errors::StuckThread;
@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, OnceLock};
 
-/// Memory limit of a run in bytes. The kit's own scenarios need a few hundredths of it.
+/// Memory limit per run in bytes. The kit's own scenarios need only a few percent of it.
 pub(crate) const MAX_MEMORY: usize = 1 << 30;
 /// No more runs are started once stuck runs hold this many bytes, because their memory is never freed.
 const MAX_STUCK_MEMORY: usize = 2 << 30;
@@ -29,9 +29,9 @@ const MIN_STUCK_MEMORY: usize = 8 << 20;
 /// Number of bytes that the stuck runs of this process hold.
 static STUCK_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// Why there is no run to judge.
+/// Why a run produced no result to judge.
 #[derive(Clone, Debug)]
-pub(crate) enum NoRun {
+pub(crate) enum GuardError {
     /// The kit itself panicked with this message.
     KitPanic(String),
     /// The code is stuck, and its records could not be saved.
@@ -44,14 +44,14 @@ pub(crate) enum NoRun {
 }
 
 type Rescue = Box<dyn FnOnce() -> Option<Run>>;
-type AnswerStuck = Box<dyn FnOnce(Result<Run, NoRun>)>;
+type StuckReporter = Box<dyn FnOnce(Result<Run, GuardError>)>;
 
 thread_local! {
     static RESCUE: RefCell<Option<Rescue>> = const { RefCell::new(None) };
     static FULL_LIMITS: Cell<bool> = const { Cell::new(true) };
-    static ANSWER_STUCK: RefCell<Option<AnswerStuck>> = const { RefCell::new(None) };
+    static STUCK_REPORTER: RefCell<Option<StuckReporter>> = const { RefCell::new(None) };
     /// Why this thread's run must not be judged.
-    static GIVEN_UP: RefCell<Option<String>> = const { RefCell::new(None) };
+    static GIVE_UP_REASON: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Sets the function that saves the records of this thread's run if the thread gets stuck. Call [`clear_rescue`] before
@@ -64,39 +64,39 @@ pub(crate) fn clear_rescue() {
     RESCUE.set(None);
 }
 
-/// Returns whether this thread's run has the full timeouts. See [`watchdog::Subject::full_limits`].
+/// Returns whether this thread's run has the full timeouts. See [`watchdog::WatchedRun::full_limits`].
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn has_full_limits() -> bool {
     FULL_LIMITS.get()
 }
 
-/// Marks this thread's run as one that made no progress, however it ends.
+/// Marks this thread's run as having made no progress, regardless of how it ends.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn give_up(sentence: String) {
-    GIVEN_UP.set(Some(sentence));
+    GIVE_UP_REASON.set(Some(sentence));
 }
 
 /// Returns whether runs are protected from nondeterminism. `RAFTLAB_UNPROTECTED` disables the protection, to show its
 /// effect.
-pub(crate) fn protects() -> bool {
-    static PROTECTS: OnceLock<bool> = OnceLock::new();
-    *PROTECTS.get_or_init(|| std::env::var_os("RAFTLAB_UNPROTECTED").is_none_or(|value| value.is_empty()))
+pub(crate) fn is_protection_enabled() -> bool {
+    static ENABLED: OnceLock<bool> = OnceLock::new();
+    *ENABLED.get_or_init(|| std::env::var_os("RAFTLAB_UNPROTECTED").is_none_or(|value| value.is_empty()))
 }
 
-/// The work of a guarded thread.
+/// The settings for a guarded thread.
 #[derive(Clone, Copy)]
-pub(crate) struct Work {
+pub(crate) struct GuardOptions {
     pub(crate) name: &'static str,
     /// `None` if the thread does not run a scenario.
     pub(crate) seed: Option<u64>,
     /// Memory limit in bytes.
     pub(crate) memory: usize,
-    /// See [`watchdog::Subject::full_limits`].
+    /// See [`watchdog::WatchedRun::full_limits`].
     pub(crate) full_limits: bool,
 }
 
-struct Answer<T> {
-    result: Result<T, NoRun>,
+struct ThreadResult<T> {
+    result: Result<T, GuardError>,
     thread_is_stuck: bool,
 }
 
@@ -106,33 +106,34 @@ pub(crate) fn guard_run(
     seed: u64,
     full_limits: bool,
     run: impl FnOnce() -> Run + Send + 'static,
-) -> Result<Run, NoRun> {
+) -> Result<Run, GuardError> {
     if STUCK_BYTES.load(Ordering::Relaxed) >= MAX_STUCK_MEMORY {
-        return Err(NoRun::NotStarted);
+        return Err(GuardError::NotStarted);
     }
-    guard(Work { name, seed: Some(seed), memory: MAX_MEMORY, full_limits }, run, |run| run)
+    guard(GuardOptions { name, seed: Some(seed), memory: MAX_MEMORY, full_limits }, run, |run| run)
 }
 
 /// Calls `act` on a dedicated thread. If the thread gets stuck and its run was saved, `from_saved` converts that run
 /// into the result.
 pub(crate) fn guard<T: Send + 'static>(
-    work: Work,
+    work: GuardOptions,
     act: impl FnOnce() -> T + Send + 'static,
     from_saved: fn(Run) -> T,
-) -> Result<T, NoRun> {
-    let Work { name, seed, full_limits, .. } = work;
+) -> Result<T, GuardError> {
+    let GuardOptions { name, seed, full_limits, .. } = work;
     let (to, from) = mpsc::channel();
     let turns = Arc::new(AtomicU64::new(0));
     let (handle, monitor) = start(work, to.clone(), turns.clone(), act, from_saved)
-        .map_err(|why| NoRun::KitPanic(format!("cannot start a thread: {why}")))?;
+        .map_err(|why| GuardError::KitPanic(format!("cannot start a thread: {why}")))?;
     let give_up = move |sentence| {
         // If the receiver is gone, the result arrived at the same moment.
-        let _ = to.send(Answer { result: Err(NoRun::NoProgress(sentence)), thread_is_stuck: true });
+        let _ =
+            to.send(ThreadResult { result: Err(GuardError::NoProgress(sentence)), thread_is_stuck: true });
     };
     let give_up = Box::new(give_up);
-    let watched = watchdog::watch(watchdog::Subject { name, seed, full_limits, turns, monitor, give_up });
-    let Answer { result, thread_is_stuck } = from.recv().unwrap_or_else(|_| Answer {
-        result: Err(NoRun::KitPanic("the run's thread ended without a result".to_owned())),
+    let watched = watchdog::watch(watchdog::WatchedRun { name, seed, full_limits, turns, monitor, give_up });
+    let ThreadResult { result, thread_is_stuck } = from.recv().unwrap_or_else(|_| ThreadResult {
+        result: Err(GuardError::KitPanic("the run's thread ended without a result".to_owned())),
         thread_is_stuck: false,
     });
     drop(watched);
@@ -144,8 +145,8 @@ pub(crate) fn guard<T: Send + 'static>(
 }
 
 fn start<T: Send + 'static>(
-    Work { name, seed, memory, full_limits }: Work,
-    to: Sender<Answer<T>>,
+    GuardOptions { name, seed, memory, full_limits }: GuardOptions,
+    to: Sender<ThreadResult<T>>,
     turns: Arc<AtomicU64>,
     act: impl FnOnce() -> T + Send + 'static,
     from_saved: fn(Run) -> T,
@@ -157,46 +158,48 @@ fn start<T: Send + 'static>(
     let budget = labrpc_sim::Budget::new();
     // The receiver may have abandoned this thread, so failed sends are ignored.
     let handle = thread.spawn(move || {
-        let _ = started.send(ThreadMonitor::of_this_thread());
+        let _ = started.send(ThreadMonitor::for_current_thread());
         labrpc_sim::count_turns(Some(turns));
         budget.use_here();
         FULL_LIMITS.set(full_limits);
         let stuck = to.clone();
-        ANSWER_STUCK.set(Some(Box::new(move |saved| {
-            let _ = stuck.send(Answer { result: saved.map(from_saved), thread_is_stuck: true });
+        STUCK_REPORTER.set(Some(Box::new(move |saved| {
+            let _ = stuck.send(ThreadResult { result: saved.map(from_saved), thread_is_stuck: true });
         })));
-        let protected = protects().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
-        // The first use generates the keys of a hash map.
+        let protected = is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
+        // The first use of the budget generates hash map keys.
         labrpc_interpose::hide_first_hash(|| labrpc_sim::with_budget(|| ()));
-        let result = panics::catch(act).map_err(NoRun::KitPanic);
-        let result = GIVEN_UP.take().map_or(result, |sentence| Err(NoRun::NoProgress(sentence)));
+        let result = panics::catch(act).map_err(GuardError::KitPanic);
+        let result = GIVE_UP_REASON.take().map_or(result, |sentence| Err(GuardError::NoProgress(sentence)));
         drop(protected);
         labrpc_sim::count_turns(None);
         clear_rescue();
-        ANSWER_STUCK.set(None);
-        let _ = to.send(Answer { result, thread_is_stuck: false });
+        STUCK_REPORTER.set(None);
+        let _ = to.send(ThreadResult { result, thread_is_stuck: false });
     })?;
     Ok((handle, monitor.recv().ok().flatten()))
 }
 
-/// Called on a stuck thread before it is parked for ever.
+/// Called on a stuck thread before it is parked forever.
 fn on_stuck(why: Stuck, backtrace: Backtrace) {
     STUCK_BYTES.fetch_add(labrpc_interpose::allocated().max(MIN_STUCK_MEMORY), Ordering::Relaxed);
-    if why == Stuck::Loop && !endless::is_endless(labrpc_sim::find_functions(&backtrace), FULL_LIMITS.get()) {
-        if let Some(answer) = ANSWER_STUCK.take() {
-            answer(Err(NoRun::NoProgress("One turn of the run used too much CPU time".to_owned())));
+    if why == Stuck::Loop
+        && !endless_loops::is_endless(labrpc_sim::find_functions(&backtrace), FULL_LIMITS.get())
+    {
+        if let Some(answer) = STUCK_REPORTER.take() {
+            answer(Err(GuardError::NoProgress("One turn of the run used too much CPU time".to_owned())));
         }
         return;
     }
-    let place = labrpc_sim::find_place(&backtrace);
+    let place = labrpc_sim::find_location(&backtrace);
     let stuck = StuckThread { why, turn: labrpc_sim::current_turn(), place };
-    // The thread may be stuck inside the kit's own code. Data that this code has borrowed cannot be saved.
+    // The thread may be stuck inside the kit's own code, in which case any data borrowed there cannot be saved.
     let saved = panics::catch(|| RESCUE.take().and_then(|rescue| rescue())).ok().flatten();
     let result = match saved {
         Some(run) => Ok(Run { ending: Ending::Stuck(stuck), ..run }),
-        None => Err(NoRun::Stuck(stuck)),
+        None => Err(GuardError::Stuck(stuck)),
     };
-    if let Some(answer) = ANSWER_STUCK.take() {
+    if let Some(answer) = STUCK_REPORTER.take() {
         answer(result);
     }
 }

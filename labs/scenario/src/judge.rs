@@ -2,7 +2,7 @@
 
 use crate::line::CauseKind;
 use crate::scenario::{Ending, Expectation, Run, Scenario};
-use crate::text::{cited, seconds, section};
+use crate::text::{seconds, section, with_citation};
 use crate::thread_errors;
 use labrpc_sim::{Abort, Misuse, Turn};
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ pub(crate) enum Focus {
     Nothing,
     /// The witnesses and the events that led to them.
     Witnesses(Vec<Witness>),
-    /// The last changes of roles, logs and client requests. The witnesses only show the state at the end.
+    /// The last role changes, log changes and client requests. The witnesses show only the final state.
     LastChanges(Vec<Witness>),
     /// The last events of one node, or of all nodes.
     LastEvents(Option<Node>),
@@ -49,9 +49,9 @@ impl Failure {
         self.lines.iter().find(|(label, _)| *label == "location").map(|(_, place)| place.as_str())
     }
 
-    /// Returns the failure of a run that passed, but whose repetition with the same seed differed.
+    /// Returns the failure for a run that passed but behaved differently when it was repeated with the same seed.
     pub(crate) fn not_reproducible() -> Failure {
-        let happened = "The run passed, but a second run with the same seed was different.";
+        let happened = "The run passed, but a second run with the same seed behaved differently.";
         let should = "The same seed should always give the same run. Otherwise a failure cannot be \
             replayed.";
         let lines = vec![("happened", happened.to_owned()), ("should", should.to_owned())];
@@ -62,28 +62,28 @@ impl Failure {
 /// Returns why the run failed, or `None` if it passed.
 pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
     Some(match &run.ending {
-        Ending::Completed => return verdicts(scenario, run),
+        Ending::Completed => return from_verdicts(scenario, run),
         Ending::Wanted(_) => return None,
-        Ending::Violation(violation) => violated(violation),
-        Ending::Expectation(expectation) => unmet(expectation),
-        Ending::Aborted(abort) => aborted(abort),
+        Ending::Violation(violation) => from_violation(violation),
+        Ending::Expectation(expectation) => from_expectation(expectation),
+        Ending::Aborted(abort) => from_abort(abort),
         Ending::Stuck(stuck) => Failure::new(
             CauseKind::Stuck,
             vec![("happened", stuck.sentence()), ("instead", stuck.remedy().to_owned())],
             Focus::LastEvents(stuck.turn.map(|(node, _)| node)),
         ),
-        Ending::ProcessLost { turn, how } => process_lost(*turn, how),
+        Ending::ProcessLost { turn, how } => from_lost_process(*turn, how),
     })
 }
 
-fn unmet(expectation: &Expectation) -> Failure {
+fn from_expectation(expectation: &Expectation) -> Failure {
     let expected = &expectation.expected;
     // Some expectations say what should have happened; others state a fact that makes the outcome wrong.
     let asks =
         ["should ", "must ", "had to ", "At most ", "At least "].iter().any(|word| expected.contains(word));
     let mut lines = vec![
         ("happened", expectation.sentence.clone()),
-        (if asks { "should" } else { "but" }, cited(expected, &expectation.source)),
+        (if asks { "should" } else { "but" }, with_citation(expected, &expectation.source)),
     ];
     lines.extend(expectation.line.as_ref().map(|line| ("script", line.to_string())));
     let failure =
@@ -91,7 +91,7 @@ fn unmet(expectation: &Expectation) -> Failure {
     Failure { loses_data: expectation.loses_data, ..failure }
 }
 
-fn aborted(abort: &Abort) -> Failure {
+fn from_abort(abort: &Abort) -> Failure {
     let lines = |label, sentence: &str, should: &str| {
         vec![(label, sentence.to_owned()), ("should", should.to_owned())]
     };
@@ -101,8 +101,8 @@ fn aborted(abort: &Abort) -> Failure {
             vec![("missing", format!("{} ({})", stub.what, stub.place))],
             Focus::Nothing,
         ),
-        Abort::Panic { node, t_ns, message, place } => panicked(*node, *t_ns, message, place),
-        Abort::Misused { node, t_ns, what, place } => misused(*node, *t_ns, *what, place.as_deref()),
+        Abort::Panic { node, t_ns, message, place } => from_panic(*node, *t_ns, message, place),
+        Abort::Misused { node, t_ns, what, place } => from_misuse(*node, *t_ns, *what, place.as_deref()),
         Abort::Deadlock(sentence) => {
             let should = "At least one server should always have a running timer or a message in transit.";
             let lines = lines("deadlock", sentence, should);
@@ -122,12 +122,14 @@ fn aborted(abort: &Abort) -> Failure {
     }
 }
 
-fn panicked(node: Node, t_ns: u64, message: &str, place: &str) -> Failure {
+fn from_panic(node: Node, t_ns: u64, message: &str, place: &str) -> Failure {
     let time = seconds(t_ns);
     // A script drives its cores directly, outside of any node.
     let whose = Some(node).filter(|node| *node != Node::Run);
-    // The driver panics with this message if it cannot carry out a core's effects. The location would be in the kit.
-    let absurd = message.strip_prefix("the core of ").and_then(|rest| rest.split_once(" made no sense: "));
+    // The driver panics with this message if it cannot carry out a core's effects. Omit the location, which would point
+    // into the kit.
+    let absurd =
+        message.strip_prefix("the core of ").and_then(|rest| rest.split_once(" returned invalid output: "));
     let lines = match absurd {
         Some((_, what)) => vec![(
             "invalid",
@@ -151,24 +153,24 @@ fn panicked(node: Node, t_ns: u64, message: &str, place: &str) -> Failure {
     Failure::new(CauseKind::Panic, lines, Focus::LastEvents(whose))
 }
 
-fn process_lost(turn: Option<Turn>, how: &str) -> Failure {
+fn from_lost_process(turn: Option<Turn>, how: &str) -> Failure {
     let (node, t_ns) = turn.unwrap_or((Node::Run, 0));
     let happened = format!("At {}, the process of {node} {how}.", seconds(t_ns));
-    let should = "Each server runs in a separate process here, and should respond in every case. Endless \
-        loops are stopped and reported, so only code that bypasses the kit can prevent a response.";
+    let should = "Each server runs in a separate process here, and should always respond. Endless loops are stopped \
+        and reported, so only code that bypasses the kit can prevent a response.";
     let lines = vec![("happened", happened), ("should", should.to_owned())];
     Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(Some(node)))
 }
 
-fn misused(node: Node, t_ns: u64, what: Misuse, place: Option<&str>) -> Failure {
-    let (what, remedy) = thread_errors::misuse(what);
+fn from_misuse(node: Node, t_ns: u64, what: Misuse, place: Option<&str>) -> Failure {
+    let (what, remedy) = thread_errors::describe_misuse(what);
     let place = place.map_or_else(String::new, |place| format!(" ({place})"));
     let sentence = format!("At {}, {node} {what}{place}.", seconds(t_ns));
     let lines = vec![("happened", sentence), ("instead", remedy.to_owned())];
     Failure::new(CauseKind::Misused, lines, Focus::LastEvents(Some(node)))
 }
 
-fn violated(violation: &Violation) -> Failure {
+fn from_violation(violation: &Violation) -> Failure {
     let rule = violation.rule;
     let mut lines = vec![("happened", violation.sentence.clone())];
     lines.extend(violation.expected.clone().map(|expected| ("should", expected)));
@@ -178,11 +180,11 @@ fn violated(violation: &Violation) -> Failure {
 }
 
 /// Returns the failure of a completed run in which a rule failed at the end, stayed undecided, or was not exercised.
-fn verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
+fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     let mut undecided = None;
     for (rule, verdict) in run.verdicts.iter() {
         match verdict {
-            Verdict::Fail(violation) => return Some(violated(violation)),
+            Verdict::Fail(violation) => return Some(from_violation(violation)),
             Verdict::Unknown(why) if undecided.is_none() => undecided = Some((rule.id, why)),
             _ => {}
         }
@@ -208,8 +210,8 @@ fn verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     None
 }
 
-/// Describes a rule that was never triggered. The events that the rule checks and that the run does not contain show
-/// which step was never reached.
+/// Describes a rule that was never triggered. Lists the events that the rule checks but that are missing from the run,
+/// to show which step was never reached.
 fn not_exercised(id: &str, records: &[Record]) -> String {
     let seen: BTreeSet<Action> = records.iter().map(|record| record.event.action()).collect();
     let events = tracecheck::rule(id).map_or(&[][..], RuleInfo::events);

@@ -1,7 +1,7 @@
 //! Runs a scenario, judges the run, and writes its report and trace file.
 
 use crate::failure_key;
-use crate::guard::NoRun;
+use crate::guard::GuardError;
 use crate::judge::{self, Failure};
 use crate::line::{Cause, CauseKind, RunLine, RunVerdict};
 use crate::report::{self, FailedRun};
@@ -31,11 +31,11 @@ pub(crate) struct JudgedRun {
 #[derive(Clone, Debug)]
 pub(crate) enum Traces {
     None,
-    /// The traces of failing runs, to this directory.
+    /// Write the traces of failing runs to this directory.
     Failing(PathBuf),
-    /// All traces, to this directory.
+    /// Write all traces to this directory.
     All(PathBuf),
-    /// The trace of the only run, to this file.
+    /// Write the trace of the only run to this file.
     File(PathBuf),
 }
 
@@ -47,7 +47,8 @@ pub(crate) enum Repeat {
 }
 
 impl JudgedRun {
-    /// Converts the run into an output line for programs. Hashing the trace takes over a third of the time of a run.
+    /// Converts the run into a machine-readable output line. Hashing the trace accounts for over a third of the run
+    /// time.
     pub(crate) fn into_line(self, scenario: &Scenario, seed: u64, with_hash: bool) -> RunLine {
         let JudgedRun { verdict, run, cause, key, report, trace } = self;
         let rules =
@@ -80,7 +81,7 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
         Ok(run) => run,
         Err(why) => return no_run(scenario, seed, why),
     };
-    // An unwritten function needs only one line, no second run and no trace.
+    // An unimplemented function needs only a one-line report, with no second run and no trace.
     if let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending {
         let report = format!("not implemented: {} ({})", stub.what.trim_end_matches('.'), stub.place);
         let cause = Some(Cause {
@@ -95,28 +96,28 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
     if let Some(failure) = judge::failure(scenario, &run) {
         // Stuck code would get stuck again, and every stuck run costs a thread.
         let stuck = failure.kind == CauseKind::Stuck;
-        let difference = if stuck { None } else { rerun::difference(scenario, seed, &run) };
+        let difference = if stuck { None } else { rerun::find_difference(scenario, seed, &run) };
         return failed(scenario, seed, traces, run, &failure, difference);
     }
     if repeat == Repeat::All
-        && let Some(difference) = rerun::difference(scenario, seed, &run)
+        && let Some(difference) = rerun::find_difference(scenario, seed, &run)
     {
         return failed(scenario, seed, traces, run, &Failure::not_reproducible(), Some(difference));
     }
     passed(scenario, seed, run, traces)
 }
 
-fn no_run(scenario: &Scenario, seed: u64, why: NoRun) -> JudgedRun {
-    let report = report::no_run(scenario, seed, &why);
+fn no_run(scenario: &Scenario, seed: u64, why: GuardError) -> JudgedRun {
+    let report = report::render_no_run(scenario, seed, &why);
     let (verdict, kind, sentence) = match why {
-        NoRun::KitPanic(message) => (RunVerdict::Fail, CauseKind::Kit, message),
-        NoRun::Stuck(stuck) => (RunVerdict::Fail, CauseKind::Stuck, stuck.sentence()),
-        NoRun::NoProgress(sentence) => (RunVerdict::NotJudged, CauseKind::NotJudged, sentence),
-        NoRun::NotStarted => {
+        GuardError::KitPanic(message) => (RunVerdict::Fail, CauseKind::Kit, message),
+        GuardError::Stuck(stuck) => (RunVerdict::Fail, CauseKind::Stuck, stuck.sentence()),
+        GuardError::NoProgress(sentence) => (RunVerdict::NotJudged, CauseKind::NotJudged, sentence),
+        GuardError::NotStarted => {
             (RunVerdict::NotJudged, CauseKind::NotJudged, "The run was not started".to_owned())
         }
     };
-    let key = Some(failure_key::of_sentence(&sentence));
+    let key = Some(failure_key::from_sentence(&sentence));
     let cause = Some(Cause { kind, rule: None, sentence, loses_data: false });
     JudgedRun { verdict, run: None, cause, key, report, trace: None }
 }
@@ -135,13 +136,13 @@ fn passed(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRu
     match traces {
         Traces::None => return passed(run, None),
         Traces::Failing(directory) if !shows => {
-            // The trace of an earlier failure is outdated. Usually there is none.
-            let _ = std::fs::remove_file(file_in(directory, scenario, seed));
+            // Remove the stale trace from an earlier failure. Usually there is none.
+            let _ = std::fs::remove_file(trace_path(directory, scenario, seed));
             return passed(run, None);
         }
         Traces::Failing(_) | Traces::All(_) | Traces::File(_) => {}
     }
-    match write(traces, scenario, seed, &run, None) {
+    match write_trace(traces, scenario, seed, &run, None) {
         Some(Err(report)) => {
             // The run passed, but its trace was requested and is missing.
             let cause = Some(Cause {
@@ -157,8 +158,8 @@ fn passed(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRu
     }
 }
 
-/// Judges a run that has already been made. `command` repeats it.
-pub(crate) fn judge_played(scenario: &Scenario, run: Run, command: &str, traces: &Traces) -> JudgedRun {
+/// Judges a run that has already finished. `command` is the command that reproduces it.
+pub(crate) fn judge_finished_run(scenario: &Scenario, run: Run, command: &str, traces: &Traces) -> JudgedRun {
     match judge::failure(scenario, &run) {
         Some(failure) => {
             let failed = || failed(scenario, 0, traces, run, &failure, None);
@@ -176,7 +177,7 @@ fn failed(
     failure: &Failure,
     difference: Option<String>,
 ) -> JudgedRun {
-    let written = write(traces, scenario, seed, &run, Some(failure));
+    let written = write_trace(traces, scenario, seed, &run, Some(failure));
     let verdict = if difference.is_some() { RunVerdict::NotReproducible } else { RunVerdict::Fail };
     let trace = written.as_ref().map(|written| match written {
         Ok(path) => Ok(trace_file::display(path)),
@@ -189,19 +190,19 @@ fn failed(
     let rule = failure.rule.map(str::to_owned);
     let (kind, loses_data) = (failure.kind, failure.loses_data);
     let cause = Some(Cause { kind, rule, sentence: failure.sentence().to_owned(), loses_data });
-    let (key, trace) = (Some(failure_key::of_failure(failure)), written.and_then(Result::ok));
+    let (key, trace) = (Some(failure_key::from_failure(failure)), written.and_then(Result::ok));
     JudgedRun { verdict, cause, key, report, trace, run: Some(run) }
 }
 
 /// Returns the path of the run's trace in this directory. The trace of a shrunk run does not overwrite the original
 /// one.
-fn file_in(directory: &Path, scenario: &Scenario, seed: u64) -> PathBuf {
+fn trace_path(directory: &Path, scenario: &Scenario, seed: u64) -> PathBuf {
     let part = if thread_plan::current().is_default() { "" } else { "-shrunk" };
     directory.join(format!("{}-{seed}{part}.jsonl", scenario.name))
 }
 
 /// Writes the run's trace if required, and returns its path.
-fn write(
+fn write_trace(
     traces: &Traces,
     scenario: &Scenario,
     seed: u64,
@@ -214,7 +215,7 @@ fn write(
     }
     let path = match traces {
         Traces::None => return None,
-        Traces::Failing(directory) | Traces::All(directory) => file_in(directory, scenario, seed),
+        Traces::Failing(directory) | Traces::All(directory) => trace_path(directory, scenario, seed),
         Traces::File(path) => path.clone(),
     };
     Some(match trace_file::write(&path, run, failure) {

@@ -24,11 +24,12 @@ pub struct LastResult {
     pub scenario: String,
     /// The first seed that failed. `None` if all passed.
     pub failed: Option<u64>,
-    /// When the test program was built, in milliseconds since 1970. Later changes to the code were not tested.
+    /// When the test program was built, in milliseconds since the Unix epoch. Later changes to the code were not
+    /// tested.
     pub built_ms: u64,
 }
 
-/// Returns when this program was built, in milliseconds since 1970, or 0 if the modification time of the file is
+/// Returns when this program was built, in milliseconds since the Unix epoch, or 0 if the file's modification time is
 /// unknown.
 pub fn built_ms(program: &Path) -> u64 {
     let modified = program.metadata().and_then(|file| file.modified());
@@ -49,7 +50,7 @@ impl LastResult {
         std::fs::rename(&part, folder.join(format!("{}.json", self.scenario)))
     }
 
-    /// Loads all results from `directory`, by the scenario's name. Unreadable files are skipped.
+    /// Loads all results from `directory`, keyed by scenario name. Unreadable files are skipped.
     pub fn load_all(directory: &Path) -> BTreeMap<String, LastResult> {
         let files = std::fs::read_dir(directory.join(DIRECTORY)).into_iter().flatten().flatten();
         let texts = files

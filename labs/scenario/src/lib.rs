@@ -18,7 +18,7 @@
 //!
 //! This crate contains nothing specific to Raft or the key/value service, and no verdict depends on a real clock.
 
-mod endless;
+mod endless_loops;
 mod event_table;
 mod failure_key;
 mod guarantee;
@@ -56,16 +56,16 @@ use std::sync::atomic::Ordering;
 
 pub use labrpc_interpose::Stuck;
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan};
-pub use line::Reached;
-pub use moment::moment as tell_moment;
-pub use process::{Answer, connect};
+pub use line::ExplorationProgress;
+pub use moment::moment as report_moment;
+pub use process::{RequestHandler, connect};
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
 pub use text::{list, shell_word};
-pub use thread_errors::{StuckThread, apart};
-pub use tools::{Exploration, Explore, Found, Preset, Tools};
-pub use trials::Other;
-pub use world::{Done, Setting, judged};
+pub use thread_errors::{StuckThread, run_unsimulated};
+pub use tools::{Exploration, ExplorationOutcome, Explore, Preset, Tools};
+pub use trials::ExtraTest;
+pub use world::{ScenarioResult, Setting, judged};
 
 /// The `main` of a test target with `harness = false`.
 ///
@@ -74,20 +74,21 @@ pub use world::{Done, Setting, judged};
 /// variables change this:
 ///
 /// - `RAFTLAB_SEEDS=n` runs seeds 0 to n−1; `RAFTLAB_SEED=s` runs only seed s.
-/// - `RAFTLAB_PATIENCE=n` reports runs on standard error that take longer than n seconds of real time (default 20).
+/// - `RAFTLAB_PATIENCE=n` prints a notice to standard error when a run takes longer than n seconds of real time
+///   (default 20).
 /// - `RAFTLAB_LONGEST=n` limits every run to n seconds of virtual time.
 /// - `RAFTLAB_STILL=n` abandons a run that has used no CPU time for n seconds of real time (default 60), and retries it
 ///   once without concurrent runs.
 /// - `RAFTLAB_TURN=n` limits one turn of a server's code to n ms of CPU time (default 3,000). Between two turns, for
 ///   example in an exploration, the limit is 40 times as high.
 /// - `RAFTLAB_HASHES=FILE` appends a line for each run to FILE: scenario, seed, number of events and hash of the trace.
-/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, as debuggers need it. By default they run in a child
+/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, which debuggers require. By default they run in a child
 ///   process that this one supervises.
 /// - `RAFTLAB_UNPROTECTED=1` gives runs access to real clocks and real randomness.
 ///
 /// With `--raftlab` as the first argument, the program serves `cargo labs` and the grader, and prints one JSON object
 /// per line.
-pub fn main(scenarios: &[Scenario], others: Vec<Other>) -> ExitCode {
+pub fn main(scenarios: &[Scenario], others: Vec<ExtraTest>) -> ExitCode {
     main_with(scenarios, others, None)
 }
 
@@ -95,17 +96,17 @@ pub fn main(scenarios: &[Scenario], others: Vec<Other>) -> ExitCode {
 const STUDENT_FILES: &str = include_str!("../../student-files.toml");
 
 /// Like [`main`], for a test target that also offers `tools` to `cargo labs`.
-pub fn main_with(scenarios: &[Scenario], others: Vec<Other>, tools: Option<&Tools>) -> ExitCode {
+pub fn main_with(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Option<&Tools>) -> ExitCode {
     initialize_and_run(|| run_command_line(scenarios, others, tools))
 }
 
 /// The `main` of a program that only supports `--raftlab cores SOCKET`.
-pub fn serve_cores(answer: fn() -> Answer) -> ExitCode {
+pub fn serve_cores(answer: fn() -> RequestHandler) -> ExitCode {
     initialize_and_run(|| {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let served = match &arguments[..] {
             [raftlab, cores, socket] if raftlab == "--raftlab" && cores == "cores" => {
-                output::claim();
+                output::reserve_stdout();
                 process::serve(socket, answer)
             }
             _ => Err("invalid arguments; usage: --raftlab cores SOCKET".to_owned()),
@@ -118,7 +119,7 @@ pub fn serve_cores(answer: fn() -> Answer) -> ExitCode {
 /// code.
 fn initialize_and_run(act: impl FnOnce() -> u8) -> ExitCode {
     panics::install_hook();
-    student_log::listen();
+    student_log::install();
     labrpc_sim::prefer_student_files(|file| STUDENT_FILES.contains(&format!("\"{file}\"")));
     if let Err(sentence) = watchdog::read_environment() {
         eprintln!("error: {sentence}");
@@ -128,11 +129,11 @@ fn initialize_and_run(act: impl FnOnce() -> u8) -> ExitCode {
 }
 
 /// Executes the command line and returns the exit code.
-fn run_command_line(scenarios: &[Scenario], others: Vec<Other>, tools: Option<&Tools>) -> u8 {
+fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Option<&Tools>) -> u8 {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     report::SUPPORTS_STEP.store(tools.is_some(), Ordering::Relaxed);
     if let Some(rest) = arguments.strip_prefix(&["--raftlab".to_owned()]) {
-        output::claim();
+        output::reserve_stdout();
         return machine::main(scenarios, tools, rest);
     }
     let arguments = trials::arguments();

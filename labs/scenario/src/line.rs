@@ -1,4 +1,4 @@
-//! The output lines of the machine mode as types, shared by the programs that write and read them.
+//! The types of the machine-mode output lines, shared by the programs that write and read them.
 //!
 //! `--raftlab list` prints one [`Listed`] per line. `--raftlab run` prints [`Line::Run`]s and a final [`Line::End`]; if
 //! that is missing, the test program died. `--raftlab plant` prints one [`Line::Planted`], and `--raftlab guarantee`
@@ -53,7 +53,7 @@ pub enum Line {
     Moment {
         /// The number of the line; 0 at the start.
         line: usize,
-        /// The state in the format of the test target.
+        /// The state, in a format defined by the test target.
         state: serde_json::Value,
     },
     /// A run converted into a script.
@@ -64,7 +64,7 @@ pub enum Line {
     /// A named set of exploration bounds.
     Preset(PresetLine),
     /// The progress of an exploration.
-    Reached(Reached),
+    Reached(ExplorationProgress),
     /// The result of an exploration.
     Explored(ExploredLine),
     /// The request is valid, but it cannot be carried out.
@@ -81,7 +81,7 @@ pub enum Line {
         /// Number of runs so far.
         runs: u64,
         /// Size of the smallest failing run so far.
-        left: Extent,
+        left: RunSize,
     },
     /// The result of shrinking a failing run.
     Shrunk(ShrunkLine),
@@ -118,17 +118,17 @@ pub struct RunLine {
     pub events: u64,
     /// How often each rule was exercised and held. Rules that were never triggered are omitted.
     pub rules: BTreeMap<String, u64>,
-    /// The hash of the trace (xxh3-128, hexadecimal). Equal runs have equal hashes. Missing if there is no trace, and
-    /// with `--no-hash`.
+    /// The hash of the trace (xxh3-128, hexadecimal). Identical runs have identical hashes. Absent if there is no
+    /// trace, or with `--no-hash`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
-    /// Why the run did not pass, for programs. Missing if it passed.
+    /// Why the run did not pass, in machine-readable form. Absent if it passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// A key that all failures with this cause share, regardless of the seed. Missing if the run passed.
+    /// A key that all failures with this cause share, regardless of the seed. Absent if the run passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The report for students. Missing if the run passed, unless the student was asked to cause a violation.
+    /// The report for students. Absent if the run passed, unless the student was asked to cause a violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
     /// The trace file, if it was written.
@@ -141,22 +141,22 @@ pub struct RunLine {
 
 /// The progress of an exploration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reached {
+pub struct ExplorationProgress {
     /// Number of distinct states.
     pub states: u64,
     /// Number of actions that led from one state to another, or back to the same one.
     pub steps: u64,
     /// Number of actions in the longest history so far. All shorter histories are covered.
     pub depth: u32,
-    /// Number of states whose successors are not known yet.
+    /// Number of states whose successors have not been explored yet.
     pub open: u64,
     /// Number of distinct states of a single server.
     pub servers: u64,
     /// Number of distinct messages.
     pub messages: u64,
-    /// Number of calls of the code under test: one for each event of a single server in each of its states.
+    /// Number of calls to the code under test: one for each event of a single server in each of its states.
     pub changes: u64,
-    /// Number of states that differ when observed from outside, and the sum of their hashes.
+    /// Number of externally distinguishable states, and the sum of their hashes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed: Option<(u64, String)>,
 }
@@ -164,7 +164,7 @@ pub struct Reached {
 /// A named set of exploration bounds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PresetLine {
-    /// The name.
+    /// The preset's name.
     pub name: String,
     /// The purpose of the bounds.
     pub sentence: String,
@@ -175,17 +175,17 @@ pub struct PresetLine {
 /// The result of an exploration: covered, unfinished, or a violated property.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExploredLine {
-    /// The name of the bounds.
+    /// The name of the bounds preset.
     pub name: String,
     /// The bounds that differ from the defaults.
     pub bounds: String,
     /// All bounds with their values and meanings.
     pub numbers: BTreeMap<String, (u64, String)>,
     /// The progress at the end.
-    pub reached: Reached,
+    pub reached: ExplorationProgress,
     /// Whether all states within the bounds were visited, and none of them violates a property.
     pub covered: bool,
-    /// Why not all states were visited, so that a violation may remain undetected.
+    /// Why the exploration stopped before visiting all states. If set, a violation may have gone undetected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<String>,
     /// The violated property, its source, and what happened.
@@ -257,7 +257,7 @@ pub enum CauseKind {
     Deadlock,
     /// Virtual time did not advance.
     Livelock,
-    /// The run reached its limit of virtual time.
+    /// The run reached its virtual time limit.
     TimeUp,
     /// The run passed, but a second run with the same seed gave a different trace.
     NotReproducible,
@@ -281,7 +281,7 @@ pub struct GuaranteeLine {
     pub hash_order: bool,
     /// Protected from threads and blocking calls.
     pub threads: bool,
-    /// The consequence, as one sentence.
+    /// A one-sentence summary of what this means for runs.
     pub sentence: String,
 }
 
@@ -292,7 +292,7 @@ pub struct PlantedLine {
     pub scenario: String,
     /// The seed of that run.
     pub seed: u64,
-    /// The rule that was violated, and that the judge named.
+    /// The rule that was violated, as reported by the judge.
     pub rule: String,
     /// The planted violation, as a sentence without its full stop.
     pub planted: String,
@@ -302,7 +302,7 @@ pub struct PlantedLine {
 
 /// The size of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Extent {
+pub struct RunSize {
     /// Number of records in the trace.
     pub events: u64,
     /// Virtual time in nanoseconds.
@@ -327,9 +327,9 @@ pub struct ShrunkLine {
     /// What happened in the shrunk run, as one sentence.
     pub sentence: String,
     /// The size of the original run.
-    pub before: Extent,
+    pub before: RunSize,
     /// The size of the smallest failing run that was found.
-    pub after: Extent,
+    pub after: RunSize,
     /// The plan that omits the rest of the run.
     pub plan: Plan,
     /// The remaining faults and losses in chronological order.
@@ -338,7 +338,7 @@ pub struct ShrunkLine {
     pub runs: u64,
     /// Whether the search ended because it reached the maximum number of runs.
     pub exhausted: bool,
-    /// Why no smaller run was tried, if so.
+    /// Why no smaller run was tried, if none was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

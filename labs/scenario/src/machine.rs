@@ -1,11 +1,11 @@
-//! The machine mode (`--raftlab`) for `cargo labs` and the grader. It prints one JSON object per line.
+//! Machine mode (`--raftlab`), used by `cargo labs` and the grader. It prints one JSON object per line.
 //!
-//! Invariants: lines are in the order of scenarios and seeds, regardless of the number of threads. Without `--timings`,
-//! they depend only on the scenario and the seed. A panic of the kit is an ordinary result.
+//! Invariants: lines are ordered by scenario and seed, regardless of the number of threads. Without `--timings`, they
+//! depend only on the scenario and the seed. A panic in the kit is reported as an ordinary result.
 
 use crate::judged_run::{Traces, run_and_judge};
 use crate::line::{Line, Listed, RunLine, RunVerdict};
-use crate::output::{print, put};
+use crate::output::{print, write_line};
 use crate::planted_violation::plant_and_judge;
 use crate::scenario::Scenario;
 use crate::shrink::shrink;
@@ -22,7 +22,7 @@ use std::time::Instant;
 
 /// Maximum number of runs for shrinking. `--budget` overrides it.
 const DEFAULT_BUDGET: u64 = 600;
-/// Shrinking reports its progress after every this many runs.
+/// Number of runs between progress reports while shrinking.
 const PROGRESS_INTERVAL: u64 = 5;
 
 /// The options of `run`, `plant` and `shrink`.
@@ -35,11 +35,11 @@ struct Options {
     timings: bool,
     /// Whether to skip a scenario's remaining seeds after the first failure.
     until_failure: bool,
-    /// Whether to include the hashes of the traces, which take over a third of the time of a run.
+    /// Whether to include trace hashes. Computing them takes over a third of a run's time.
     hashes: bool,
     /// What to omit from every run.
     plan: Plan,
-    /// The command that repeats such a run.
+    /// The command that reproduces a run with this plan.
     replay_command: Option<String>,
     /// Maximum number of runs for shrinking.
     budget: u64,
@@ -49,28 +49,27 @@ struct Options {
 pub(crate) fn main(scenarios: &[Scenario], tools: Option<&Tools>, arguments: &[String]) -> u8 {
     let served = match arguments.split_first() {
         Some((command, [])) if command == "list" => list(scenarios),
-        Some((command, rest)) if command == "plant" => {
-            options(scenarios, rest).and_then(|(chosen, _)| print(&Line::Planted(plant_and_judge(&chosen)?)))
-        }
+        Some((command, rest)) if command == "plant" => parse_options(scenarios, rest)
+            .and_then(|(chosen, _)| print(&Line::Planted(plant_and_judge(&chosen)?))),
         Some((command, rest)) if command == "run" => {
-            options(scenarios, rest).and_then(|(chosen, options)| {
+            parse_options(scenarios, rest).and_then(|(chosen, options)| {
                 run_all(&chosen, &options).map_err(|why| format!("cannot write the results: {why}"))
             })
         }
         Some((command, rest)) if command == "shrink" => {
-            options(scenarios, rest).and_then(|(chosen, options)| shrink_one(&chosen, &options))
+            parse_options(scenarios, rest).and_then(|(chosen, options)| shrink_one(&chosen, &options))
         }
         Some((command, rest)) if command == "play" => {
-            tool_commands::print_refusal(tool_commands::play(tools, rest))
+            tool_commands::print_error(tool_commands::play(tools, rest))
         }
         Some((command, [name, seed])) if command == "retell" => {
-            tool_commands::print_refusal(tool_commands::retell(tools, name, seed))
+            tool_commands::print_error(tool_commands::convert_to_script(tools, name, seed))
         }
         Some((command, [socket])) if command == "cores" => tool_commands::cores(tools, socket),
         Some((command, [])) if command == "guarantee" => print(&Line::Guarantee(guarantee::line().clone())),
         Some((command, [])) if command == "bounds" => tool_commands::bounds(tools),
         Some((command, rest)) if command == "explore" => {
-            tool_commands::print_refusal(tool_commands::explore(tools, rest))
+            tool_commands::print_error(tool_commands::explore(tools, rest))
         }
         _ => Err("missing or unknown command after --raftlab; known commands: list, guarantee, plant, run, \
                 shrink, play, retell, bounds, explore, cores SOCKET"
@@ -98,7 +97,7 @@ fn list(scenarios: &[Scenario]) -> Result<(), String> {
 }
 
 /// Parses the options of `run`, and finds the scenarios.
-fn options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario>, Options), String> {
+fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario>, Options), String> {
     let traces = Traces::Failing(trace_file::directory());
     let mut options = Options {
         names: Vec::new(),
@@ -114,7 +113,7 @@ fn options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario
     };
     let mut rest = arguments.iter();
     while let Some(option) = rest.next() {
-        if flag(option, &mut options) {
+        if set_flag(option, &mut options) {
             continue;
         }
         let value = rest.next().ok_or_else(|| format!("{option} needs a value"))?;
@@ -133,10 +132,10 @@ fn options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario
             "--names" => options.names.extend(value.split(',').map(str::to_owned)),
             "--seeds" => options.seeds = Seeds::UpTo(positive()?),
             "--seed" => options.seeds = Seeds::Only(number()?),
-            "--seed-range" => options.seeds = range(value)?,
+            "--seed-range" => options.seeds = parse_seed_range(value)?,
             "--jobs" => options.jobs = usize::try_from(positive()?).unwrap_or(usize::MAX),
             "--trace-dir" => options.traces = Traces::All(PathBuf::from(value)),
-            "--plan" => options.plan = plan(value)?,
+            "--plan" => options.plan = parse_plan(value)?,
             "--cores" => process::use_cores(value)?,
             "--again" => options.replay_command = Some(value.clone()),
             "--budget" => options.budget = positive()?,
@@ -159,8 +158,8 @@ fn options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario
     Ok((chosen, options))
 }
 
-/// Sets an option that has no value. Returns false if there is no such option.
-fn flag(option: &str, options: &mut Options) -> bool {
+/// Sets an option that takes no value. Returns false if the option is unknown.
+fn set_flag(option: &str, options: &mut Options) -> bool {
     match option {
         "--timings" => options.timings = true,
         "--until-failure" => options.until_failure = true,
@@ -181,7 +180,7 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> Result<(), String> {
     let mut progress = |runs: u64, left| {
         if runs.is_multiple_of(PROGRESS_INTERVAL) {
             // If this fails, printing the result fails too, and that error is reported.
-            let _ = put(&Line::Shrinking { runs, left }.to_json());
+            let _ = write_line(&Line::Shrinking { runs, left }.to_json());
         }
     };
     match shrink(scenario, seed, options.budget, &mut progress) {
@@ -190,12 +189,12 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> Result<(), String> {
     }
 }
 
-fn plan(text: &str) -> Result<Plan, String> {
+fn parse_plan(text: &str) -> Result<Plan, String> {
     serde_json::from_str(text).map_err(|why| format!("invalid plan for --plan: {why}"))
 }
 
-/// Parses a range of seeds such as `20..30`, which excludes the last number.
-fn range(text: &str) -> Result<Seeds, String> {
+/// Parses a half-open range of seeds, such as `20..30`.
+fn parse_seed_range(text: &str) -> Result<Seeds, String> {
     let parsed = text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
     let (from, to) = parsed.filter(|(from, to)| from < to).ok_or_else(|| {
         format!(
@@ -208,7 +207,7 @@ fn range(text: &str) -> Result<Seeds, String> {
 
 /// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
-    let seeds = |(number, scenario)| options.seeds.of(scenario).map(move |seed| (number, seed));
+    let seeds = |(number, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (number, seed));
     let tasks: Vec<(usize, u64)> = scenarios.iter().enumerate().flat_map(seeds).collect();
     // The first known failing seed of each scenario.
     let failed: Vec<AtomicU64> = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
@@ -226,21 +225,22 @@ fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
     };
     let mut runs = 0;
     let print = |task, line: Option<RunLine>| {
-        // All earlier results are known here, so the omitted lines do not depend on the threads.
+        // All earlier results are known here, so which lines are omitted does not depend on thread timing.
         let Some(line) = line.filter(|_| !left_out(task)) else { return Ok(()) };
         runs += 1;
-        put(&Line::Run(line).to_json())
+        write_line(&Line::Run(line).to_json())
     };
     if options.jobs == 1 {
-        sequentially(&tasks, work, print)
+        run_sequentially(&tasks, work, print)
     } else {
-        in_parallel(&tasks, options.jobs, work, print)
+        run_in_parallel(&tasks, options.jobs, work, print)
     }?;
-    put(&Line::End { runs }.to_json())
+    write_line(&Line::End { runs }.to_json())
 }
 
-/// Prints each result before the next run starts, so that the output shows in which run the program died, if it does.
-fn sequentially<T: Copy, R>(
+/// Prints each result before the next run starts, so that if the program crashes, the output shows which run was in
+/// progress.
+fn run_sequentially<T: Copy, R>(
     tasks: &[T],
     work: impl Fn(T) -> R,
     mut print: impl FnMut(T, R) -> io::Result<()>,
@@ -249,7 +249,7 @@ fn sequentially<T: Copy, R>(
 }
 
 /// Executes the tasks on `jobs` threads, and prints the results in the order of the tasks.
-fn in_parallel<T: Copy + Sync, R: Send>(
+fn run_in_parallel<T: Copy + Sync, R: Send>(
     tasks: &[T],
     jobs: usize,
     work: impl Fn(T) -> R + Sync,
@@ -262,7 +262,8 @@ fn in_parallel<T: Copy + Sync, R: Send>(
             let (sender, next, work) = (sender.clone(), &next, &work);
             scope.spawn(move || {
                 while let Some((number, task)) = next_task(next, tasks) {
-                    // The receiver is gone only if standard output is closed. The remaining results are useless then.
+                    // The receiver is dropped only if standard output is closed, in which case the remaining results
+                    // are useless.
                     if sender.send((number, work(task))).is_err() {
                         return;
                     }
@@ -288,7 +289,7 @@ fn next_task<T: Copy>(next: &AtomicUsize, tasks: &[T]) -> Option<(usize, T)> {
 }
 
 fn run_line(scenario: &Scenario, seed: u64, options: &Options) -> RunLine {
-    // Helps to find slow scenarios. No verdict depends on it.
+    // Used only to find slow scenarios. No verdict depends on it.
     let started = Instant::now();
     let judged = run_and_judge(scenario, seed, options.seeds.repeat(scenario, seed), &options.traces);
     let elapsed = started.elapsed().as_micros();

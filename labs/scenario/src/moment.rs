@@ -10,28 +10,28 @@ use serde_json::Value;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Replaces a value that has not changed. No text in a script contains this character.
+/// Placeholder for a value that has not changed. Scripts never contain this character.
 const UNCHANGED: &str = "\u{1}";
 
 /// The number of steps after which states are reported.
 static FIRST_STEP: AtomicUsize = AtomicUsize::new(usize::MAX);
 /// The last reported state.
-static LAST: Mutex<Value> = Mutex::new(Value::Null);
+static LAST_STATE: Mutex<Value> = Mutex::new(Value::Null);
 
-/// Enables the reports, but skips the states after the first `known` steps of the script.
+/// Enables reporting, skipping the states for the first `known` steps of the script.
 pub(crate) fn report_after(known: usize) {
     FIRST_STEP.store(known, Ordering::Relaxed);
 }
 
-/// Reports the state after this number of steps if reports are enabled. `line` is the script line of the last step, or
-/// 0 at the start.
+/// If reporting is enabled, reports the state after `steps` steps. `line` is the script line of the last step, or 0 at
+/// the start.
 pub fn moment<T: Serialize>(steps: usize, line: usize, state: impl FnOnce() -> T) {
     if steps < FIRST_STEP.load(Ordering::Relaxed) {
         return;
     }
     if let Ok(state) = serde_json::to_value(state()) {
-        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-        let changes = changed(&last, &state);
+        let mut last = LAST_STATE.lock().unwrap_or_else(PoisonError::into_inner);
+        let changes = diff(&last, &state);
         *last = state;
         // If the output is closed, printing the result fails too, and that error is reported.
         let _ = print(&Line::Moment { line, state: changes });
@@ -39,20 +39,20 @@ pub fn moment<T: Serialize>(steps: usize, line: usize, state: impl FnOnce() -> T
 }
 
 /// Returns `now` with all unchanged values replaced by [`UNCHANGED`].
-fn changed(before: &Value, now: &Value) -> Value {
+fn diff(before: &Value, now: &Value) -> Value {
     match (before, now) {
-        // Small values are shorter than the replacement.
+        // Small values are shorter than the placeholder.
         (_, Value::Null | Value::Bool(_) | Value::Number(_)) => now.clone(),
         _ if before == now => UNCHANGED.into(),
         (Value::Object(old), Value::Object(new)) => {
             let part = |(name, value): (&String, &Value)| {
-                (name.clone(), changed(old.get(name).unwrap_or(&Value::Null), value))
+                (name.clone(), diff(old.get(name).unwrap_or(&Value::Null), value))
             };
             Value::Object(new.iter().map(part).collect())
         }
         (Value::Array(old), Value::Array(new)) => {
             let old = old.iter().chain(std::iter::repeat(&Value::Null));
-            Value::Array(new.iter().zip(old).map(|(new, old)| changed(old, new)).collect())
+            Value::Array(new.iter().zip(old).map(|(new, old)| diff(old, new)).collect())
         }
         _ => now.clone(),
     }

@@ -1,7 +1,7 @@
 //! The program's output: results, and what the code under test prints.
 //!
-//! In the machine mode, only this module writes to the program's standard output. Everything else that is written
-//! there, for example by a student's code, is redirected to standard error, so that it cannot be mistaken for a result.
+//! In machine mode, only this module writes to standard output. Anything else written there, for example by a student's
+//! code, is redirected to standard error so that it cannot be mistaken for a result.
 
 use serde::Serialize;
 use std::cell::Cell;
@@ -17,12 +17,12 @@ static RESULTS: OnceLock<File> = OnceLock::new();
 static SHOW_PRINTS: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
-    /// Whether this thread repeats a run whose output was already shown.
+    /// Whether this thread is repeating a run whose output has already been shown.
     static IS_REPEATED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Reserves standard output for results.
-pub(crate) fn claim() {
+pub(crate) fn reserve_stdout() {
     #[cfg(unix)]
     {
         use std::os::fd::AsFd;
@@ -33,14 +33,14 @@ pub(crate) fn claim() {
     }
 }
 
-/// Prints a JSON object on one line. An error is a sentence.
+/// Prints a JSON object on one line. Returns an error message on failure.
 pub(crate) fn print(line: &impl Serialize) -> Result<(), String> {
     let text = serde_json::to_string(line).map_err(|why| why.to_string())?;
-    put(&text).map_err(|why| format!("cannot write the results: {why}"))
+    write_line(&text).map_err(|why| format!("cannot write the results: {why}"))
 }
 
 /// Prints one line immediately.
-pub(crate) fn put(line: &str) -> io::Result<()> {
+pub(crate) fn write_line(line: &str) -> io::Result<()> {
     let line = format!("{line}\n");
     match RESULTS.get() {
         Some(mut results) => results.write_all(line.as_bytes()),
@@ -51,24 +51,24 @@ pub(crate) fn put(line: &str) -> io::Result<()> {
     }
 }
 
-/// Also shows all lines immediately that the code prints from now on.
+/// From now on, echoes every line that the code under test prints.
 pub(crate) fn show_prints() {
     SHOW_PRINTS.store(true, Ordering::Relaxed);
 }
 
-/// Sets whether this thread repeats a run.
-pub(crate) fn set_repeats(repeats: bool) {
+/// Sets whether this thread is repeating a run.
+pub(crate) fn set_repeating(repeats: bool) {
     IS_REPEATED.set(repeats);
 }
 
-pub(crate) fn repeats() -> bool {
+pub(crate) fn is_repeating() -> bool {
     IS_REPEATED.get()
 }
 
-/// Forwards the record if it is a printed line, and shows it if printed lines are shown.
+/// If the record is a printed line, forwards it to the supervisor, and echoes it if echoing is enabled.
 pub(crate) fn show(header: &Header, record: &Record) {
     let Event::Printed { by, line } = &record.event else { return };
-    if repeats() {
+    if is_repeating() {
         return;
     }
     let (run, seconds) = (&header.run, record.t_ns as f64 / 1e9);
@@ -77,5 +77,5 @@ pub(crate) fn show(header: &Header, record: &Record) {
         // If standard output is closed, there is no reader.
         let _ = writeln!(io::stdout(), "{line}");
     }
-    crate::supervisor::printed(&line);
+    crate::supervisor::report_printed(&line);
 }

@@ -1,7 +1,7 @@
-//! Captures panics on the threads of runs. They belong in reports, not on the terminal.
+//! Captures panics on the threads that execute runs. They belong in reports, not on the terminal.
 
 use crate::supervisor;
-use crate::supervisor::FAILED;
+use crate::supervisor::FAILURE_EXIT_CODE;
 use labrpc::{NotImplemented, panic_message};
 use std::cell::RefCell;
 use std::panic;
@@ -14,7 +14,7 @@ thread_local! {
 /// Prefix of the names of all threads that execute runs.
 pub(crate) const RUN_THREAD_PREFIX: &str = "raftlab ";
 
-/// Hides panics of runs from the terminal unless `RUST_BACKTRACE` is set.
+/// Hides panics in runs from the terminal unless `RUST_BACKTRACE` is set.
 pub(crate) fn install_hook() {
     let before = panic::take_hook();
     let backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
@@ -27,9 +27,9 @@ pub(crate) fn install_hook() {
         } else if message.contains("kind: BrokenPipe") {
             // The reader closed the pipe, as in `cargo test | head`. That is not an error.
             supervisor::report_end();
-            labrpc_interpose::end_program(FAILED);
+            labrpc_interpose::end_program(FAILURE_EXIT_CODE);
         }
-        // The location of an unwritten function is enough; a backtrace would add nothing.
+        // For a stub, the location is enough; a backtrace would add nothing.
         if !of_a_run || backtrace && !info.payload().is::<NotImplemented>() {
             before(info);
         }

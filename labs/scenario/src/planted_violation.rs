@@ -40,7 +40,7 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> Result<PlantedLine, Str
     Ok(PlantedLine { scenario: scenario.name.to_owned(), seed: SEED, rule: RULE.to_owned(), planted, report })
 }
 
-/// Makes a second server coordinator right after the first one. Also returns a sentence that describes the change.
+/// Makes a second server the coordinator right after the first is elected. Also returns a description of the change.
 fn plant(mut run: Run) -> Option<(Run, String)> {
     let elected = |record: &Record| match record.event {
         Event::CoordElected { server_id, term } => Some((server_id, term)),
@@ -50,9 +50,11 @@ fn plant(mut run: Run) -> Option<(Run, String)> {
     let (first, term) = elected(&run.records[at])?;
     let before = &run.records[..=at];
     let second = run.header.voters.iter().copied().filter(|server| *server != first);
-    let second = second.filter(|server| last_of(before, *server).is_some()).max_by_key(|server| {
+    let second = second.filter(|server| last_record_of(before, *server).is_some()).max_by_key(|server| {
         // A server that is already in this term is more plausible.
-        last_of(before, *server).and_then(|record| record.state).is_some_and(|state| state.term == term)
+        last_record_of(before, *server)
+            .and_then(|record| record.state)
+            .is_some_and(|state| state.term == term)
     })?;
     let record = second_election(before, second, run.records[at].t_ns, term)?;
     let stamp = record.at;
@@ -63,12 +65,12 @@ fn plant(mut run: Run) -> Option<(Run, String)> {
     Some((run, sentence))
 }
 
-fn last_of(records: &[Record], server: Server) -> Option<&Record> {
+fn last_record_of(records: &[Record], server: Server) -> Option<&Record> {
     records.iter().rev().find(|record| record.server() == Some(server))
 }
 
 fn second_election(before: &[Record], server: Server, t_ns: u64, term: Term) -> Option<Record> {
-    let last = last_of(before, server)?;
+    let last = last_record_of(before, server)?;
     let own = before.iter().rev().filter(|record| record.server() == Some(server));
     let state = own.filter_map(|record| record.state).next()?;
     Some(Record {

@@ -4,24 +4,24 @@
 //! few events that prove it, the state of every server at that time, and the commands that repeat and examine the run.
 //! What happened comes before the rule, because students know servers and messages before they know the rules.
 
-use crate::guard::NoRun;
+use crate::guard::GuardError;
 use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::{Run, Scenario};
-use crate::text::{cited, shell_word};
+use crate::text::{shell_word, with_citation};
 use crate::{event_table, guarantee, rerun, server_states};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A failed run and how to repeat it.
+/// A failed run and how to reproduce it.
 pub(crate) struct FailedRun<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) seed: u64,
     pub(crate) run: &'a Run,
     /// Where a second run with the same seed differed, if it did.
     pub(crate) difference: Option<&'a str>,
-    /// The command that repeats the run, if `cargo labs replay` cannot.
+    /// The command that reproduces the run, if `cargo labs replay` cannot.
     pub(crate) command: Option<&'a str>,
-    /// The path of the trace file, or why it could not be written. `None` if the run cannot be repeated.
+    /// The path of the trace file, or why it could not be written. `None` if the run is not reproducible.
     pub(crate) trace: Option<Result<String, String>>,
 }
 
@@ -46,9 +46,9 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     };
     let seed = if command.is_some() { String::new() } else { format!(", seed {seed}") };
     let mut out = format!("{}{seed}{verdict}\n\n", scenario.name);
-    line(&mut out, "tried", &cited(scenario.sentence, scenario.source));
+    append_row(&mut out, "tried", &with_citation(scenario.sentence, scenario.source));
     for (label, text) in &failure.lines {
-        line(&mut out, label, text);
+        append_row(&mut out, label, text);
     }
     let events = event_table::render(run, &failure.focus, WIDTH - INDENT.len());
     if !events.is_empty() {
@@ -57,7 +57,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     out.push('\n');
     let prints = event_table::prints(&run.records).count();
     if prints > event_table::MAX_PRINTS {
-        line(
+        append_row(
             &mut out,
             "printed",
             &format!(
@@ -67,15 +67,15 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         );
     }
     for (number, state) in server_states::lines(run, &failure.focus).iter().enumerate() {
-        unwrapped(&mut out, if number == 0 { "state" } else { "" }, state);
+        append_unwrapped_row(&mut out, if number == 0 { "state" } else { "" }, state);
     }
     if let Some(difference) = difference {
-        line(
+        append_row(
             &mut out,
             "differs",
             &format!("A second run with the same seed gave a different trace. {difference}"),
         );
-        line(&mut out, "why", guarantee::missing().unwrap_or(rerun::CAUSES));
+        append_row(&mut out, "why", guarantee::missing().unwrap_or(rerun::NONDETERMINISM_CAUSES));
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
@@ -83,7 +83,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     out
 }
 
-/// Appends the commands that repeat and examine the run. Paths and commands are not wrapped, so that they can be
+/// Appends the commands that reproduce and inspect the run. Paths and commands are not wrapped, so that they can be
 /// copied.
 fn append_commands(
     out: &mut String,
@@ -93,44 +93,44 @@ fn append_commands(
 ) {
     let FailedRun { scenario, seed, .. } = failed;
     match failed.command {
-        Some(command) => unwrapped(out, "replay", command),
+        Some(command) => append_unwrapped_row(out, "replay", command),
         None => {
-            unwrapped(out, "seed", &seed.to_string());
-            unwrapped(out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
+            append_unwrapped_row(out, "seed", &seed.to_string());
+            append_unwrapped_row(out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
             if scenario.seeded
                 && SUPPORTS_STEP.load(Ordering::Relaxed)
                 && failed.run.header.scripted.is_empty()
             {
-                unwrapped(out, "step", &format!("cargo labs step {} {seed}", scenario.name));
+                append_unwrapped_row(out, "step", &format!("cargo labs step {} {seed}", scenario.name));
             }
             if scenario.seeded && failed.run.records.len() > MIN_EVENTS_TO_SHRINK {
-                unwrapped(out, "shrink", &format!("cargo labs shrink {} {seed}", scenario.name));
+                append_unwrapped_row(out, "shrink", &format!("cargo labs shrink {} {seed}", scenario.name));
             }
         }
     }
     if let Some(rule) = rule {
-        unwrapped(out, "explain", &format!("cargo tracecheck explain {rule}"));
+        append_unwrapped_row(out, "explain", &format!("cargo tracecheck explain {rule}"));
     }
     match trace {
         Ok(path) => {
-            unwrapped(out, "trace", path);
+            append_unwrapped_row(out, "trace", path);
             let path = shell_word(path);
-            unwrapped(out, "view", &format!("cargo tracecheck view {path} --open"));
-            unwrapped(out, "log", &format!("cargo tracecheck log {path}"));
+            append_unwrapped_row(out, "view", &format!("cargo tracecheck view {path} --open"));
+            append_unwrapped_row(out, "log", &format!("cargo tracecheck log {path}"));
         }
-        Err(sentence) => line(out, "trace", sentence),
+        Err(sentence) => append_row(out, "trace", sentence),
     }
 }
 
 /// Renders the report if there is no run to judge.
-pub(crate) fn no_run(scenario: &Scenario, seed: u64, why: &NoRun) -> String {
+pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) -> String {
     let (verdict, what, next) = match why {
-        NoRun::KitPanic(panic) => (
+        GuardError::KitPanic(panic) => (
             "could not be run",
             format!("The test kit itself panicked: {panic}"),
             "This is a bug in the kit, not in your code. Please report it with the line above.",
         ),
-        NoRun::Stuck(stuck) => {
+        GuardError::Stuck(stuck) => {
             let reason = match stuck.turn {
                 Some(_) => "the code got stuck while the kit was recording events",
                 None => "no simulation was running",
@@ -138,27 +138,27 @@ pub(crate) fn no_run(scenario: &Scenario, seed: u64, why: &NoRun) -> String {
             let what = format!("{} There is no trace, because {reason}.", stuck.sentence());
             ("failed", what, stuck.remedy())
         }
-        NoRun::NoProgress(sentence) => (
+        GuardError::NoProgress(sentence) => (
             "was not judged",
             format!("{sentence}. The run was tried twice, the second time without concurrent runs."),
             "This is not a failure of your code, unless it waits for something outside the simulation, such as a file, \
              a socket or standard input. If the machine was busy, run this scenario alone.",
         ),
-        NoRun::NotStarted => (
+        GuardError::NotStarted => (
             "was not judged",
             "The run was not started, because code that got stuck in earlier runs still holds too much memory.".to_owned(),
             "Fix the runs that got stuck first, or run this scenario alone.",
         ),
     };
     let mut out = format!("{}, seed {seed}, {verdict}\n\n", scenario.name);
-    line(&mut out, "happened", &what);
-    line(&mut out, "next", next);
-    unwrapped(&mut out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
+    append_row(&mut out, "happened", &what);
+    append_row(&mut out, "next", next);
+    append_unwrapped_row(&mut out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
     out
 }
 
-/// Appends a label and its text, which is wrapped in a column next to it.
-fn line(out: &mut String, label: &str, text: &str) {
+/// Appends a label, with its text wrapped in a column next to it.
+fn append_row(out: &mut String, label: &str, text: &str) {
     let first = format!("  {label:<width$}", width = LABEL_WIDTH - 2);
     let rest = " ".repeat(LABEL_WIDTH);
     let options = textwrap::Options::new(WIDTH).initial_indent(&first).subsequent_indent(&rest);
@@ -168,6 +168,6 @@ fn line(out: &mut String, label: &str, text: &str) {
     out.push('\n');
 }
 
-fn unwrapped(out: &mut String, label: &str, text: &str) {
+fn append_unwrapped_row(out: &mut String, label: &str, text: &str) {
     out.push_str(&format!("  {label:<width$}{text}\n", width = LABEL_WIDTH - 2));
 }

@@ -3,7 +3,7 @@
 //! Failing runs are always repeated, passing runs only for the first seed. Rejected: repeating every run, which doubles
 //! the time; repeating only failures, which misses code that passes but is not reproducible.
 
-use crate::guard::NoRun;
+use crate::guard::GuardError;
 use crate::output;
 use crate::run::run;
 use crate::scenario::{Run, Scenario};
@@ -11,27 +11,27 @@ use crate::text::seconds;
 use tracecheck_schema::{Event, Node, Record};
 
 /// Why the same seed can give a different run, although it determines clocks, randomness and hash order.
-pub(crate) const CAUSES: &str = "Something outlives a run or does not depend on the seed: a static or a \
+pub(crate) const NONDETERMINISM_CAUSES: &str = "Something outlives a run or does not depend on the seed: a static or a \
     lazily initialized global, an address used as a number, a file, an environment variable, or \
     futures::select! instead of tokio::select!. Store a server's state in the server.";
 
-/// Runs the scenario again. Returns a sentence about the first difference between the traces, if any.
-pub(crate) fn difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
+/// Reruns the scenario. Returns a description of the first difference between the traces, if any.
+pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
     let endless = |sentence| format!("The second run with this seed did not finish: {sentence}");
-    output::set_repeats(true);
+    output::set_repeating(true);
     let second = run(scenario, seed);
-    output::set_repeats(false);
+    output::set_repeating(false);
     let second = match second {
         Ok(second) => second,
         Err(no_run) => {
             return Some(match no_run {
-                NoRun::KitPanic(panic) => format!(
+                GuardError::KitPanic(panic) => format!(
                     "The kit panicked in the second run with this seed: \
                     {panic}."
                 ),
-                NoRun::Stuck(stuck) => endless(stuck.sentence()),
-                NoRun::NoProgress(sentence) => endless(format!("{sentence}.")),
-                NoRun::NotStarted => {
+                GuardError::Stuck(stuck) => endless(stuck.sentence()),
+                GuardError::NoProgress(sentence) => endless(format!("{sentence}.")),
+                GuardError::NotStarted => {
                     "There was not enough memory for a second run with this seed.".to_owned()
                 }
             });
@@ -59,8 +59,8 @@ pub(crate) fn difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<
     ))
 }
 
-/// Returns the records as if the code had printed nothing. Printed text may differ between runs, for example if it
-/// contains an address, and does no harm.
+/// Returns the records as if the code had printed nothing. Printed text can differ harmlessly between runs, for example
+/// if it contains an address.
 fn without_prints(records: &[Record]) -> Vec<Record> {
     let (mut left_out, mut kept) = (0, Vec::with_capacity(records.len()));
     for record in records {

@@ -1,11 +1,11 @@
 //! The definition of a scenario, and the result of a run.
 
 use crate::thread_errors::StuckThread;
-use labrpc_sim::{Abort, Trouble, Turn};
+use labrpc_sim::{Abort, FaultLog, Turn};
 use tracecheck::{End, Judge, Verdicts, Violation, Witness};
 use tracecheck_schema::{Header, Record};
 
-/// A scenario of the catalogue: its purpose, its points, and how to run it once.
+/// A scenario in the catalogue: its purpose, its points, and how to run it once.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
     /// The test's name, which starts with the part of its lab: `lab2a_01_first_leader`.
@@ -16,7 +16,7 @@ pub struct Scenario {
     pub sentence: &'static str,
     /// The section of the paper or the handout that requires this behaviour, for example `§5.2`.
     pub source: &'static str,
-    /// Points out of the 100 points of the lab.
+    /// Points, out of 100 for the lab.
     pub points: u32,
     /// The rules that a run must exercise. A run that never triggers one of them proves nothing, and fails.
     pub rules: &'static [&'static str],
@@ -31,7 +31,7 @@ pub struct Scenario {
 pub struct Run {
     /// The first line of the trace.
     pub header: Header,
-    /// All records in the order of recording.
+    /// All records, in the order in which they were recorded.
     pub records: Vec<Record>,
     /// How the run ended.
     pub ending: Ending,
@@ -44,7 +44,7 @@ pub struct Run {
     /// Number of bytes in these calls, without stamps.
     pub bytes: u64,
     /// The faults, the losses and the active clients.
-    pub trouble: Trouble,
+    pub trouble: FaultLog,
 }
 
 /// How a run ended.
@@ -54,7 +54,7 @@ pub enum Ending {
     Completed,
     /// A rule was violated, and the run was stopped there.
     Violation(Violation),
-    /// A rule was violated, as the scenario asked the student to do. The run passes.
+    /// The student's code violated a rule, which is what the scenario asked for. The run passes.
     Wanted(Violation),
     /// An expectation of the scenario itself was not met.
     Expectation(Expectation),
@@ -62,16 +62,16 @@ pub enum Ending {
     Aborted(Abort),
     /// The run's thread is stuck.
     Stuck(StuckThread),
-    /// The separate process of a server's code failed.
+    /// The separate process running a server's code failed.
     ProcessLost {
         /// The node and the virtual time.
         turn: Option<Turn>,
-        /// What the process does, as a predicate that continues "the process of s1".
+        /// What went wrong, as a phrase that completes the sentence "the process of s1 …".
         how: &'static str,
     },
 }
 
-/// An expectation of a scenario, in addition to the rules, that was not met.
+/// An unmet expectation that a scenario checks in addition to the rules.
 #[derive(Clone, Debug)]
 pub struct Expectation {
     /// What happened instead, as one sentence.
@@ -88,7 +88,7 @@ pub struct Expectation {
     pub loses_data: bool,
 }
 
-/// Creates an expectation that was not met.
+/// Creates an unmet expectation.
 pub fn unmet(
     source: &str,
     sentence: impl Into<String>,
@@ -108,8 +108,8 @@ impl Expectation {
 }
 
 impl Run {
-    /// Creates a run from its records. The judge reads them up to the first violated rule, and the rest is dropped. If
-    /// no rule is violated, the run ended as `ending` says.
+    /// Creates a run from its records. The judge reads them up to the first rule violation, and the rest are dropped.
+    /// If no rule is violated, `ending` is used as the run's ending.
     pub fn from_records(header: Header, mut records: Vec<Record>, mut ending: Ending) -> Run {
         let mut judge = Judge::new(&header);
         let found = records.iter().enumerate().find_map(|(at, record)| Some((at, judge.observe(record)?)));
@@ -119,7 +119,7 @@ impl Run {
         }
         let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
         let virtual_ns = records.last().map_or(0, |record| record.t_ns);
-        let (verdicts, trouble) = (judge.finish(end), Trouble::default());
+        let (verdicts, trouble) = (judge.finish(end), FaultLog::default());
         Run { header, records, ending, verdicts, virtual_ns, rpcs: 0, bytes: 0, trouble }
     }
 }

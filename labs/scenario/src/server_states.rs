@@ -1,14 +1,14 @@
 //! The state of each server at the time of the failure, one line per server.
 //!
-//! Later records of the run are ignored. Servers that the test plays are only listed.
+//! Later records are ignored. Servers simulated by the test are listed without a state.
 
 use crate::judge::Focus;
 use crate::scenario::Run;
 use tracecheck_schema::{Event, Record, Role, Server, State};
 
-/// Returns the lines, or none if no server recorded a state.
+/// Returns one line per server, or no lines if no server recorded a state.
 pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
-    let records = &run.records[..until_failure(run, focus)];
+    let records = &run.records[..records_until_failure(run, focus)];
     let (played, real): (Vec<Server>, Vec<Server>) =
         run.header.servers.iter().partition(|server| run.header.scripted.contains(server));
     let states: Vec<(Server, Option<State>)> =
@@ -18,7 +18,7 @@ pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
     }
     let logs = states.iter().any(|(_, state)| state.is_some_and(|state| state.last_index > 0));
     let mut lines: Vec<String> =
-        states.into_iter().map(|(server, state)| line(server, state, logs)).collect();
+        states.into_iter().map(|(server, state)| format_state(server, state, logs)).collect();
     if !played.is_empty() {
         let played: Vec<String> = played.iter().map(Server::to_string).collect();
         lines.push(format!("{} played by the test", played.join(", ")));
@@ -27,7 +27,7 @@ pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
 }
 
 /// Returns the number of records up to the failure.
-fn until_failure(run: &Run, focus: &Focus) -> usize {
+fn records_until_failure(run: &Run, focus: &Focus) -> usize {
     let Focus::Witnesses(witnesses) = focus else { return run.records.len() };
     let shown = |record: &Record| witnesses.iter().any(|witness| witness.at == record.at);
     run.records.iter().rposition(shown).map_or(run.records.len(), |place| place + 1)
@@ -43,7 +43,7 @@ fn last_state(records: &[Record], server: Server) -> Option<Option<State>> {
     })
 }
 
-fn line(server: Server, state: Option<State>, logs: bool) -> String {
+fn format_state(server: Server, state: Option<State>, logs: bool) -> String {
     let server = server.to_string();
     let Some(state) = state else { return format!("{server:<3} down") };
     let role = match (state.role, state.leader_id) {

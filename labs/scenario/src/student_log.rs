@@ -8,21 +8,21 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-struct Lines;
+struct PrintSubscriber;
 
 /// Starts recording students' events.
-pub(crate) fn listen() {
+pub(crate) fn install() {
     // If another subscriber is already installed, it receives the events instead.
-    let _ = tracing::subscriber::set_global_default(Lines);
+    let _ = tracing::subscriber::set_global_default(PrintSubscriber);
 }
 
-impl Subscriber for Lines {
+impl Subscriber for PrintSubscriber {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && metadata.file().is_some_and(labrpc_sim::is_own_file)
+        metadata.is_event() && metadata.file().is_some_and(labrpc_sim::is_user_file)
     }
 
     fn event(&self, event: &Event<'_>) {
-        let mut text = Text(event.metadata().level().to_string());
+        let mut text = EventText(event.metadata().level().to_string());
         event.record(&mut text);
         labrpc::print(format_args!("{}\n", text.0), true);
     }
@@ -41,9 +41,9 @@ impl Subscriber for Lines {
 }
 
 /// The level, the message and the other fields with their names.
-struct Text(String);
+struct EventText(String);
 
-impl Visit for Text {
+impl Visit for EventText {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let name = if field.name() == "message" { String::new() } else { format!("{}=", field.name()) };
         // Writing to a string cannot fail.

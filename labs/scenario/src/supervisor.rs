@@ -1,4 +1,4 @@
-//! A parent process that outlives the tests: it starts the test program again and waits for it.
+//! A parent process that outlives the tests: it relaunches the test program as a child and waits for it.
 //!
 //! Code that terminates the program on a run's own thread is stopped there and reported like any other failure. This
 //! module handles all other causes: an exit on another thread, an external signal, a machine that runs out of memory,
@@ -18,10 +18,10 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 /// Exit code of a test program with failed tests.
-pub(crate) const FAILED: u8 = 101;
-/// Environment variable of the child process with the process ID of the parent.
+pub(crate) const FAILURE_EXIT_CODE: u8 = 101;
+/// Environment variable that passes the parent's process ID to the child.
 const PARENT_PID: &str = "RAFTLAB_SUPERVISOR";
-/// Number of printed lines that are shown if the program ends early.
+/// Number of printed lines to show if the program exits early.
 const MAX_PRINTED_LINES: usize = 20;
 /// The pipe to the parent process.
 static PARENT_PIPE: OnceLock<File> = OnceLock::new();
@@ -29,7 +29,7 @@ static PARENT_PIPE: OnceLock<File> = OnceLock::new();
 /// Calls `tests` in a child process and returns its exit code. If the child cannot be started, the tests run in this
 /// process.
 pub(crate) fn supervise(tests: impl FnOnce() -> u8) -> u8 {
-    if std::env::var(PARENT_PID).is_ok_and(|pid| Some(pid) == parent()) {
+    if std::env::var(PARENT_PID).is_ok_and(|pid| Some(pid) == parent_pid()) {
         connect();
         let code = tests();
         report_end();
@@ -38,8 +38,8 @@ pub(crate) fn supervise(tests: impl FnOnce() -> u8) -> u8 {
     if is_debugged() { tests() } else { run_child().unwrap_or_else(tests) }
 }
 
-/// Returns whether a debugger is attached to this process. It would not see the child. Only Linux reports that; on
-/// other systems, set `RAFTLAB_ONE_PROCESS` for debugging.
+/// Returns whether a debugger is attached to this process, since it would not follow the child. Only Linux can detect
+/// this; on other systems, set `RAFTLAB_ONE_PROCESS` when debugging.
 fn is_debugged() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"));
@@ -47,7 +47,7 @@ fn is_debugged() -> bool {
 }
 
 /// Returns the process ID of the parent, or `None` on platforms that do not report it.
-fn parent() -> Option<String> {
+fn parent_pid() -> Option<String> {
     #[cfg(unix)]
     return Some(std::os::unix::process::parent_id().to_string());
     #[cfg(not(unix))]
@@ -65,7 +65,7 @@ fn connect() {
 }
 
 fn run_child() -> Option<u8> {
-    parent()?;
+    parent_pid()?;
     let (from, to) = std::io::pipe().ok()?;
     let mut command = Command::new(std::env::current_exe().ok()?);
     command
@@ -89,7 +89,7 @@ fn run_child() -> Option<u8> {
     }
     let status = tests.wait().ok()?;
     if ended && let Some(code) = status.code() {
-        return Some(u8::try_from(code).unwrap_or(FAILED));
+        return Some(u8::try_from(code).unwrap_or(FAILURE_EXIT_CODE));
     }
     let running: Vec<String> = running.into_iter().collect();
     let during = if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
@@ -101,32 +101,32 @@ fn run_child() -> Option<u8> {
         eprintln!("The last lines that the code printed:");
         printed.iter().for_each(|line| eprintln!("  {line}"));
     }
-    Some(FAILED)
+    Some(FAILURE_EXIT_CODE)
 }
 
 fn report(line: &str) {
     let Some(mut parent) = PARENT_PIPE.get() else { return };
     // A single write per line, so that lines of different threads do not mix.
     if parent.write_all(format!("{line}\n").as_bytes()).is_err() {
-        // The parent was terminated, which is meant to stop the tests.
-        labrpc_interpose::end_program(FAILED);
+        // The parent was killed, which means that the tests should stop.
+        labrpc_interpose::end_program(FAILURE_EXIT_CODE);
     }
 }
 
-/// Exits if the parent was terminated, because that is meant to stop the tests.
+/// Exits if the parent was killed, which means that the tests should stop.
 pub(crate) fn exit_with_parent() {
-    if PARENT_PIPE.get().is_some() && std::env::var(PARENT_PID).ok() != parent() {
-        labrpc_interpose::end_program(FAILED);
+    if PARENT_PIPE.get().is_some() && std::env::var(PARENT_PID).ok() != parent_pid() {
+        labrpc_interpose::end_program(FAILURE_EXIT_CODE);
     }
 }
 
-/// Reports that the program ends normally.
+/// Reports that the program is exiting normally.
 pub(crate) fn report_end() {
     report("end");
 }
 
-/// Calls a test and reports its start and end, with this seed.
-pub(crate) fn during<T>(test: &str, seed: Option<u64>, act: impl FnOnce() -> T) -> T {
+/// Runs a test, and reports its start and end to the parent, along with its name and seed.
+pub(crate) fn track_test<T>(test: &str, seed: Option<u64>, act: impl FnOnce() -> T) -> T {
     let run = seed.map_or_else(|| test.to_owned(), |seed| format!("{test} with seed {seed}"));
     report(&format!("+{run}"));
     let result = act();
@@ -135,6 +135,6 @@ pub(crate) fn during<T>(test: &str, seed: Option<u64>, act: impl FnOnce() -> T) 
 }
 
 /// Reports a line that the code under test printed.
-pub(crate) fn printed(line: &str) {
+pub(crate) fn report_printed(line: &str) {
     report(&format!("={}", line.replace('\n', " ")));
 }

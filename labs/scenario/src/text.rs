@@ -33,7 +33,7 @@ pub(crate) fn seconds(t_ns: u64) -> String {
 }
 
 /// Adds the source to a sentence, before the full stop: "It leads (§5.2)."
-pub(crate) fn cited(sentence: &str, source: &str) -> String {
+pub(crate) fn with_citation(sentence: &str, source: &str) -> String {
     format!("{} ({}).", sentence.trim_end_matches('.'), section(source))
 }
 

@@ -26,8 +26,8 @@ impl StuckThread {
         let what = match self.why {
             Stuck::Loop => "is stuck in an endless loop: it neither returns nor waits at an .await",
             Stuck::Lock => {
-                "blocks its thread for ever: it waits for a lock or a message that only other code on the \
-                 same thread could provide"
+                "blocks its thread forever: it waits for a lock or a message that only other code on the same \
+                 thread could provide"
             }
             Stuck::Memory => "uses more than 1 GiB of memory",
             Stuck::Stack => "overflows its stack through infinite recursion",
@@ -42,7 +42,7 @@ impl StuckThread {
         format!("{who} {what}{place}.")
     }
 
-    /// Returns what to do instead.
+    /// Returns advice on what to do instead.
     pub(crate) fn remedy(&self) -> &'static str {
         match self.why {
             Stuck::Loop => {
@@ -66,39 +66,39 @@ impl StuckThread {
 /// Calls code under test outside of a simulation, as explorations do.
 ///
 /// # Errors
-/// Returns an error if the code panicked or misused its thread: a predicate that continues "the code ".
-pub fn apart<T>(code: impl FnOnce() -> T) -> Result<T, String> {
-    labrpc_sim::apart(code).map_err(|abort| match abort {
+/// Returns an error if the code panicked or misused its thread, as a phrase that completes the sentence "the code …".
+pub fn run_unsimulated<T>(code: impl FnOnce() -> T) -> Result<T, String> {
+    labrpc_sim::run_standalone(code).map_err(|abort| match abort {
         Abort::NotImplemented(stub) => format!("panicked: not implemented: {}", stub.what),
         Abort::Misused { what, place, .. } => {
             let place = place.map_or_else(String::new, |place| format!(" ({place})"));
-            format!("{}{place}", misuse(what).0)
+            format!("{}{place}", describe_misuse(what).0)
         }
         Abort::Panic { message, .. } => format!("panicked: {message}"),
         Abort::Deadlock(sentence) | Abort::Livelock(sentence) | Abort::TimeUp(sentence) => sentence,
     })
 }
 
-/// Returns a predicate that continues the name of the node, and what to do instead.
-pub(crate) fn misuse(what: Misuse) -> (String, &'static str) {
+/// Returns a description of the misuse, phrased to follow the node's name, and advice on what to do instead.
+pub(crate) fn describe_misuse(what: Misuse) -> (String, &'static str) {
     match what {
-        Misuse::OfThread(ThreadMisuse::Sleep(time)) => (
+        Misuse::Thread(ThreadMisuse::Sleep(time)) => (
             format!("puts its whole thread to sleep for {} ms", time.as_millis()),
             "No other task can run while the thread sleeps. Use tokio::time::sleep(…).await.",
         ),
-        Misuse::OfThread(ThreadMisuse::Thread) => (
+        Misuse::Thread(ThreadMisuse::Thread) => (
             "starts an operating system thread".to_owned(),
             "The seed does not control when a thread runs, and a crash of the server does not stop it. Use \
              tokio::spawn: a task runs concurrently with the others and ends with its server.",
         ),
-        Misuse::OfThread(ThreadMisuse::Wait) => (
+        Misuse::Thread(ThreadMisuse::Wait) => (
             "blocks its whole thread until a timeout expires".to_owned(),
             "No other task can run meanwhile. Use tokio::time::timeout(…).await.",
         ),
-        Misuse::OfTokio(what) => (
+        Misuse::Tokio(what) => (
             format!("calls {what}, which needs a second thread"),
-            "A server has only one thread, here and in the real cluster. Do the work in place. If it takes \
-             long, call tokio::task::yield_now().await now and then, so that other tasks can run.",
+            "A server has only one thread, here and in the real cluster. Do the work inline. If it takes a long \
+             time, call tokio::task::yield_now().await periodically so that other tasks can run.",
         ),
     }
 }

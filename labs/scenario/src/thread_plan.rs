@@ -1,4 +1,4 @@
-//! The plan of a thread. Through it, a plan reaches the world of a scenario that does not know about plans.
+//! The thread-local plan. It lets a plan reach the simulated world without the scenario knowing about plans.
 //!
 //! The code that judges runs sets the plan of its own thread ([`with_plan`]). Each run's thread receives a copy
 //! ([`set`]), which the simulated world reads. A thread without a plan uses the default one, which changes nothing.
@@ -8,11 +8,11 @@ use std::cell::RefCell;
 
 thread_local! {
     static PLAN: RefCell<Plan> = RefCell::default();
-    /// The command that repeats the runs of this thread.
+    /// The command that reproduces this thread's runs.
     static COMMAND: RefCell<Option<String>> = RefCell::default();
 }
 
-/// Calls `act` and applies the plan to all runs that it makes. Reports name `command` as the way to repeat them.
+/// Calls `act` and applies the plan to every run that it starts. Reports show `command` as the way to reproduce them.
 pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, act: impl FnOnce() -> T) -> T {
     let before = (PLAN.replace(plan.clone()), COMMAND.replace(command.map(str::to_owned)));
     let result = act();
@@ -21,7 +21,7 @@ pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, act: impl FnOnce(
     result
 }
 
-/// Returns the command that repeats this thread's runs, if the seed alone is not enough.
+/// Returns the command that reproduces this thread's runs, if the seed alone is not enough.
 pub(crate) fn command() -> Option<String> {
     COMMAND.with_borrow(Option::clone)
 }

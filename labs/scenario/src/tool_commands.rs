@@ -1,24 +1,24 @@
 //! The commands of the machine mode that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and `explore`.
 
-use crate::guard::{self, NoRun, Work};
-use crate::judged_run::{Traces, judge_played};
-use crate::line::{ExploredLine, Line, PresetLine, Reached, RunLine};
+use crate::guard::{self, GuardError, GuardOptions};
+use crate::judged_run::{Traces, judge_finished_run};
+use crate::line::{ExplorationProgress, ExploredLine, Line, PresetLine, RunLine};
 use crate::output::print;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::shell_word;
 use crate::thread_errors::StuckThread;
-use crate::tools::{Exploration, Explore, Found, Preset, Tools};
+use crate::tools::{Exploration, ExplorationOutcome, Explore, Preset, Tools};
 use crate::{moment, process, trace_file};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The start of a counterexample's script.
 const COUNTEREXAMPLE: &str = "# A shortest history that breaks ";
-/// The source of an expectation that every script has: its next step must be possible.
-const STEP: &str = "the script";
+/// The source of the implicit expectation in every script that its next step is possible.
+const STEP_SOURCE: &str = "the script";
 
 /// Prints an error as an output line, which `cargo labs` shows.
-pub(crate) fn print_refusal(served: Result<(), String>) -> Result<(), String> {
+pub(crate) fn print_error(served: Result<(), String>) -> Result<(), String> {
     served.or_else(|sentence| print(&Line::Refused { sentence }))
 }
 
@@ -42,31 +42,31 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> Result<(), St
         None => Traces::Failing(trace_file::directory()),
     };
     let is_counterexample = text.starts_with(COUNTEREXAMPLE);
-    let work = Work { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
+    let work = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
     let played = guard::guard(work, move || play(&text), Ok)
-        .unwrap_or_else(|why| Err(sentence(why)))
-        .and_then(|played| outdated(&played).filter(|_| is_counterexample).map_or(Ok(played), Err))
+        .unwrap_or_else(|why| Err(describe_no_run(why)))
+        .and_then(|played| outdated_message(&played).filter(|_| is_counterexample).map_or(Ok(played), Err))
         .map_err(|why| format!("{}: {why}", file.display()))?;
     print(&Line::Run(judge(&file, played, &traces)))
 }
 
 /// Executes `retell SCENARIO SEED`.
-pub(crate) fn retell(tools: Option<&Tools>, name: &str, seed: &str) -> Result<(), String> {
-    let retell = tools.ok_or("this test target cannot convert runs into scripts")?.retell;
+pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> Result<(), String> {
+    let retell = tools.ok_or("this test target cannot convert runs into scripts")?.to_script;
     let seed = seed.parse().map_err(|_| format!("invalid seed `{seed}`; expected a whole number"))?;
-    let work = Work { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
+    let work = GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
     let name = name.to_owned();
     let stuck = |_| Err("the code got stuck, so the run cannot be converted into a script".to_owned());
-    let script =
-        guard::guard(work, move || retell(&name, seed), stuck).unwrap_or_else(|why| Err(sentence(why)))?;
+    let script = guard::guard(work, move || retell(&name, seed), stuck)
+        .unwrap_or_else(|why| Err(describe_no_run(why)))?;
     print(&Line::Retold { script })
 }
 
 /// Returns a message if the next step of a counterexample is not possible. That is not a bug: the code has changed
 /// since the counterexample was found.
-fn outdated(played: &Run) -> Option<String> {
+fn outdated_message(played: &Run) -> Option<String> {
     match &played.ending {
-        Ending::Expectation(unmet) if unmet.source == STEP => Some(format!(
+        Ending::Expectation(unmet) if unmet.source == STEP_SOURCE => Some(format!(
             "this counterexample no longer applies, because the code behaves differently now ({}). Run \
              `cargo labs explore` to search for another one",
             unmet.line.as_deref().unwrap_or("a step is not possible")
@@ -75,7 +75,7 @@ fn outdated(played: &Run) -> Option<String> {
     }
 }
 
-/// Executes `cores SOCKET` until the parent process has ended.
+/// Executes `cores SOCKET` until the parent process exits.
 pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> Result<(), String> {
     process::serve(socket, tools.ok_or("this test target cannot run servers in separate processes")?.answer)
 }
@@ -104,7 +104,7 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> Result<(),
         Ok(explored) => explored,
         Err((reached, stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &stuck))),
     };
-    // Counterexamples for different bounds have different files.
+    // Counterexamples for different bounds go in different files.
     let numbers = || explored.bounds.replace('=', "").replace(' ', "-");
     let file = if bounds == explored.name { bounds } else { format!("{}-{}", explored.name, numbers()) };
     print(&Line::Explored(explored_line(explored, &out, &file)?))
@@ -115,11 +115,11 @@ fn search(
     explore: Explore,
     bounds: String,
     digest: bool,
-) -> Result<Result<Exploration, (Reached, StuckThread)>, String> {
-    let latest = Arc::new(Mutex::new(Reached::default()));
+) -> Result<Result<Exploration, (ExplorationProgress, StuckThread)>, String> {
+    let latest = Arc::new(Mutex::new(ExplorationProgress::default()));
     let last = latest.clone();
     let searching = move || {
-        let mut progress = |reached: &Reached| {
+        let mut progress = |reached: &ExplorationProgress| {
             labrpc_sim::report_progress();
             last.lock().unwrap_or_else(PoisonError::into_inner).clone_from(reached);
             // If the output is closed, printing the result fails too, and that error is reported.
@@ -128,7 +128,7 @@ fn search(
         explore(&bounds, digest, &mut progress).map(Ok)
     };
     // Millions of states may need all of the machine's memory.
-    let work = Work { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
+    let work = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
     // The code may get stuck while a counterexample is played.
     let from_saved = |run: Run| match run.ending {
         Ending::Stuck(stuck) => Ok(Err(stuck)),
@@ -138,26 +138,28 @@ fn search(
     let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
     match guard::guard(work, searching, from_saved) {
         Ok(explored) => Ok(explored?.map_err(with_progress)),
-        Err(NoRun::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
-        Err(why) => Err(sentence(why)),
+        Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
+        Err(why) => Err(describe_no_run(why)),
     }
 }
 
-fn sentence(why: NoRun) -> String {
+fn describe_no_run(why: GuardError) -> String {
     match why {
-        NoRun::KitPanic(message) => {
+        GuardError::KitPanic(message) => {
             format!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
         }
-        NoRun::Stuck(stuck) => stuck.sentence(),
-        NoRun::NoProgress(sentence) => format!("{sentence}. If the machine was busy, try again"),
-        NoRun::NotStarted => "the run was not started, because code that got stuck earlier still holds too \
+        GuardError::Stuck(stuck) => stuck.sentence(),
+        GuardError::NoProgress(sentence) => format!("{sentence}. If the machine was busy, try again"),
+        GuardError::NotStarted => {
+            "the run was not started, because code that got stuck earlier still holds too \
             much memory"
-            .to_owned(),
+                .to_owned()
+        }
     }
 }
 
 /// Returns the result of an exploration in which the code under test got stuck.
-fn stuck_line(asked: &str, reached: Reached, stuck: &StuckThread) -> ExploredLine {
+fn stuck_line(asked: &str, reached: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
     let sentence = format!("{} {}", stuck.sentence(), stuck.remedy());
     ExploredLine {
         name: asked.to_owned(),
@@ -168,20 +170,20 @@ fn stuck_line(asked: &str, reached: Reached, stuck: &StuckThread) -> ExploredLin
     }
 }
 
-/// Returns the result of an exploration. Writes a counterexample to files with this name.
+/// Returns the result of an exploration. Any counterexample is written to files named after `file`.
 fn explored_line(explored: Exploration, out: &Path, file: &str) -> Result<ExploredLine, String> {
     let Exploration { name, bounds, numbers, reached, found } = explored;
     let numbers = numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
     match found {
-        Found::Nothing if line.reached.steps == 0 => {
+        ExplorationOutcome::NoViolation if line.reached.steps == 0 => {
             line.unfinished = Some(
                 "nothing can happen within these bounds. Increase them, for example timeouts=2".to_owned(),
             );
         }
-        Found::Nothing => line.covered = true,
-        Found::Unfinished(why) => line.unfinished = Some(why),
-        Found::Broken { property, source, sentence, script, run } => {
+        ExplorationOutcome::NoViolation => line.covered = true,
+        ExplorationOutcome::Unfinished(why) => line.unfinished = Some(why),
+        ExplorationOutcome::Violation { property, source, sentence, script, run } => {
             let (file, trace) = (out.join(format!("{file}.script")), out.join(format!("{file}.jsonl")));
             let head = format!(
                 "{COUNTEREXAMPLE}{property} ({source}):\n# {sentence}.\n# To play it again: cargo labs play \
@@ -199,7 +201,7 @@ fn explored_line(explored: Exploration, out: &Path, file: &str) -> Result<Explor
     Ok(line)
 }
 
-/// Judges the run of a script like that of a scenario.
+/// Judges a script's run in the same way as a scenario's.
 fn judge(file: &Path, run: Run, traces: &Traces) -> RunLine {
     let name =
         file.file_stem().map_or_else(|| "script".to_owned(), |stem| stem.to_string_lossy().into_owned());
@@ -214,7 +216,7 @@ fn judge(file: &Path, run: Run, traces: &Traces) -> RunLine {
         seeded: false,
         run: |_| unreachable!("scripts are played, not run"),
     };
-    judge_played(&scenario, run, &command, traces).into_line(&scenario, 0, true)
+    judge_finished_run(&scenario, run, &command, traces).into_line(&scenario, 0, true)
 }
 
 fn set(to: &mut Option<String>, value: &str) -> bool {
@@ -222,7 +224,7 @@ fn set(to: &mut Option<String>, value: &str) -> bool {
     true
 }
 
-/// Parses options that each have a value. `take` stores an option, or returns false if it is unknown.
+/// Parses options that each take a value. `take` stores an option, or returns false if it is unknown.
 fn parse_options(arguments: &[String], mut take: impl FnMut(&str, &str) -> bool) -> Result<(), String> {
     arguments.chunks(2).try_for_each(|pair| match pair {
         [option, value] if take(option, value) => Ok(()),

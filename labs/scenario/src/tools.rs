@@ -1,29 +1,32 @@
 //! What a test target offers to `cargo labs` in addition to its scenarios: playing scripts, and exploring all runs
 //! within bounds.
 
-use crate::line::Reached;
-use crate::process::Answer;
+use crate::line::ExplorationProgress;
+use crate::process::RequestHandler;
 use crate::scenario::Run;
 
 /// The functions that a test target offers.
 #[derive(Clone, Copy, Debug)]
 pub struct Tools {
-    /// Plays the text of a script. An error is a sentence about the text.
+    /// Plays a script, given as text. Returns an error message if the script is invalid.
     pub play: fn(text: &str) -> Result<Run, String>,
     /// Returns the named sets of bounds.
     pub presets: fn() -> Vec<Preset>,
     /// Explores all runs within the given bounds.
     pub explore: Explore,
-    /// Runs a scenario with a seed and converts the run into a script. An error is a sentence.
-    pub retell: fn(scenario: &str, seed: u64) -> Result<String, String>,
+    /// Runs a scenario with a seed and converts the run into a script. Returns an error message on failure.
+    pub to_script: fn(scenario: &str, seed: u64) -> Result<String, String>,
     /// Starts a server in a separate process.
-    pub answer: fn() -> Answer,
+    pub answer: fn() -> RequestHandler,
 }
 
-/// Explores all runs within bounds, which are given as text. An error is a sentence about the text. With `digest`, it
-/// also computes [`Reached::observed`]. It calls `progress` now and then.
-pub type Explore =
-    fn(bounds: &str, digest: bool, progress: &mut dyn FnMut(&Reached)) -> Result<Exploration, String>;
+/// Explores all runs within bounds that are given as text. Returns an error message if the text is invalid. With
+/// `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress` periodically.
+pub type Explore = fn(
+    bounds: &str,
+    digest: bool,
+    progress: &mut dyn FnMut(&ExplorationProgress),
+) -> Result<Exploration, String>;
 
 /// A named set of exploration bounds.
 #[derive(Clone, Debug)]
@@ -46,20 +49,20 @@ pub struct Exploration {
     /// All bounds: key, value and meaning.
     pub numbers: Vec<(String, u64, String)>,
     /// The progress at the end.
-    pub reached: Reached,
+    pub reached: ExplorationProgress,
     /// The outcome.
-    pub found: Found,
+    pub found: ExplorationOutcome,
 }
 
 /// The outcome of an exploration.
 #[derive(Clone, Debug)]
-pub enum Found {
+pub enum ExplorationOutcome {
     /// All states within the bounds were visited, and none of them violates a property.
-    Nothing,
+    NoViolation,
     /// Not all states were visited, so a violation may remain undetected. The sentence gives the reason.
     Unfinished(String),
     /// A property is violated.
-    Broken {
+    Violation {
         /// The name of the property.
         property: String,
         /// The source of the property.

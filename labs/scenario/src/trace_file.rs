@@ -1,8 +1,8 @@
 //! Trace files: their location, content and hash.
 //!
-//! The trace file of a failed run also records why the run failed, unless a rule was violated, so that readers of the
-//! file see the sentence from the report first. Rejected: storing the reason in a separate file, because trace files
-//! are shared individually.
+//! Unless a rule was violated, the trace file of a failed run also records why it failed, so that readers see the
+//! report's summary first. Rejected: storing the reason in a separate file, because trace files are shared on their
+//! own.
 
 use crate::judge::{Failure, Focus};
 use crate::line::CauseKind;
@@ -56,14 +56,14 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
         std::fs::create_dir_all(directory)?;
     }
     let lines = JsonLines::new(BufWriter::new(File::create(path)?), &run.header)?;
-    let ending = failure.and_then(failed).map(|why| ending(&run.records, why));
+    let ending = failure.and_then(failure_reason).map(|why| closing_records(&run.records, why));
     let (kept, ending) = ending.unwrap_or((run.records.len(), Vec::new()));
     lines.listen(|| run.records[..kept].iter().chain(&ending).for_each(labrpc::emit));
     lines.finish()
 }
 
-/// Returns why the run failed. Returns `None` for a violated rule, because every judge of the trace finds it again.
-fn failed(failure: &Failure) -> Option<Failed> {
+/// Returns why the run failed, or `None` for a rule violation, because judging the trace finds it again.
+fn failure_reason(failure: &Failure) -> Option<Failed> {
     let (sentence, rest) = (failure.sentence(), failure.lines.get(1..)?);
     let witnesses = match &failure.focus {
         Focus::Witnesses(witnesses) | Focus::LastChanges(witnesses) => &witnesses[..],
@@ -71,7 +71,7 @@ fn failed(failure: &Failure) -> Option<Failed> {
     };
     let (sentence, expected) = match failure.kind {
         CauseKind::Rule => return None,
-        // The location of a panic says more than the second sentence.
+        // The location of a panic is more useful than the second sentence.
         CauseKind::Panic => {
             let place = failure.place().map_or_else(String::new, |place| format!(" ({place})"));
             (format!("{sentence}{place}"), None)
@@ -82,8 +82,8 @@ fn failed(failure: &Failure) -> Option<Failed> {
     Some(Failed { sentence, expected, witnesses })
 }
 
-/// Returns how many records of a failed trace remain, and the new records that follow them.
-fn ending(records: &[Record], why: Failed) -> (usize, Vec<Record>) {
+/// Returns how many records of a failed trace to keep, and the records to append to them.
+fn closing_records(records: &[Record], why: Failed) -> (usize, Vec<Record>) {
     let ends = |record: &Record| matches!(record.event, Event::RunEnd { .. });
     let kept = records.len() - usize::from(records.last().is_some_and(ends));
     let last = records[..kept].iter().rev().find(|record| record.at.node == Node::Run);

@@ -4,7 +4,7 @@ use crate::judged_run::{JudgedRun, Repeat, Traces, run_and_judge};
 use crate::last_result::{self, LastResult, SEEDS};
 use crate::line::RunVerdict;
 use crate::scenario::Scenario;
-use crate::supervisor::{self, FAILED};
+use crate::supervisor::{self, FAILURE_EXIT_CODE};
 use crate::{output, trace_file};
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::env::VarError;
@@ -13,7 +13,7 @@ use std::io::Write;
 use std::path::Path;
 
 /// An ordinary test in addition to the scenarios: its name and its function.
-pub type Other = (String, Box<dyn FnOnce() -> Result<(), String> + Send>);
+pub type ExtraTest = (String, Box<dyn FnOnce() -> Result<(), String> + Send>);
 
 /// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,13 +22,13 @@ pub(crate) enum Seeds {
     UpTo(u64),
     /// Only this seed.
     Only(u64),
-    /// From the first number up to, but not including, the second, which is larger.
+    /// A non-empty, half-open range of seeds.
     Range(u64, u64),
 }
 
 impl Seeds {
     /// Returns the seeds for this scenario. A script runs only with seed 0.
-    pub(crate) fn of(self, scenario: &Scenario) -> std::ops::RangeInclusive<u64> {
+    pub(crate) fn for_scenario(self, scenario: &Scenario) -> std::ops::RangeInclusive<u64> {
         match self {
             _ if !scenario.seeded => 0..=0,
             Seeds::UpTo(count) => 0..=count.saturating_sub(1),
@@ -42,11 +42,15 @@ impl Seeds {
         !scenario.seeded || matches!(self, Seeds::UpTo(count) if count >= SEEDS)
     }
 
-    /// Returns whether to repeat a run that passes. Only the first seed is repeated, because code that reads a clock is
-    /// not reproducible with any seed. Scripts are not repeated: some explore for seconds, and other scenarios of the
-    /// lab run the same code.
+    /// Returns whether to repeat a passing run. Only the first seed is repeated, because code that reads a clock is
+    /// nondeterministic whatever the seed. Scripts are not repeated: some spend seconds exploring, and the lab's other
+    /// scenarios run the same code.
     pub(crate) fn repeat(self, scenario: &Scenario, seed: u64) -> Repeat {
-        if scenario.seeded && *self.of(scenario).start() == seed { Repeat::All } else { Repeat::Failing }
+        if scenario.seeded && *self.for_scenario(scenario).start() == seed {
+            Repeat::All
+        } else {
+            Repeat::Failing
+        }
     }
 }
 
@@ -58,7 +62,7 @@ pub(crate) fn arguments() -> Arguments {
 }
 
 /// Runs the selected tests.
-pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<Other>) -> u8 {
+pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<ExtraTest>) -> u8 {
     if arguments.nocapture {
         output::show_prints();
     }
@@ -74,18 +78,18 @@ pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<Ot
     });
     let others = others.into_iter().map(|(name, test)| {
         let told = name.clone();
-        Trial::test(name, move || supervisor::during(&told, None, test).map_err(Failed::from))
+        Trial::test(name, move || supervisor::track_test(&told, None, test).map_err(Failed::from))
     });
     let results = libtest_mimic::run(arguments, scenarios.chain(others).collect());
-    if results.has_failed() { FAILED } else { 0 }
+    if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
 }
 
 /// Runs the scenario's seeds until one fails, and returns the report of the failure.
 fn first_failure(scenario: &Scenario, seeds: Seeds) -> Result<(), String> {
     let traces = Traces::Failing(trace_file::directory());
-    for seed in seeds.of(scenario) {
+    for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);
-        let judged = supervisor::during(scenario.name, Some(seed), run);
+        let judged = supervisor::track_test(scenario.name, Some(seed), run);
         write_hash(scenario, seed, &judged)?;
         if judged.verdict != RunVerdict::Pass {
             save_result(scenario, Some(seed));
@@ -106,8 +110,8 @@ fn save_result(scenario: &Scenario, failed: Option<u64>) {
     let _ = last.save(&trace_file::directory());
 }
 
-/// Appends the scenario, the seed, the number of events and the hash of the trace to the file in `RAFTLAB_HASHES`, if
-/// set. This allows comparing the runs of different processes.
+/// Appends the scenario, the seed, the number of events and the trace hash to the file named by `RAFTLAB_HASHES`, if
+/// set, so that runs can be compared across processes.
 fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> Result<(), String> {
     let Some(path) = std::env::var_os("RAFTLAB_HASHES").filter(|path| !path.is_empty()) else {
         return Ok(());
@@ -121,15 +125,14 @@ fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> Result<(), 
     written.map_err(|why| {
         let path = Path::new(&path).display();
         format!(
-            "cannot write to {path}, which RAFTLAB_HASHES names: {why}. Name another file or unset the \
-             variable."
+            "cannot write to {path} (set in RAFTLAB_HASHES): {why}. Choose another file or unset the variable."
         )
     })
 }
 
 fn seeds_from_environment() -> Result<Seeds, String> {
-    let count = number("RAFTLAB_SEEDS")?;
-    let only = number("RAFTLAB_SEED")?;
+    let count = env_number("RAFTLAB_SEEDS")?;
+    let only = env_number("RAFTLAB_SEED")?;
     match (count, only) {
         (Some(_), Some(_)) => {
             Err("RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one. RAFTLAB_SEEDS sets the number of \
@@ -143,7 +146,7 @@ fn seeds_from_environment() -> Result<Seeds, String> {
     }
 }
 
-fn number(variable: &str) -> Result<Option<u64>, String> {
+fn env_number(variable: &str) -> Result<Option<u64>, String> {
     let text = match std::env::var(variable) {
         Ok(text) => text,
         Err(VarError::NotPresent) => return Ok(None),

@@ -1,13 +1,14 @@
 //! Detects runs that do not end. This is the only module in which real time matters.
 //!
-//! The simulation itself ends a run in which nothing can happen, or in which too much happens at one instant. It cannot
-//! stop a function that never returns. The watchdog detects such a function by the CPU time that its thread has used
-//! since the last turn started or ended. A thread that uses no CPU time, because the machine is busy or the code waits
-//! for something outside the simulation, is abandoned after a longer real time, and its run is not judged.
+//! The simulation itself ends a run in which nothing can happen, or in which too much happens at one instant, but it
+//! cannot stop a function that never returns. The watchdog detects such a function from the CPU time that its thread
+//! has used since the last turn started or ended. A thread that uses no CPU time, because the machine is busy or the
+//! code is waiting for something outside the simulation, is abandoned after a longer real-time timeout, and its run is
+//! not judged.
 //!
 //! Real time alone never makes a run fail.
 
-use crate::{endless, supervisor};
+use crate::{endless_loops, supervisor};
 use labrpc_interpose::ThreadMonitor;
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,25 +21,24 @@ const REPORT_DELAY: Duration = Duration::from_secs(20);
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between checks of the runs.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum CPU time of one turn of a node's code. `RAFTLAB_TURN` overrides it. Correct code needs at most a few
-/// thousandths of it.
+/// Maximum CPU time for one turn of a node's code. `RAFTLAB_TURN` overrides it. Correct code needs well under 1% of it.
 const MAX_TURN_CPU: Duration = Duration::from_secs(3);
-/// The same limit once a function with an endless loop is known.
+/// The limit that applies instead once a function is known to loop forever.
 const MAX_TURN_CPU_IF_KNOWN: Duration = Duration::from_millis(100);
-/// Factor for the CPU time between two turns, because an exploration takes seconds.
+/// Multiplier for the CPU time limit between turns, because an exploration takes seconds.
 const CPU_FACTOR_BETWEEN_TURNS: u32 = 40;
-/// Maximum real time for which a turn may wait for a lock or a message of another thread. After that, the run is
-/// abandoned and repeated without concurrent runs. A lower CPU time limit of a turn also limits this wait.
+/// Maximum real time that a turn can wait for a lock or for a message from another thread. After that, the run is
+/// abandoned and retried alone. If the CPU time limit for a turn is lower, it caps this wait too.
 const MAX_LOCK_WAIT: Duration = Duration::from_secs(1);
 /// Maximum real time of a turn that uses no CPU time. `RAFTLAB_STILL` overrides it.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
-/// Factor for this real time between two turns.
+/// Multiplier for the idle time limit between turns.
 const IDLE_FACTOR_BETWEEN_TURNS: u32 = 20;
 /// A thread that used less CPU time than this counts as idle.
 const MIN_CPU_IF_ACTIVE: Duration = Duration::from_millis(200);
 
 /// A watched run.
-pub(crate) struct Subject {
+pub(crate) struct WatchedRun {
     pub(crate) name: &'static str,
     /// `None` if this is not a run of a scenario. Such work reports its own progress, so the watchdog does not report
     /// it.
@@ -49,23 +49,23 @@ pub(crate) struct Subject {
     pub(crate) turns: Arc<AtomicU64>,
     /// `None` on platforms that cannot monitor a thread.
     pub(crate) monitor: Option<ThreadMonitor>,
-    /// Abandons the run. Receives a sentence with the reason.
+    /// Abandons the run. The argument is the reason.
     pub(crate) give_up: Box<dyn Fn(String) + Send>,
 }
 
 /// A run in progress.
-struct Running {
+struct ActiveRun {
     number: u64,
-    subject: Subject,
+    subject: WatchedRun,
     started: Instant,
     /// When the next report about the run is due, relative to its start.
     next_report: Duration,
-    /// The last progress: the number of turns, the real time and the CPU time.
+    /// The turn count, real time and CPU time when the run last made progress.
     progress: (u64, Instant, Duration),
 }
 
 struct Table {
-    running: Vec<Running>,
+    running: Vec<ActiveRun>,
     next: u64,
     report_delay: Duration,
     turn: Duration,
@@ -83,60 +83,60 @@ static TABLE: Mutex<Table> = Mutex::new(Table {
 });
 static THREAD: Once = Once::new();
 
-/// Watches the run until it is dropped.
-pub(crate) struct Watched(u64);
+/// A guard that keeps the run watched until the guard is dropped.
+pub(crate) struct WatchGuard(u64);
 
-impl Drop for Watched {
+impl Drop for WatchGuard {
     fn drop(&mut self) {
-        with(|table| table.running.retain(|run| run.number != self.0));
+        with_table(|table| table.running.retain(|run| run.number != self.0));
     }
 }
 
-/// Reads the limits from the environment. An error is a sentence about an invalid one.
+/// Reads the limits from the environment. Returns an error message if a value is invalid.
 pub(crate) fn read_environment() -> Result<(), String> {
-    if let Some(report_delay) = number("RAFTLAB_PATIENCE", "seconds", 20)? {
-        with(|table| table.report_delay = Duration::from_secs(report_delay));
+    if let Some(report_delay) = env_number("RAFTLAB_PATIENCE", "seconds", 20)? {
+        with_table(|table| table.report_delay = Duration::from_secs(report_delay));
     }
-    if let Some(max_idle_time) = number("RAFTLAB_STILL", "seconds", 60)? {
-        with(|table| table.max_idle_time = Duration::from_secs(max_idle_time));
+    if let Some(max_idle_time) = env_number("RAFTLAB_STILL", "seconds", 60)? {
+        with_table(|table| table.max_idle_time = Duration::from_secs(max_idle_time));
     }
-    if let Some(max_virtual_time) = number("RAFTLAB_LONGEST", "seconds", 60)? {
-        with(|table| table.max_virtual_time = Duration::from_secs(max_virtual_time));
+    if let Some(max_virtual_time) = env_number("RAFTLAB_LONGEST", "seconds", 60)? {
+        with_table(|table| table.max_virtual_time = Duration::from_secs(max_virtual_time));
     }
-    if let Some(turn) = number("RAFTLAB_TURN", "milliseconds", 3_000)? {
-        with(|table| table.turn = Duration::from_millis(turn));
+    if let Some(turn) = env_number("RAFTLAB_TURN", "milliseconds", 3_000)? {
+        with_table(|table| table.turn = Duration::from_millis(turn));
     }
     Ok(())
 }
 
 /// Returns the maximum virtual time of a run.
 pub(crate) fn max_virtual_time() -> Duration {
-    with(|table| table.max_virtual_time)
+    with_table(|table| table.max_virtual_time)
 }
 
 /// Returns the maximum real time for which a turn may wait for a lock.
 pub(crate) fn lock_wait() -> Duration {
-    with(|table| table.turn.min(MAX_LOCK_WAIT))
+    with_table(|table| table.turn.min(MAX_LOCK_WAIT))
 }
 
 /// Returns the maximum CPU time of a turn.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub(crate) fn turn(full_limits: bool) -> Duration {
-    turn_limit(with(|table| table.turn), full_limits)
+pub(crate) fn max_turn_cpu(full_limits: bool) -> Duration {
+    turn_limit(with_table(|table| table.turn), full_limits)
 }
 
 fn turn_limit(turn: Duration, full_limits: bool) -> Duration {
-    if !full_limits && endless::is_any_known() { turn.min(MAX_TURN_CPU_IF_KNOWN) } else { turn }
+    if !full_limits && endless_loops::is_any_known() { turn.min(MAX_TURN_CPU_IF_KNOWN) } else { turn }
 }
 
-/// Returns the timeout for responses of a server's process, in real time. It is slightly shorter than the limit for
-/// idle runs.
+/// Returns the real-time timeout for responses from a server's process. It is slightly shorter than the limit for idle
+/// runs.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn response_timeout() -> Duration {
-    with(|table| table.max_idle_time) * 5 / 6
+    with_table(|table| table.max_idle_time) * 5 / 6
 }
 
-fn number(variable: &str, unit: &str, example: u64) -> Result<Option<u64>, String> {
+fn env_number(variable: &str, unit: &str, example: u64) -> Result<Option<u64>, String> {
     let Some(text) = std::env::var_os(variable) else { return Ok(None) };
     let text = text.to_string_lossy();
     let number = text.trim().parse().ok().filter(|number| *number > 0);
@@ -150,32 +150,32 @@ fn number(variable: &str, unit: &str, example: u64) -> Result<Option<u64>, Strin
 }
 
 /// Starts watching a run.
-pub(crate) fn watch(subject: Subject) -> Watched {
+pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
     THREAD.call_once(|| {
-        // If this thread cannot be started, stuck code is not detected. Such a machine has other problems.
+        // If this thread cannot be started, stuck code goes undetected, but such a machine has bigger problems.
         drop(std::thread::Builder::new().name("watchdog".to_owned()).spawn(|| {
             loop {
                 std::thread::sleep(CHECK_INTERVAL);
                 supervisor::exit_with_parent();
-                with(|table| {
+                with_table(|table| {
                     table.running.iter_mut().for_each(|run| run.check(table.turn, table.max_idle_time))
                 });
             }
         }));
     });
-    with(|table| {
+    with_table(|table| {
         let (number, next_report) = (table.next, table.report_delay);
         table.next += 1;
         let now = Instant::now();
         let progress = (0, now, Duration::ZERO);
-        table.running.push(Running { number, subject, started: now, next_report, progress });
-        Watched(number)
+        table.running.push(ActiveRun { number, subject, started: now, next_report, progress });
+        WatchGuard(number)
     })
 }
 
-impl Running {
+impl ActiveRun {
     fn check(&mut self, turn: Duration, max_idle_time: Duration) {
-        let Subject { name, seed, full_limits, turns, monitor, give_up } = &self.subject;
+        let WatchedRun { name, seed, full_limits, turns, monitor, give_up } = &self.subject;
         let elapsed = self.started.elapsed();
         if let Some(seed) = seed
             && elapsed >= self.next_report
@@ -204,7 +204,7 @@ impl Running {
             // The thread then reports itself as stuck.
             monitor.stop_loop();
         }
-        // On a busy machine an endless loop still gets some CPU time, and is detected by that.
+        // Even on a busy machine an infinite loop gets some CPU time, which is how it is detected.
         let idle = used.is_none_or(|used| used < MIN_CPU_IF_ACTIVE);
         if since.elapsed() >= max_idle_time && idle {
             let seconds = max_idle_time.as_secs();
@@ -225,6 +225,6 @@ fn report(name: &str, seed: u64, elapsed: Duration) {
     );
 }
 
-fn with<T>(act: impl FnOnce(&mut Table) -> T) -> T {
+fn with_table<T>(act: impl FnOnce(&mut Table) -> T) -> T {
     act(&mut TABLE.lock().unwrap_or_else(PoisonError::into_inner))
 }

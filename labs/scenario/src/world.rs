@@ -1,4 +1,4 @@
-//! A simulated world that a judge observes. Most scenarios run in one.
+//! A simulated world observed by a judge. Most scenarios run in one.
 
 use crate::scenario::{Ending, Expectation, Run};
 use crate::{guard, output, process, thread_plan, watchdog};
@@ -9,8 +9,8 @@ use std::rc::Rc;
 use tracecheck::{End, Judge, Violation};
 use tracecheck_schema::{Header, Record};
 
-/// The result of a scenario's own code. An expectation that was not met ends the run.
-pub type Done = Result<(), Expectation>;
+/// The result of a scenario's own code. An unmet expectation ends the run.
+pub type ScenarioResult = Result<(), Expectation>;
 
 /// The initial settings of a run.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub struct Setting {
 pub fn judged<F, T>(setting: Setting, mut count: impl FnMut(&Record) + 'static, main: F) -> Run
 where
     F: FnOnce(Sim) -> T + 'static,
-    T: Future<Output = Done>,
+    T: Future<Output = ScenarioResult>,
 {
     let Setting { header, link, options, without } = setting;
     let judge = without.iter().fold(Judge::new(&header), |judge, id| judge.without(id));
@@ -50,7 +50,7 @@ where
         true
     });
     let (stuck, its_judge, its_header) = (sim.clone(), judge.clone(), header.clone());
-    guard::set_rescue(move || rescue(&stuck, &its_judge, its_header));
+    guard::set_rescue(move || salvage_run(&stuck, &its_judge, its_header));
     let unmet: Rc<RefCell<Option<Expectation>>> = Rc::default();
     let (in_world, to) = (sim.clone(), unmet.clone());
     let (outcome, finished) = sim.run(async move { *to.borrow_mut() = main(in_world).await.err() });
@@ -58,7 +58,7 @@ where
     let ended_elsewhere = process::take_ending().filter(|_| violation.borrow().is_none());
     let ending = ended_elsewhere.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
     let end = if matches!(ending, Ending::Completed) { End::Complete } else { End::Stopped };
-    let (counters, trouble) = (sim.counters(), sim.trouble());
+    let (counters, trouble) = (sim.counters(), sim.fault_log());
     let virtual_ns = sim.now().as_nanos() as u64;
     drop(sim);
     let judge =
@@ -76,14 +76,14 @@ where
 }
 
 /// Maximum number of records saved from the instant at which a run got stuck.
-const MAX_RECORDS_OF_LAST_INSTANT: usize = 1_000;
+const MAX_LAST_INSTANT_RECORDS: usize = 1_000;
 
-/// Saves the records of a stuck run. Returns `None` if the run got stuck while it was using them.
-fn rescue(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run> {
+/// Salvages the records of a stuck run. Returns `None` if the run got stuck while it was using them.
+fn salvage_run(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run> {
     let mut records = sim.salvage()?.records;
     // An endless loop may have created millions of records.
     let instant = records.last().map_or(0, |last| records.partition_point(|record| record.t_ns < last.t_ns));
-    records.truncate(instant + MAX_RECORDS_OF_LAST_INSTANT);
+    records.truncate(instant + MAX_LAST_INSTANT_RECORDS);
     let judge = std::mem::replace(&mut *judge.try_borrow_mut().ok()?, Judge::new(&header));
     let counters = sim.counters();
     Some(Run {
@@ -94,7 +94,7 @@ fn rescue(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run> {
         virtual_ns: sim.now().as_nanos() as u64,
         rpcs: counters.rpcs,
         bytes: counters.bytes,
-        trouble: sim.trouble(),
+        trouble: sim.fault_log(),
     })
 }
 

@@ -20,7 +20,7 @@ type Test = fn() -> Result<(), String>;
 fn main() -> ExitCode {
     match std::env::var("RAFTLAB_FAKE").as_deref() {
         Ok("habits") => return scenario::main(&habits::suite::scenarios(), Vec::new()),
-        Ok("tools") => return scenario::main_with(&fake::scenarios(), Vec::new(), Some(&tools::OFFERED)),
+        Ok("tools") => return scenario::main_with(&fake::scenarios(), Vec::new(), Some(&tools::FAKE_TOOLS)),
         #[cfg(target_os = "linux")]
         Ok("processes") => {
             return scenario::main_with(
@@ -29,7 +29,7 @@ fn main() -> ExitCode {
                 Some(&processes::suite::TOOLS),
             );
         }
-        Ok("troubled") => return scenario::main(&fake::troubled(), Vec::new()),
+        Ok("troubled") => return scenario::main(&fake::shrinkable_scenarios(), Vec::new()),
         Ok(_) => return scenario::main(&fake::scenarios(), Vec::new()),
         Err(_) => {}
     }
@@ -51,7 +51,7 @@ fn boxed(test: Test) -> Box<dyn FnOnce() -> Result<(), String> + Send> {
 }
 
 /// Runs the suite of test scenarios with these arguments and environment variables.
-fn fake(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Output {
+fn run_fake_suite(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Output {
     command(arguments, environment, traces).output().expect("the suite starts")
 }
 
@@ -74,6 +74,6 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn directory() -> tempfile::TempDir {
+fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir().expect("a temporary directory can be created")
 }

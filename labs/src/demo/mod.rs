@@ -3,16 +3,16 @@
 //! Each demo in `labs/demos` consists of a script with narration and the traces of both implementations. The traces are
 //! part of the kit because students have neither implementation.
 //!
-//! The traces are checked again on every run, and a trace that does not match its script is an error. Waits for a key
-//! only on a terminal.
+//! The traces are rechecked on every run, and a trace that does not match its script is an error. The command waits for
+//! a key press only on a terminal.
 
 mod recording;
 mod story;
 mod text;
 mod views;
 
-pub use recording::{Broken, Recording};
-pub use story::{By, Line, Scene, Story};
+pub use recording::{BrokenRule, Recording};
+pub use story::{BugSource, Line, Scene, Story};
 pub use text::Demo;
 pub use views::ClusterView;
 
@@ -31,9 +31,9 @@ pub struct StoryFiles {
     /// The script.
     pub script: &'static str,
     /// The trace of the faulty implementation.
-    pub wrong: &'static str,
+    pub faulty: &'static str,
     /// The trace of the correct implementation.
-    pub right: &'static str,
+    pub correct: &'static str,
 }
 
 macro_rules! files {
@@ -41,8 +41,8 @@ macro_rules! files {
         StoryFiles {
             name: $name,
             script: include_str!(concat!("../../demos/", $name, ".script")),
-            wrong: include_str!(concat!("../../demos/", $name, ".wrong.jsonl")),
-            right: include_str!(concat!("../../demos/", $name, ".right.jsonl")),
+            faulty: include_str!(concat!("../../demos/", $name, ".wrong.jsonl")),
+            correct: include_str!(concat!("../../demos/", $name, ".right.jsonl")),
         }
     };
 }
@@ -87,17 +87,17 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 /// Returns an error if a file cannot be parsed or the traces do not match the script, which is a bug in the kit.
 pub fn pages(files: &StoryFiles, color: bool) -> Result<Vec<String>, String> {
     let fault =
-        |what: String| format!("the demo {} is damaged: {what}. This is a bug in the kit", files.name);
+        |what: String| format!("the demo {} is corrupt: {what}. This is a bug in the kit", files.name);
     let story = Story::parse(files.script).map_err(fault)?;
     let read = |trace, without| Recording::read(trace, &story, without).map_err(fault);
-    let (wrong, right) = (read(files.wrong, story.without.as_deref())?, read(files.right, None)?);
+    let (wrong, right) = (read(files.faulty, story.ignored_rule.as_deref())?, read(files.correct, None)?);
     let broken = wrong.broken.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
     let broken =
         broken.ok_or_else(|| fault(format!("the faulty implementation does not break {}", story.rule)))?;
     if !text::passed(&right) {
         return Err(fault("the correct implementation breaks a rule".to_owned()));
     }
-    Ok(Demo { name: files.name, story: &story, wrong: &wrong, broken, right: &right, color }.pages())
+    Ok(Demo { name: files.name, story: &story, faulty: &wrong, broken, correct: &right, color }.pages())
 }
 
 /// Prints the list of demos.

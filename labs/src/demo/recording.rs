@@ -1,4 +1,4 @@
-//! The run of an implementation that played a script: its trace, split by script line, and the verdicts on it.
+//! A recording of one implementation playing a script: its trace, split by script line, and the verdicts.
 //!
 //! Every record belongs to the line that caused it, or to the start.
 
@@ -9,7 +9,7 @@ use tracecheck::schema::{Event, Header, Record};
 use tracecheck::{End, Judge, Verdicts, Violation};
 
 /// The virtual time between two lines of a script.
-const LINE_NS: u64 = 1_000_000;
+const LINE_INTERVAL_NS: u64 = 1_000_000;
 
 /// The recorded run of a script.
 #[derive(Debug)]
@@ -19,14 +19,14 @@ pub struct Recording {
     /// The records before the first line, followed by the records of each line.
     pub lines: Vec<Vec<Record>>,
     /// The first broken rule, if any.
-    pub broken: Option<Broken>,
+    pub broken: Option<BrokenRule>,
     /// The verdict on every rule.
     pub verdicts: Verdicts,
 }
 
 /// A broken rule.
 #[derive(Debug)]
-pub struct Broken {
+pub struct BrokenRule {
     /// The index in [`Recording::lines`]. The last record there completes the violation.
     pub line: usize,
     /// The violation.
@@ -48,7 +48,7 @@ impl Recording {
         }
         let is_end = |record: &Record| matches!(record.event, Event::RunEnd { .. });
         let end = records.pop_if(|record| is_end(record));
-        let mut lines = assign(records, story)?;
+        let mut lines = group_by_line(records, story)?;
         let mut judge = without.into_iter().fold(Judge::new(&header), Judge::without);
         let mut broken = None;
         'all: for (number, line) in lines.iter_mut().enumerate() {
@@ -56,7 +56,7 @@ impl Recording {
                 if let Some(violation) = judge.observe(&line[at]) {
                     // Records after the violation are not shown.
                     line.truncate(at + 1);
-                    broken = Some(Broken { line: number, violation });
+                    broken = Some(BrokenRule { line: number, violation });
                     break 'all;
                 }
             }
@@ -65,7 +65,7 @@ impl Recording {
             (Some(broken), _) => lines.truncate(broken.line + 1),
             (None, Some(end)) => {
                 if let Some(violation) = judge.observe(&end) {
-                    broken = Some(Broken { line: lines.len() - 1, violation });
+                    broken = Some(BrokenRule { line: lines.len() - 1, violation });
                 }
             }
             (None, None) => {}
@@ -75,24 +75,24 @@ impl Recording {
     }
 
     /// Returns the number of records.
-    pub fn events(&self) -> usize {
+    pub fn event_count(&self) -> usize {
         self.lines.iter().map(Vec::len).sum()
     }
 }
 
 /// Assigns the records to the lines of the script by their timestamps.
-fn assign(records: Vec<Record>, story: &Story) -> Result<Vec<Vec<Record>>, String> {
+fn group_by_line(records: Vec<Record>, story: &Story) -> Result<Vec<Vec<Record>>, String> {
     let mut rest: VecDeque<Record> = records.into();
     let mut now = 0;
-    let mut lines = vec![until(&mut rest, now)];
+    let mut lines = vec![take_until(&mut rest, now)];
     for line in story.lines() {
-        now += LINE_NS;
+        now += LINE_INTERVAL_NS;
         // A sync takes as long as the disk needs, and nothing else happens in the meantime.
         let next = rest.front().filter(|record| matches!(record.event, Event::Durable { .. }));
         if let Some(synced) = next.filter(|_| line.verb() == "sync") {
             now = now.max(synced.t_ns);
         }
-        lines.push(until(&mut rest, now));
+        lines.push(take_until(&mut rest, now));
     }
     match rest.front() {
         None => Ok(lines),
@@ -101,7 +101,7 @@ fn assign(records: Vec<Record>, story: &Story) -> Result<Vec<Vec<Record>>, Strin
 }
 
 /// Removes and returns the records up to this time.
-fn until(rest: &mut VecDeque<Record>, now: u64) -> Vec<Record> {
+fn take_until(rest: &mut VecDeque<Record>, now: u64) -> Vec<Record> {
     let end = rest.iter().position(|record| record.t_ns > now).unwrap_or(rest.len());
     rest.drain(..end).collect()
 }

@@ -1,18 +1,19 @@
-//! The script of a demo: a head with metadata, then scenes.
+//! The script of a demo: a metadata header followed by scenes.
 //!
-//! Blocks are separated by empty lines. The first block is the head: the title, followed by `key: value` lines. Every
+//! Blocks are separated by blank lines. The first block is the header: the title, followed by `key: value` lines. Every
 //! other block is a scene: its comments are the narration, and its other lines are steps in the language of lab 2's
 //! scripted scenarios.
 
 use std::collections::BTreeMap;
 
 /// The first words of lines that configure the cluster. They take no time.
-const SETUP: [&str; 8] = ["servers", "real", "voters", "mode", "disk", "replicate", "durable", "max_entries"];
+const SETUP_KEYWORDS: [&str; 8] =
+    ["servers", "real", "voters", "mode", "disk", "replicate", "durable", "max_entries"];
 
-/// The keys of the head.
-const FACTS: [&str; 8] = ["rule", "wrong", "mutant", "mode", "without", "harm", "paper", "lab"];
+/// The keys allowed in the header.
+const HEADER_KEYS: [&str; 8] = ["rule", "wrong", "mutant", "mode", "without", "harm", "paper", "lab"];
 
-/// A story.
+/// A parsed demo script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Story {
     /// The title, for example `Figure 8: a majority of copies is not enough`.
@@ -20,16 +21,16 @@ pub struct Story {
     /// The rule that the faulty implementation breaks.
     pub rule: String,
     /// The bug, described in one sentence.
-    pub wrong: String,
+    pub bug: String,
     /// The source of the faulty implementation.
-    pub by: By,
+    pub bug_source: BugSource,
     /// A rule that the faulty implementation breaks earlier, but that this demo is not about. It is not checked.
-    pub without: Option<String>,
+    pub ignored_rule: Option<String>,
     /// The consequences that the bug would have.
     pub harm: String,
     /// The section of the paper.
     pub paper: String,
-    /// The test of the labs that covers this bug.
+    /// The lab test that covers this bug.
     pub lab: String,
     /// The scenes, in order. The first may have no steps.
     pub scenes: Vec<Scene>,
@@ -37,7 +38,7 @@ pub struct Story {
 
 /// The source of a faulty implementation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum By {
+pub enum BugSource {
     /// The planted bug with this name in `grading/mutants`.
     Mutant(String),
     /// An unsafe mode of lab 4B. It replaces the `mode safe` line of the script.
@@ -74,12 +75,12 @@ impl Story {
     ///
     /// # Errors
     ///
-    /// Returns an error if a key of the head is missing or unknown.
+    /// Returns an error if a header key is missing or unknown.
     pub fn parse(text: &str) -> Result<Story, String> {
         let lines: Vec<&str> = text.lines().map(str::trim).collect();
         let mut blocks = lines.split(|line| line.is_empty()).filter(|block| !block.is_empty());
-        let mut story = head(blocks.next().unwrap_or_default())?;
-        story.scenes = blocks.map(scene).collect();
+        let mut story = parse_header(blocks.next().unwrap_or_default())?;
+        story.scenes = blocks.map(parse_scene).collect();
         Ok(story)
     }
 
@@ -89,31 +90,31 @@ impl Story {
     }
 }
 
-fn head(block: &[&str]) -> Result<Story, String> {
+fn parse_header(block: &[&str]) -> Result<Story, String> {
     let mut lines = block.iter().filter_map(|line| line.strip_prefix('#')).map(str::trim);
     let title = lines.next().ok_or("the script has no title")?.to_owned();
     let mut facts: BTreeMap<&str, String> = BTreeMap::new();
     let mut last = None;
     for line in lines {
-        match (line.split_once(": ").filter(|(key, _)| FACTS.contains(key)), last) {
+        match (line.split_once(": ").filter(|(key, _)| HEADER_KEYS.contains(key)), last) {
             (Some((key, value)), _) => {
                 facts.insert(key, value.to_owned());
                 last = Some(key);
             }
             // A value may continue on the next line.
             (None, Some(key)) => facts.entry(key).or_default().push_str(&format!(" {line}")),
-            (None, None) => return Err(format!("unknown key in the head of the script: `{line}`")),
+            (None, None) => return Err(format!("unknown key in the script header: `{line}`")),
         }
     }
     let (mode, without) = (facts.remove("mode"), facts.remove("without"));
-    let mut fact =
-        |key: &str| facts.remove(key).ok_or_else(|| format!("the head of the script has no `{key}`"));
+    let mut fact = |key: &str| facts.remove(key).ok_or_else(|| format!("the script header has no `{key}`"));
     Ok(Story {
         title,
         rule: fact("rule")?,
-        wrong: fact("wrong")?,
-        by: mode.map_or_else(|| fact("mutant").map(By::Mutant), |mode| Ok(By::Mode(mode)))?,
-        without,
+        bug: fact("wrong")?,
+        bug_source: mode
+            .map_or_else(|| fact("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
+        ignored_rule: without,
         harm: fact("harm")?,
         paper: fact("paper")?,
         lab: fact("lab")?,
@@ -121,7 +122,7 @@ fn head(block: &[&str]) -> Result<Story, String> {
     })
 }
 
-fn scene(block: &[&str]) -> Scene {
+fn parse_scene(block: &[&str]) -> Scene {
     let mut scene = Scene::default();
     for line in block {
         let (code, comment) = line.split_once('#').unwrap_or((line, ""));
@@ -132,7 +133,7 @@ fn scene(block: &[&str]) -> Scene {
         let (text, why) = code.split_once("--").unwrap_or((code, ""));
         let (text, why) = (text.trim().to_owned(), why.trim());
         let line = Line { text, why: (!why.is_empty()).then(|| why.to_owned()) };
-        if !line.text.is_empty() && !SETUP.contains(&line.verb()) {
+        if !line.text.is_empty() && !SETUP_KEYWORDS.contains(&line.verb()) {
             scene.lines.push(line);
         }
     }

@@ -1,8 +1,8 @@
 //! Renders a demo as pages of text.
 //!
-//! Lines have at most 80 columns, and colour carries no information of its own.
+//! Lines are at most 80 columns wide, and colour is never the only way information is conveyed.
 
-use super::recording::{Broken, Recording};
+use super::recording::{BrokenRule, Recording};
 use super::story::{Line, Scene, Story};
 use super::views::ClusterView;
 use crate::layout::{WIDTH, paragraph};
@@ -13,7 +13,7 @@ use tracecheck::schema::{Event, Node, Record, Stamp};
 use tracecheck::{ColumnOptions, Overall, Verdict};
 
 /// The width of the marker and time columns of a table. The pages show the script's lines instead of times.
-const TIME: usize = 10;
+const TIME_COLUMN_WIDTH: usize = 10;
 /// The indentation of the records below a line of the script, including the marker.
 const INDENT: usize = 4;
 
@@ -24,11 +24,11 @@ pub struct Demo<'a> {
     /// The script with its narration.
     pub story: &'a Story,
     /// The run of the faulty implementation, up to the violation.
-    pub wrong: &'a Recording,
-    /// The broken rule and the line at which it broke.
-    pub broken: &'a Broken,
+    pub faulty: &'a Recording,
+    /// The broken rule and the line at which it was broken.
+    pub broken: &'a BrokenRule,
     /// The complete run of the correct implementation.
-    pub right: &'a Recording,
+    pub correct: &'a Recording,
     /// Whether to use colours.
     pub color: bool,
 }
@@ -37,10 +37,10 @@ impl Demo<'_> {
     /// Returns all pages, in order.
     pub fn pages(&self) -> Vec<String> {
         let mut pages = vec![self.title()];
-        self.wrong_run(&mut pages);
+        self.add_faulty_run(&mut pages);
         pages.push(self.violation());
-        self.right_run(&mut pages);
-        pages.push(self.end());
+        self.add_correct_run(&mut pages);
+        pages.push(self.summary());
         pages
     }
 
@@ -48,7 +48,7 @@ impl Demo<'_> {
         let mut out =
             format!("{}\n{}\n\n", self.bold(&self.story.title), "=".repeat(self.story.title.chars().count()));
         out.push_str("A faulty implementation and a correct one play the same script.\n\n");
-        out.push_str(&labelled("bug", &self.story.wrong));
+        out.push_str(&labelled("bug", &self.story.bug));
         let rule = tracecheck::rule(&self.story.rule);
         out.push_str(&labelled(
             "rule",
@@ -65,7 +65,8 @@ impl Demo<'_> {
             messages, t3 is term 3, and (t3) is the term of an entry. Each scene ends with the state of \
             every server"
             .to_owned();
-        let any = |of: fn(&Event) -> bool| self.right.lines.iter().flatten().any(|record| of(&record.event));
+        let any =
+            |of: fn(&Event) -> bool| self.correct.lines.iter().flatten().any(|record| of(&record.event));
         if any(|event| matches!(event, Event::LogWrite { from, .. } if *from > 0)) {
             text.push_str("; log 1 3 is a log with an entry of term 1 and an entry of term 3");
         }
@@ -75,10 +76,10 @@ impl Demo<'_> {
         format!("{text}.")
     }
 
-    /// Adds the scenes of the faulty implementation, up to the line at which the rule broke.
-    fn wrong_run(&self, pages: &mut Vec<String>) {
-        let mut views = ClusterView::new(&self.wrong.header);
-        let mut run = Run { demo: self, recording: self.wrong, views: &mut views, name: "faulty" };
+    /// Adds the scenes of the faulty implementation, up to the line at which the rule was broken.
+    fn add_faulty_run(&self, pages: &mut Vec<String>) {
+        let mut views = ClusterView::new(&self.faulty.header);
+        let mut run = Run { demo: self, recording: self.faulty, views: &mut views, name: "faulty" };
         run.start();
         for (number, lines, scene) in scenes(self.story) {
             let lines = lines.start..lines.end.min(self.broken.line + 1);
@@ -94,7 +95,7 @@ impl Demo<'_> {
         let violation = &self.broken.violation;
         let rule = format!(" rule {} is broken ", violation.rule.id);
         let mut out = format!("{}\n\n", self.alarm(&format!("{:=^WIDTH$}", rule)));
-        let find = |at: Stamp| self.wrong.lines.iter().flatten().find(|record| record.at == at);
+        let find = |at: Stamp| self.faulty.lines.iter().flatten().find(|record| record.at == at);
         let options = ColumnOptions { color: self.color, width: WIDTH, ..ColumnOptions::default() };
         out.push_str(&tracecheck::explain_violation_with(violation, find, &options));
         out.push_str(&format!("\n{}\n", paragraph(&self.story.harm, "", "")));
@@ -102,18 +103,18 @@ impl Demo<'_> {
     }
 
     /// Adds the scenes of the correct implementation, starting with the first that differs.
-    fn right_run(&self, pages: &mut Vec<String>) {
-        let mut views = ClusterView::new(&self.right.header);
-        let mut run = Run { demo: self, recording: self.right, views: &mut views, name: "correct" };
+    fn add_correct_run(&self, pages: &mut Vec<String>) {
+        let mut views = ClusterView::new(&self.correct.header);
+        let mut run = Run { demo: self, recording: self.correct, views: &mut views, name: "correct" };
         run.start();
         let differs =
-            self.wrong.lines.iter().zip(&self.right.lines).take_while(|(one, two)| one == two).count();
+            self.faulty.lines.iter().zip(&self.correct.lines).take_while(|(one, two)| one == two).count();
         let texts: Vec<&str> = self.story.lines().map(|line| line.text.as_str()).collect();
         let mut out = format!("{}\n\n", self.heading("the correct implementation, same script"));
         let same = differs.saturating_sub(1);
         let line = texts.get(same).copied().unwrap_or_default();
         let difference = match same {
-            0 => "The two runs differ from the first step on.".to_owned(),
+            0 => "The two runs differ from the very first step.".to_owned(),
             same => format!(
                 "The first {same} steps cause the same events as before. The first difference is at step \
                  {}: {line}",
@@ -131,8 +132,8 @@ impl Demo<'_> {
         }
     }
 
-    /// Compares what both implementations did at the line at which the rule broke, and their state after it.
-    fn contrast(&self) -> String {
+    /// Compares what the two implementations did at the line where the rule was broken, and their states afterwards.
+    fn comparison(&self) -> String {
         let Some(server) = self.culprit() else { return String::new() };
         let does = |recording: &Recording| {
             let mut views = ClusterView::new(&recording.header);
@@ -144,14 +145,15 @@ impl Demo<'_> {
                 .for_each(|record| views.update(record));
             let line = recording.lines.get(self.broken.line).map_or(&[][..], Vec::as_slice);
             let text = self.story.lines().nth(self.broken.line.saturating_sub(1));
-            let own = shown(text.map_or("", Line::verb), line).filter(|record| record.at.node == server);
+            let own =
+                records_to_show(text.map_or("", Line::verb), line).filter(|record| record.at.node == server);
             let did: Vec<String> = own.map(tracecheck::phrase).collect();
-            let believes = server.server().map_or(String::new(), |server| views.of(server));
+            let believes = server.server().map_or(String::new(), |server| views.describe_server(server));
             format!("{}. State of {server}: {believes}.", did.join("; "))
         };
-        let (wrong, right) = (does(self.wrong), does(self.right));
+        let (wrong, right) = (does(self.faulty), does(self.correct));
         if wrong == right {
-            let same = "Both do the same at this step. The difference is in what was committed before.";
+            let same = "Both behave the same at this step. The difference is in what was committed earlier.";
             return format!("\n{}\n", paragraph(same, "    ", "    "));
         }
         let mut out = format!("\n{}\n", self.bold("    Comparison at this step:"));
@@ -163,18 +165,18 @@ impl Demo<'_> {
 
     /// Returns the server whose record broke the rule.
     fn culprit(&self) -> Option<Node> {
-        Some(self.wrong.lines.get(self.broken.line)?.last()?.at.node)
+        Some(self.faulty.lines.get(self.broken.line)?.last()?.at.node)
     }
 
-    fn end(&self) -> String {
-        let Demo { story, wrong, broken, right, .. } = self;
+    fn summary(&self) -> String {
+        let Demo { story, faulty: wrong, broken, correct: right, .. } = self;
         let mut out = format!("{}\n\n", self.heading("summary"));
         let id = &story.rule;
         let stopped = format!(
             "broke {} at step {}, after {} events",
             broken.violation.rule.id,
             broken.line,
-            wrong.events()
+            wrong.event_count()
         );
         out.push_str(&labelled("faulty", &stopped));
         let met: u64 = right.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).sum();
@@ -187,7 +189,7 @@ impl Demo<'_> {
         let kept = format!(
             "satisfied {id} ({times}) and every other rule to the end: {met} obligations of {rules} rules in {} \
              events",
-            right.events()
+            right.event_count()
         );
         out.push_str(&labelled("correct", &kept));
         out.push('\n');
@@ -263,13 +265,16 @@ impl Run<'_> {
             out.push_str(&format!("{}\n\n", paragraph(&scene.narration, "", "")));
         }
         let nodes: Vec<Node> = self.recording.header.servers.iter().map(|server| (*server).into()).collect();
-        let options =
-            ColumnOptions { color: demo.color, width: WIDTH - INDENT + TIME, ..ColumnOptions::default() };
+        let options = ColumnOptions {
+            color: demo.color,
+            width: WIDTH - INDENT + TIME_COLUMN_WIDTH,
+            ..ColumnOptions::default()
+        };
         let table = Table::new(nodes, &options);
         if !lines.is_empty() {
             let mut head = String::new();
             table.head(&mut head);
-            out.push_str(&narrow(&head));
+            out.push_str(&strip_time_column(&head));
         }
         let end = lines.end;
         for (at, line) in lines.zip(&scene.lines) {
@@ -277,7 +282,7 @@ impl Run<'_> {
             out.push_str(&format!("{at:>2}  {}\n", demo.bold(&line.text)));
             self.line(line, records, &table, &mut out);
             if self.name == "correct" && at == demo.broken.line {
-                out.push_str(&demo.contrast());
+                out.push_str(&demo.comparison());
                 out.push_str(if at + 1 < end { "\n" } else { "" });
             }
         }
@@ -292,9 +297,9 @@ impl Run<'_> {
 
     fn line(&mut self, line: &Line, records: &[Record], table: &Table<'_>, out: &mut String) {
         let mut rows = String::new();
-        shown(line.verb(), records).for_each(|record| table.row(record, &mut rows));
+        records_to_show(line.verb(), records).for_each(|record| table.row(record, &mut rows));
         records.iter().for_each(|record| self.views.update(record));
-        out.push_str(&narrow(&rows));
+        out.push_str(&strip_time_column(&rows));
         match (line.verb(), &line.why) {
             ("expect", Some(why)) => {
                 out.push_str(&format!("{}\n", paragraph(why, "    holds: ", &" ".repeat(11))));
@@ -308,7 +313,7 @@ impl Run<'_> {
 }
 
 /// Returns the records to show for a line. For lines that cause many events, only the results are shown.
-fn shown<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item = &'a Record> {
+fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item = &'a Record> {
     let many = matches!(verb, "elect" | "settle" | "change" | "propose");
     let comes_of_it = |event: &Event| match event {
         Event::VoteConfirm { .. }
@@ -339,10 +344,10 @@ fn visible(records: &[Record]) -> impl Iterator<Item = &Record> {
 }
 
 /// Removes the time column from the rows of a table.
-fn narrow(rows: &str) -> String {
+fn strip_time_column(rows: &str) -> String {
     let line = |line: &str| {
         let marker = if line.starts_with('>') { '>' } else { ' ' };
-        let rest: String = line.chars().skip(TIME).collect();
+        let rest: String = line.chars().skip(TIME_COLUMN_WIDTH).collect();
         format!("{marker}{:w$}{rest}\n", "", w = INDENT - 1)
     };
     rows.lines().map(line).collect()

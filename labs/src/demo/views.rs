@@ -84,7 +84,7 @@ impl ClusterView {
     }
 
     /// Describes the state of a server in one line.
-    pub fn of(&self, server: Server) -> String {
+    pub fn describe_server(&self, server: Server) -> String {
         self.servers.get(&server).map_or(String::new(), |view| {
             let words = self.describe(server, view, view.base > 0 || !view.log.is_empty());
             let words = words.split_whitespace().collect::<Vec<_>>().join(" ");

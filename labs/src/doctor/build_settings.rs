@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use toml_edit::{DocumentMut, Item};
 
-/// A build setting from the environment or from a configuration file of cargo.
+/// A build setting from the environment or from a cargo configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// The name, for example `RUSTFLAGS` or `build.rustflags`.
@@ -82,8 +82,8 @@ fn words(item: &Item) -> Option<String> {
     Some(list.join(" "))
 }
 
-/// Returns the effect of a harmful setting, and whether the labs cannot run with it; `None` if it does no harm.
-pub(super) fn harm(setting: &Setting) -> Option<(bool, &'static str)> {
+/// Returns whether a harmful setting prevents the labs from running, and its effect; `None` if the setting is harmless.
+pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> {
     let words: Vec<&str> = setting.value.split_whitespace().collect();
     // `-C panic=abort`, `-Cpanic=abort` and `--codegen panic=abort` are equivalent.
     let has = |wanted: &str| words.iter().any(|word| word.trim_start_matches("-C") == wanted);

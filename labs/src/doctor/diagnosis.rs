@@ -2,11 +2,11 @@
 //!
 //! The lines depend only on the facts. An unknown fact never makes the check fail.
 
-use super::{Facts, Guarantee, Line, Place, build_settings};
+use super::{Facts, Guarantee, Line, Location, build_settings};
 use std::path::Path;
 
 const GIB: u64 = 1 << 30;
-/// The maximum memory that a first build or a `soak` of all tests needs.
+/// The peak memory needed by a first build or by a `soak` of all tests.
 const RECOMMENDED_MEMORY: u64 = 2 * GIB;
 /// Twice the size of a full build with all tests.
 const RECOMMENDED_DISK: u64 = 4 * GIB;
@@ -17,33 +17,39 @@ const COLUMNS: u16 = 80;
 
 /// Returns a line for each fact, in the order in which problems should be fixed.
 pub fn diagnose(facts: &Facts) -> Vec<Line> {
-    let mut lines = vec![rust(facts), place(&facts.place), cores(facts.cores), memory(facts), disk(facts)];
-    lines.extend(build(facts));
+    let mut lines = vec![
+        check_rust(facts),
+        check_location(&facts.location),
+        check_cores(facts.cores),
+        check_memory(facts),
+        check_disk(facts),
+    ];
+    lines.extend(check_build_settings(facts));
     // Omitted if there is nothing to report.
     lines.extend(facts.held_for_review.iter().map(|what| {
         let remedy = "fix this before you submit. Your results here are not affected.";
         Line::warn("your code", format!("The grader would hold this submission for review. {what}."), remedy)
     }));
-    lines.extend([git(facts.git.as_deref()), terminal(facts), guarantee(&facts.guarantee)]);
+    lines.extend([check_git(facts.git.as_deref()), check_terminal(facts), check_guarantee(&facts.guarantee)]);
     lines
 }
 
 /// Returns the major and minor version: (1, 88) for `rustc 1.88.0 (…)`.
-fn numbers(version: &str) -> Option<(u32, u32)> {
+fn parse_version(version: &str) -> Option<(u32, u32)> {
     let version = version.split_whitespace().find(|word| word.starts_with(|c: char| c.is_ascii_digit()))?;
     let mut parts = version.split(['.', '-']).map(str::parse);
     Some((parts.next()?.ok()?, parts.next()?.ok()?))
 }
 
-fn rust(facts: &Facts) -> Line {
-    let needed = facts.needed.as_deref();
+fn check_rust(facts: &Facts) -> Line {
+    let needed = facts.min_rust_version.as_deref();
     let since = needed.map_or(String::new(), |needed| format!("; the course needs {needed} or later"));
     for (name, said) in [("rustc", &facts.rustc), ("cargo", &facts.cargo)] {
         let remedy = "install Rust from https://rustup.rs, then open a new terminal";
         let Some(said) = said else {
             return Line::fail("rust", format!("{name} is not in the PATH{since}."), format!("{remedy}."));
         };
-        let (Some(has), Some(needs)) = (numbers(said), needed.and_then(numbers)) else {
+        let (Some(has), Some(needs)) = (parse_version(said), needed.and_then(parse_version)) else {
             let sentence = format!("{said}: cannot tell whether this is new enough{since}.");
             return Line::warn("rust", sentence, "run `rustup update` if the code does not compile.");
         };
@@ -59,25 +65,25 @@ fn rust(facts: &Facts) -> Line {
     Line::ok("rust", format!("{} and {}{since}.", short(&facts.rustc), short(&facts.cargo)))
 }
 
-fn place(place: &Place) -> Line {
+fn check_location(place: &Location) -> Line {
     match place {
-        Place::Course(parts) => Line::ok("course", format!("Found a course with {}.", parts.join(", "))),
-        Place::BrokenCourse(why) => {
+        Location::Course(parts) => Line::ok("course", format!("Found a course with {}.", parts.join(", "))),
+        Location::BrokenCourse(why) => {
             let remedy = "fix the file, or restore it from the starter that you received.";
             Line::fail("course", format!("The course cannot be read: {why}."), remedy)
         }
-        Place::OtherWorkspace => {
+        Location::OtherWorkspace => {
             let sentence = "This Rust workspace is not a course: it has no labs/student-files.toml.";
             Line::fail("course", sentence, "change to the directory of the course.")
         }
-        Place::Nowhere => {
+        Location::NoWorkspace => {
             let sentence = "There is no Cargo.toml in this directory or any parent directory.";
             Line::fail("course", sentence, "change to the directory of the course.")
         }
     }
 }
 
-fn cores(cores: Option<usize>) -> Line {
+fn check_cores(cores: Option<usize>) -> Line {
     match cores {
         None => Line::warn(
             "processors",
@@ -86,18 +92,18 @@ fn cores(cores: Option<usize>) -> Line {
         ),
         Some(1) => Line::warn(
             "processors",
-            "There is only one. Everything works, but slowly: the first build takes some minutes.",
+            "There is only one. Everything works, but slowly: the first build takes several minutes.",
             "nothing. More processors only save time; the results are the same.",
         ),
         Some(cores) => Line::ok("processors", format!("Runs {cores} seeds in parallel.")),
     }
 }
 
-fn gib(bytes: u64) -> String {
+fn format_gib(bytes: u64) -> String {
     format!("{:.1} GiB", bytes as f64 / GIB as f64)
 }
 
-fn memory(facts: &Facts) -> Line {
+fn check_memory(facts: &Facts) -> Line {
     let Some(memory) = facts.memory else {
         return Line::warn(
             "memory",
@@ -105,7 +111,7 @@ fn memory(facts: &Facts) -> Line {
             "make sure that about 2 GiB are free before the first build.",
         );
     };
-    let sentence = format!("{} of {} available", gib(memory.available), gib(memory.total));
+    let sentence = format!("{} of {} available", format_gib(memory.available), format_gib(memory.total));
     if memory.available >= RECOMMENDED_MEMORY {
         return Line::ok("memory", format!("{sentence}."));
     }
@@ -116,7 +122,7 @@ fn memory(facts: &Facts) -> Line {
     )
 }
 
-fn disk(facts: &Facts) -> Line {
+fn check_disk(facts: &Facts) -> Line {
     let Some((folder, free)) = &facts.disk else {
         return Line::warn(
             "disk",
@@ -124,7 +130,7 @@ fn disk(facts: &Facts) -> Line {
             "make sure that about 4 GiB are free.",
         );
     };
-    let sentence = format!("{} free for builds in {}", gib(*free), folder.display());
+    let sentence = format!("{} free for builds in {}", format_gib(*free), folder.display());
     if *free >= RECOMMENDED_DISK {
         return Line::ok("disk", format!("{sentence}."));
     }
@@ -137,14 +143,14 @@ fn disk(facts: &Facts) -> Line {
 }
 
 /// Returns a line for each harmful setting, or a single line if there is none.
-fn build(facts: &Facts) -> Vec<Line> {
+fn check_build_settings(facts: &Facts) -> Vec<Line> {
     let place = |file: Option<&Path>| match file {
         Some(file) => format!("in {}", file.display()),
         None => "in the environment".to_owned(),
     };
     let mut lines = Vec::new();
     for setting in &facts.settings {
-        let Some((fatal, harm)) = build_settings::harm(setting) else { continue };
+        let Some((fatal, harm)) = build_settings::harmful_effect(setting) else { continue };
         let place = place(setting.file.as_deref());
         let sentence = format!("{} is set to `{}` {place}, {harm}.", setting.name, setting.value);
         let remedy = match &setting.file {
@@ -158,14 +164,14 @@ fn build(facts: &Facts) -> Vec<Line> {
         let names: Vec<&str> = facts.settings.iter().map(|setting| setting.name.as_str()).collect();
         let sentence = match &names[..] {
             [] => "No external build settings.".to_owned(),
-            names => format!("{}: set, but without an effect on results.", names.join(", ")),
+            names => format!("{}: set, but with no effect on results.", names.join(", ")),
         };
         lines.push(Line::ok("build", sentence));
     }
     lines
 }
 
-fn git(git: Option<&str>) -> Line {
+fn check_git(git: Option<&str>) -> Line {
     match git {
         Some(version) => Line::ok("git", format!("{version}.")),
         None => Line::warn(
@@ -176,11 +182,11 @@ fn git(git: Option<&str>) -> Line {
     }
 }
 
-fn terminal(facts: &Facts) -> Line {
+fn check_terminal(facts: &Facts) -> Line {
     let Some(terminal) = facts.terminal else {
         return Line::ok(
             "terminal",
-            "Output does not go to a terminal: no colours, and no waiting for keys.",
+            "Output is not a terminal, so colours and interactive prompts are disabled.",
         );
     };
     let colors = if terminal.colors { "with colours" } else { "without colours" };
@@ -195,17 +201,17 @@ fn terminal(facts: &Facts) -> Line {
     }
 }
 
-fn guarantee(guarantee: &Guarantee) -> Line {
+fn check_guarantee(guarantee: &Guarantee) -> Line {
     let build = "run `cargo labs doctor --build`.";
     let line = match guarantee {
         Guarantee::NotBuilt => {
             return Line::warn("guarantee", "Unknown: the test program has not been built yet.", build);
         }
-        Guarantee::NotBuildable => {
+        Guarantee::BuildFailed => {
             let sentence = "Unknown: the test program cannot be built.";
             return Line::warn("guarantee", sentence, "fix the errors above, then run this command again.");
         }
-        Guarantee::Silent { fresh: true } => {
+        Guarantee::NoResponse { fresh: true } => {
             let sentence = "Unknown: the test program does not report it. Runs that are not reproducible are still \
                  detected.";
             return Line::warn(
@@ -214,7 +220,7 @@ fn guarantee(guarantee: &Guarantee) -> Line {
                 "do not use the clock, threads or the iteration order of hash maps in your code.",
             );
         }
-        Guarantee::Silent { fresh: false } => {
+        Guarantee::NoResponse { fresh: false } => {
             let sentence = "Unknown: the test program does not report it, perhaps because it is out of \
                 date.";
             return Line::warn("guarantee", sentence, build);

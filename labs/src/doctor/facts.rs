@@ -4,7 +4,7 @@
 
 use super::build_settings::{self, Setting};
 use crate::error::CliError;
-use crate::refused;
+use crate::forbidden;
 use crate::student_files::{self, StudentFiles};
 use crate::targets::{self, Binary, Workspace, built};
 use scenario::line::{GuaranteeLine, Line};
@@ -21,8 +21,8 @@ pub struct Facts {
     /// The output of `cargo --version`.
     pub cargo: Option<String>,
     /// The minimum Rust version of the workspace.
-    pub needed: Option<String>,
-    /// The number of processors that may be used.
+    pub min_rust_version: Option<String>,
+    /// The number of available processors.
     pub cores: Option<usize>,
     /// The memory of the machine.
     pub memory: Option<Memory>,
@@ -33,7 +33,7 @@ pub struct Facts {
     /// The output of `git --version`.
     pub git: Option<String>,
     /// The location in which the command was started.
-    pub place: Place,
+    pub location: Location,
     /// The constructs in the student's files for which the grader holds a submission for review, each with its
     /// location.
     pub held_for_review: Vec<String>,
@@ -46,7 +46,7 @@ pub struct Facts {
 /// Memory sizes in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
-    /// All memory that this process may use.
+    /// The total memory available to this process.
     pub total: u64,
     /// The memory that is available without swapping.
     pub available: u64,
@@ -54,16 +54,16 @@ pub struct Memory {
 
 /// The location in which the command was started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Place {
+pub enum Location {
     /// A course with these parts.
     Course(Vec<String>),
-    /// A course with this error, or a workspace that cargo cannot read.
+    /// A course that failed to load with this error, or a workspace that cargo cannot read.
     BrokenCourse(String),
     /// A workspace that is not a course.
     OtherWorkspace,
     /// Not in a workspace.
     #[default]
-    Nowhere,
+    NoWorkspace,
 }
 
 /// The properties of a terminal.
@@ -81,10 +81,10 @@ pub enum Guarantee {
     /// The program has not been built.
     #[default]
     NotBuilt,
-    /// The build for this command failed.
-    NotBuildable,
+    /// The build started by this command failed.
+    BuildFailed,
     /// The program exists but did not answer.
-    Silent {
+    NoResponse {
         /// Whether it was built for this command, and is therefore up to date.
         fresh: bool,
     },
@@ -95,14 +95,15 @@ pub enum Guarantee {
 impl Facts {
     /// Gathers the facts. With `build`, builds the test program first so that it can be asked for its guarantee.
     pub fn gather(build: bool) -> Facts {
-        let here = Workspace::here();
+        let here = Workspace::current();
         let root = here.as_ref().ok().map(|workspace| workspace.root.as_path());
         let tool = |variable: &str, name: &str| {
             version(std::env::var_os(variable).as_deref().unwrap_or_else(|| name.as_ref()))
         };
         let target = root.map(targets::directory);
         let disk = target.clone().and_then(|directory| {
-            // Before the first build, the closest existing parent folder is on the same disk.
+            // Before the first build the directory does not exist, but its nearest existing ancestor is on the same
+            // disk.
             let existing = directory.ancestors().find(|folder| folder.is_dir())?;
             let free = fs4::available_space(existing).ok()?;
             Some((directory, free))
@@ -114,7 +115,7 @@ impl Facts {
         Facts {
             rustc: tool("RUSTC", "rustc"),
             cargo: tool("CARGO", "cargo"),
-            needed: root.and_then(needed),
+            min_rust_version: root.and_then(min_rust_version),
             cores: std::thread::available_parallelism().ok().map(usize::from),
             memory: memory(),
             disk,
@@ -122,8 +123,8 @@ impl Facts {
                 std::env::var(name).ok()
             }),
             git: version("git".as_ref()),
-            place: place(&here),
-            held_for_review: root.map(refused::held_for_review).unwrap_or_default(),
+            location: location(&here),
+            held_for_review: root.map(forbidden::held_for_review).unwrap_or_default(),
             terminal,
             guarantee: match (&here, &target) {
                 (Ok(here), Some(target)) => guarantee(here, target, build),
@@ -141,25 +142,25 @@ fn version(program: &std::ffi::OsStr) -> Option<String> {
     text.lines().next().map(|line| line.trim().to_owned()).filter(|line| !line.is_empty())
 }
 
-fn needed(root: &Path) -> Option<String> {
+fn min_rust_version(root: &Path) -> Option<String> {
     let manifest: DocumentMut = std::fs::read_to_string(root.join("Cargo.toml")).ok()?.parse().ok()?;
     let package = manifest.get("workspace")?.get("package")?;
     package.get("rust-version").and_then(Item::as_str).map(str::to_owned)
 }
 
-fn place(here: &Result<Workspace, CliError>) -> Place {
+fn location(here: &Result<Workspace, CliError>) -> Location {
     let root = match here {
         Ok(workspace) => &workspace.root,
-        // This code means that there is no workspace.
-        Err(error) if error.code == 2 => return Place::Nowhere,
-        Err(error) => return Place::BrokenCourse(error.sentence.clone()),
+        // This exit code means that there is no workspace.
+        Err(error) if error.code == 2 => return Location::NoWorkspace,
+        Err(error) => return Location::BrokenCourse(error.sentence.clone()),
     };
     if !root.join(student_files::PATH).is_file() {
-        return Place::OtherWorkspace;
+        return Location::OtherWorkspace;
     }
     match StudentFiles::load(root) {
-        Ok(list) => Place::Course(list.parts.into_iter().map(|part| part.lab).collect()),
-        Err(why) => Place::BrokenCourse(why),
+        Ok(list) => Location::Course(list.parts.into_iter().map(|part| part.lab).collect()),
+        Err(why) => Location::BrokenCourse(why),
     }
 }
 
@@ -182,17 +183,18 @@ fn memory() -> Option<Memory> {
 fn guarantee(workspace: &Workspace, target: &Path, build: bool) -> Guarantee {
     let programs = if build { workspace.build().ok() } else { Some(built::newest(workspace, target)) };
     match programs.as_deref() {
-        None => Guarantee::NotBuildable,
+        None => Guarantee::BuildFailed,
         Some([]) => Guarantee::NotBuilt,
         // All test programs use the same simulation, so any of them can answer.
-        Some(programs) => {
-            programs.iter().find_map(answer).map_or(Guarantee::Silent { fresh: build }, Guarantee::Known)
-        }
+        Some(programs) => programs
+            .iter()
+            .find_map(query_guarantee)
+            .map_or(Guarantee::NoResponse { fresh: build }, Guarantee::Known),
     }
 }
 
-/// Asks a test program for its guarantee; `None` if it does not support the question.
-fn answer(program: &Binary) -> Option<GuaranteeLine> {
+/// Queries a test program for its guarantee; `None` if it does not support the query.
+fn query_guarantee(program: &Binary) -> Option<GuaranteeLine> {
     let mut command = program.command("guarantee");
     command.stderr(Stdio::null());
     let mut answer = None;

@@ -2,8 +2,8 @@
 //!
 //! [`Facts`] describes the machine, [`diagnose`] derives the report from the facts, and [`render`] prints it.
 //!
-//! An unknown fact is reported as unknown, never as good. Every problem comes with a remedy. Changes nothing, and
-//! builds only on request.
+//! An unknown fact is reported as unknown, never as healthy. Every problem comes with a remedy. The command changes
+//! nothing, and builds only on request.
 
 mod build_settings;
 mod diagnosis;
@@ -11,7 +11,7 @@ mod facts;
 
 pub use build_settings::Setting;
 pub use diagnosis::diagnose;
-pub use facts::{Facts, Guarantee, Memory, Place, Terminal};
+pub use facts::{Facts, Guarantee, Location, Memory, Terminal};
 
 use crate::cli::DoctorArguments;
 use crate::error::CliError;
@@ -33,7 +33,7 @@ pub enum Health {
 }
 
 impl Health {
-    fn word(self) -> &'static str {
+    fn label(self) -> &'static str {
         match self {
             Health::Ok => "ok",
             Health::Warn => "warn",
@@ -86,7 +86,7 @@ pub fn render(lines: &[Line]) -> String {
         out.push_str(&format!("{}\n", paragraph(text, head, &" ".repeat(INDENT))));
     };
     for line in lines {
-        add(&format!("{:<13}{:<8}", line.name, line.health.word()), &line.sentence);
+        add(&format!("{:<13}{:<8}", line.name, line.health.label()), &line.sentence);
         if let Some(remedy) = &line.remedy {
             add(&format!("{:13}to do   ", ""), remedy);
         }

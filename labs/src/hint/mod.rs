@@ -10,7 +10,7 @@ pub use topic::{HintBook, Topic};
 use crate::cli::HintArguments;
 use crate::error::CliError;
 use crate::layout::paragraph;
-use crate::progress::{self, Course, Next};
+use crate::progress::{self, Course, NextTask};
 use crate::targets::Workspace;
 use std::process::ExitCode;
 
@@ -19,13 +19,13 @@ const LEVELS: u8 = 3;
 
 /// Runs the command.
 pub fn main(arguments: &HintArguments) -> Result<ExitCode, CliError> {
-    let workspace = Workspace::here()?;
-    let course = Course::of(&workspace)?;
+    let workspace = Workspace::current()?;
+    let course = Course::load(&workspace)?;
     let book = HintBook::read(&workspace.root, &course)?;
     let next = match &arguments.name {
         None => course.next(),
         Some(name) => match course.parts.iter().find(|part| part.lab == name.to_lowercase()) {
-            Some(part) if matches!(part.next(), Next::Done) => {
+            Some(part) if matches!(part.next(), NextTask::Done) => {
                 println!("{} is complete: every function is written, and all tests passed.", part.lab);
                 return Ok(ExitCode::SUCCESS);
             }

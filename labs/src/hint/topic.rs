@@ -1,8 +1,8 @@
-//! The topics of hints: how they are found by name, and their texts.
+//! Hint topics: lookup by name, and the text for each.
 
 use crate::error::CliError;
 use crate::hint_files::{self, Hints, PartHints, RuleHint};
-use crate::progress::{Course, Function, Next, Outcome, PartProgress, Test, list};
+use crate::progress::{Course, Function, NextTask, Outcome, PartProgress, Test, list};
 use crate::suggest;
 use std::path::Path;
 use tracecheck::RuleInfo;
@@ -42,8 +42,12 @@ impl<'a> HintBook<'a> {
     /// # Errors
     /// Returns an error if a hints file cannot be read.
     pub fn read(root: &Path, course: &'a Course) -> Result<HintBook<'a>, CliError> {
-        let parts = course.parts.iter().map(|part| hint_files::of_part(root, &part.lab));
-        Ok(HintBook { course, parts: parts.collect::<Result<_, _>>()?, rules: hint_files::of_rules(root)? })
+        let parts = course.parts.iter().map(|part| hint_files::read_part_hints(root, &part.lab));
+        Ok(HintBook {
+            course,
+            parts: parts.collect::<Result<_, _>>()?,
+            rules: hint_files::read_rule_hints(root)?,
+        })
     }
 
     /// Finds a topic by name: a rule, a function (`part:function` if the name is ambiguous), or a test or a unique
@@ -70,14 +74,14 @@ impl<'a> HintBook<'a> {
     }
 
     /// Returns the topic of the next task.
-    pub fn topic_of_task(&self, next: &Next<'_>) -> Option<Topic<'_>> {
+    pub fn topic_of_task(&self, next: &NextTask<'_>) -> Option<Topic<'_>> {
         match next {
-            Next::Write(next_part, next_function) => self.functions().find(|topic| {
+            NextTask::Write(next_part, next_function) => self.functions().find(|topic| {
                 matches!(topic, Topic::Function { part, function, .. }
                     if part.lab == next_part.lab && function.name == next_function.name)
             }),
-            Next::Fix(_, test) => self.tests().find(|topic| topic.name() == test.name),
-            Next::Run(_) | Next::Done => None,
+            NextTask::Fix(_, test) => self.tests().find(|topic| topic.name() == test.name),
+            NextTask::Run(_) | NextTask::Done => None,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Progress of long series of runs on standard error: a bar on a terminal, otherwise a line every minute.
+//! Shows the progress of a long series of runs on standard error: a bar on a terminal, otherwise one line per minute.
 
 use super::text::duration;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
@@ -16,8 +16,7 @@ pub(super) struct Bar {
     last_line: Option<Instant>,
 }
 
-/// The average speed since the command started. An average, because the durations of scenarios differ by a factor of
-/// 100.
+/// The speed, averaged since the command started because scenario durations differ by a factor of 100.
 #[derive(Clone, Copy)]
 struct Speed {
     began: Instant,
@@ -52,9 +51,9 @@ impl Bar {
         Bar { bar, speed, last_line: (!std::io::stderr().is_terminal()).then(Instant::now) }
     }
 
-    /// Starts a piece of this scenario, after `done` runs. Resets the position, because the runs of an aborted piece
-    /// are repeated.
-    pub(super) fn begin_piece(&self, scenario: &str, done: u64) {
+    /// Starts a batch of this scenario, with `done` runs completed. Resets the position, because the runs of an aborted
+    /// batch are repeated.
+    pub(super) fn begin_batch(&self, scenario: &str, done: u64) {
         self.bar.set_position(done);
         self.bar.set_message(scenario.to_owned());
     }

@@ -1,9 +1,8 @@
-//! `cargo labs soak` and `cargo labs stress`: run many seeds of many scenarios, in pieces, so that a stopped command
-//! can be continued.
+//! `cargo labs soak` and `cargo labs stress`: run many scenarios over many seeds, in batches, so that an interrupted
+//! command can be resumed.
 //!
-//! `soak` shows that correct code never fails, and adds up what its runs exercised. `stress` finds failures, and
-//! shrinks one run for each cause. They share the code that runs the pieces, saves the progress and groups the
-//! failures.
+//! `soak` shows that correct code never fails, and totals what its runs exercised. `stress` finds failures, and shrinks
+//! one run for each cause. They share the code that runs the batches, saves progress and groups the failures.
 //!
 //! Both run copies of the programs that `cargo test` builds, with overflow checks and debug assertions, so that nothing
 //! passes here that fails in `cargo test`. `--optimized` keeps these checks. The saved progress is tied to the bytes of
@@ -27,6 +26,6 @@ mod text;
 mod totals;
 
 pub use groups::{Group, group_by_cause};
-pub use progress::{Identity, Piece, Progress, ScenarioProgress};
+pub use progress::{Batch, Identity, Progress, ScenarioProgress};
 pub(crate) use session::{Options, Session};
-pub use totals::{Failures, Smallest, Spent, Totals};
+pub use totals::{Failures, SmallestRun, TimeSpent, Totals};

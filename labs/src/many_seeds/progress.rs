@@ -1,15 +1,16 @@
 //! The directory in which `soak` and `stress` save their progress, so that it survives a kill.
 //!
-//! The first line of `progress.jsonl` identifies the build and the first seed. Each further line is a finished piece of
-//! work, synced to disk before the next piece starts. `lock` excludes other commands, and `program-…` are the copied
-//! test programs.
+//! The first line of `progress.jsonl` identifies the build and the first seed. Each subsequent line is a completed
+//! batch, synced to disk before the next batch starts. `lock` keeps other commands out, and the `program-…` files are
+//! copies of the test programs.
 //!
-//! The finished seeds of a scenario are contiguous, and every piece starts where the previous one ended, so no run
-//! counts twice. An incomplete last line is discarded.
+//! A scenario's completed seeds are contiguous, and every batch starts where the previous one ended, so no run is
+//! counted twice. An incomplete last line is discarded.
 //!
-//! Progress of another build or version is never extended, and only files of `soak` and `stress` are ever deleted.
+//! Progress from a different build or version is never resumed, and only files created by `soak` and `stress` are ever
+//! deleted.
 
-use super::totals::{Failures, Spent, Totals};
+use super::totals::{Failures, TimeSpent, Totals};
 use crate::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -47,9 +48,9 @@ impl Identity {
     }
 }
 
-/// A finished piece of work: a range of seeds of one scenario.
+/// A completed batch: a range of seeds for one scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Piece {
+pub struct Batch {
     /// The name of the scenario.
     pub scenario: String,
     /// The first seed.
@@ -58,14 +59,14 @@ pub struct Piece {
     pub to: u64,
     /// The totals over the runs.
     pub totals: Totals,
-    /// The time that the piece took.
-    pub spent: Spent,
-    /// The failures, by cause. Only the first piece with a cause contains its report.
+    /// The time that the batch took.
+    pub spent: TimeSpent,
+    /// The failures, by cause. Only the first batch with a given cause contains its report.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<Failures>,
 }
 
-/// The combined results of one scenario's finished pieces.
+/// The combined results of one scenario's completed batches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScenarioProgress {
     /// The next seed to run; `None` if none has been run.
@@ -73,13 +74,13 @@ pub struct ScenarioProgress {
     /// The totals over the runs.
     pub totals: Totals,
     /// The time that the runs took.
-    pub spent: Spent,
+    pub spent: TimeSpent,
     /// The failures, by cause.
     pub failures: Vec<Failures>,
 }
 
 impl ScenarioProgress {
-    fn add(&mut self, piece: Piece) {
+    fn add(&mut self, piece: Batch) {
         self.next = Some(piece.to);
         self.totals.add(&piece.totals);
         self.spent.add(piece.spent);
@@ -99,17 +100,18 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Opens the directory, creating it if necessary, and reads the finished pieces. With `fresh`, deletes them first.
+    /// Opens the directory, creating it if necessary, and reads the completed batches. With `fresh`, deletes them
+    /// first.
     ///
     /// # Errors
-    /// Returns an error if another command uses the directory; if its progress has another build, version or first
-    /// seed; if it contains other files; or if it cannot be read or written.
+    /// Returns an error if another command is using the directory; if its progress is from a different build, version
+    /// or first seed; if it contains other files; or if it cannot be read or written.
     pub fn open(directory: &Path, identity: Identity, fresh: bool) -> Result<Progress, CliError> {
-        let unusable = |why: io::Error| unusable(directory, &why);
+        let unusable = |why: io::Error| unusable_dir_error(directory, &why);
         check_directory(directory)?;
         let lock = lock(directory).map_err(unusable)?.ok_or_else(|| {
             CliError::usage(format!(
-                "{} is in use by another `soak` or `stress` command: wait until it ends, or choose another \
+                "{} is in use by another `soak` or `stress` command: wait for it to finish, or choose another \
                  directory with --dir",
                 directory.display()
             ))
@@ -141,16 +143,16 @@ impl Progress {
         self.scenarios.get(scenario)?.next
     }
 
-    /// Returns whether this scenario has already failed for this cause.
+    /// Returns whether this scenario has already failed with this cause.
     pub(super) fn has_failed(&self, scenario: &str, cause: &str) -> bool {
         self.scenarios.get(scenario).is_some_and(|done| done.failures.iter().any(|one| one.cause == cause))
     }
 
-    /// Saves a finished piece and syncs it to disk.
+    /// Saves a completed batch and syncs it to disk.
     ///
     /// # Errors
-    /// Returns an error if the piece cannot be written.
-    pub fn record(&mut self, mut piece: Piece) -> Result<(), CliError> {
+    /// Returns an error if the batch cannot be written.
+    pub fn record(&mut self, mut piece: Batch) -> Result<(), CliError> {
         for failures in &mut piece.failures {
             if self.has_failed(&piece.scenario, &failures.cause) {
                 failures.report.clear();
@@ -170,36 +172,36 @@ impl Progress {
 
     /// Deletes the report, because it does not cover the new runs.
     pub(super) fn delete_report(&self) -> Result<(), CliError> {
-        let path = self.report();
+        let path = self.report_path();
         ignore_missing(fs::remove_file(&path))
             .map_err(|why| CliError::failed(format!("cannot delete {}: {why}", path.display())))
     }
 
     /// Writes the report atomically.
     pub(super) fn write_report(&self, report: &str) -> Result<(), CliError> {
-        let (unfinished, path) = (self.directory.join(UNFINISHED_REPORT), self.report());
+        let (unfinished, path) = (self.directory.join(UNFINISHED_REPORT), self.report_path());
         fs::write(&unfinished, report)
             .and_then(|()| fs::rename(&unfinished, &path))
             .map_err(|why| CliError::failed(format!("cannot write the report to {}: {why}", path.display())))
     }
 
     /// Returns the path of the report.
-    pub fn report(&self) -> PathBuf {
+    pub fn report_path(&self) -> PathBuf {
         self.directory.join(REPORT)
     }
 
     /// Returns the directory for the traces of failing runs.
-    pub(super) fn traces(&self) -> PathBuf {
+    pub(super) fn traces_dir(&self) -> PathBuf {
         self.directory.join(TRACES)
     }
 
     /// Returns the directory for shrunk runs.
-    pub(super) fn shrunk(&self) -> PathBuf {
+    pub(super) fn shrunk_dir(&self) -> PathBuf {
         self.directory.join(SHRUNK)
     }
 
     /// Returns the path of a copied program.
-    pub(super) fn program(&self, number: usize) -> PathBuf {
+    pub(super) fn program_path(&self, number: usize) -> PathBuf {
         self.directory.join(format!("{PROGRAM_PREFIX}{number}"))
     }
 
@@ -237,10 +239,10 @@ pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
         }
     }
     let tried = fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
-    tried.map(drop).map_err(|why| unusable(directory, &why))
+    tried.map(drop).map_err(|why| unusable_dir_error(directory, &why))
 }
 
-fn unusable(directory: &Path, why: &io::Error) -> CliError {
+fn unusable_dir_error(directory: &Path, why: &io::Error) -> CliError {
     CliError::usage(format!(
         "cannot save progress in {}: {why}. Choose another directory with --dir",
         directory.display()
@@ -284,7 +286,7 @@ fn read(
     let Some((_, first)) = lines.next() else { return Ok(scenarios) };
     check_identity(first, identity, directory)?;
     for (number, line) in lines {
-        let piece = serde_json::from_slice(line).ok().filter(|piece: &Piece| {
+        let piece = serde_json::from_slice(line).ok().filter(|piece: &Batch| {
             let next = scenarios.get(&piece.scenario).and_then(|done| done.next).unwrap_or(piece.from);
             piece.from == next && piece.to > piece.from
         });
@@ -300,7 +302,7 @@ fn read(
     Ok(scenarios)
 }
 
-/// Rejects progress with another identity.
+/// Rejects progress that has a different identity.
 fn check_identity(line: &[u8], identity: &Identity, directory: &Path) -> Result<(), CliError> {
     let found: Option<Identity> = serde_json::from_slice(line).ok();
     let what = match found.filter(|found| found.version == identity.version) {

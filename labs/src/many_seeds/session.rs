@@ -1,10 +1,10 @@
-//! Runs scenarios over many seeds, in pieces of a few seconds, and saves each piece before the next one starts.
+//! Runs scenarios over many seeds, in batches of a few seconds, and saves each batch before the next one starts.
 //!
-//! The size of a piece depends on the clock, but the results of its runs do not.
+//! The size of a batch depends on the clock, but the results of its runs do not.
 
 use super::bar::Bar;
-use super::progress::{Identity, Piece, Progress, check_directory};
-use super::totals::{Failures, Spent, Totals};
+use super::progress::{Batch, Identity, Progress, check_directory};
+use super::totals::{Failures, TimeSpent, Totals};
 use crate::cli::{Format, ManySeedsArguments};
 use crate::error::CliError;
 use crate::run::{self, Suite};
@@ -18,11 +18,11 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The target duration of a piece, which is also the maximum work lost by a kill.
-const PIECE_DURATION: Duration = Duration::from_secs(2);
-/// The number of seeds in the first piece of a scenario.
-const FIRST_SEEDS: u64 = 16;
-/// The maximum factor by which a piece may be larger than the previous one.
+/// The target duration of a batch, which is also the most work that is lost if the command is killed.
+const BATCH_DURATION: Duration = Duration::from_secs(2);
+/// The number of seeds in a scenario's first batch.
+const INITIAL_BATCH_SIZE: u64 = 16;
+/// The maximum growth factor from one batch to the next.
 const MAX_GROWTH: u64 = 4;
 
 /// The options of a `soak` or `stress` command.
@@ -67,17 +67,17 @@ pub(crate) struct Session {
     stops_at_crash: bool,
 }
 
-/// The size of a scenario's next pieces.
-struct PieceSize {
+/// The size of a scenario's upcoming batches.
+struct BatchSize {
     seeds: u64,
-    /// The number of following pieces with a single seed, because the program crashed in a larger piece.
+    /// The number of upcoming single-seed batches, used after the program crashed in a larger batch.
     single: usize,
 }
 
-impl PieceSize {
-    /// Adjusts the size after a piece that took this long.
+impl BatchSize {
+    /// Adjusts the size based on how long the last batch took.
     fn adapt(&mut self, took: Duration) {
-        let fitting = self.seeds as f64 * PIECE_DURATION.as_secs_f64() / took.as_secs_f64().max(1e-3);
+        let fitting = self.seeds as f64 * BATCH_DURATION.as_secs_f64() / took.as_secs_f64().max(1e-3);
         self.seeds = (fitting as u64).clamp(1, self.seeds.saturating_mul(MAX_GROWTH));
         if self.single > 0 {
             self.single -= 1;
@@ -85,17 +85,17 @@ impl PieceSize {
         }
     }
 
-    /// Reduces the size after the program crashed in a piece with `results` finished runs. The crashing seed is among
-    /// the next `jobs` ones.
+    /// Reduces the size after the program crashed in a batch with `results` completed runs. The crashing seed is among
+    /// the next `jobs` seeds.
     fn narrow(&mut self, results: u64, jobs: usize) {
         self.seeds = results.max(1);
         self.single = jobs.saturating_add(usize::from(results > 0));
     }
 }
 
-/// The outcome of a piece.
+/// The outcome of a batch.
 enum Outcome {
-    Finished(Piece),
+    Finished(Batch),
     /// The program crashed after this many results.
     Crashed {
         status: ExitStatus,
@@ -104,9 +104,10 @@ enum Outcome {
 }
 
 impl Session {
-    /// Opens the progress of these programs, and copies the programs so that later builds do not affect the results.
+    /// Opens the saved progress for these programs, and copies the programs so that later builds do not affect the
+    /// results.
     pub(crate) fn open(options: &Options<'_>, suites: &[Suite]) -> Result<Session, CliError> {
-        let chosen = run::choose(suites, options.tests)?;
+        let chosen = run::select(suites, options.tests)?;
         let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.common;
         let identity = Identity::new(hash(suites)?, *from);
         let target = suites.first().map_or(Path::new("target"), |suite| suite.binary.target()).to_owned();
@@ -121,7 +122,7 @@ impl Session {
         let progress = Progress::open(&directory, identity, *fresh)?;
         let mut scenarios = Vec::new();
         for (number, chosen) in chosen.iter().enumerate() {
-            let program = chosen.suite.binary.copied(&progress.program(number))?;
+            let program = chosen.suite.binary.copy_to(&progress.program_path(number))?;
             scenarios.extend(chosen.scenarios.iter().map(|one| (program.clone(), one.clone())));
         }
         Ok(Session {
@@ -130,36 +131,38 @@ impl Session {
             target,
             from: *from,
             end: options.end()?,
-            jobs: jobs.map_or_else(run::processors, std::num::NonZeroUsize::get),
+            jobs: jobs.map_or_else(run::default_jobs, std::num::NonZeroUsize::get),
             stops_at_crash: options.stops_at_crash,
         })
     }
 
     /// Returns the total number of runs of this scenario.
-    fn runs(&self, scenario: &Listed) -> u64 {
+    fn total_runs(&self, scenario: &Listed) -> u64 {
         if scenario.seeded { self.end - self.from } else { 1 }
     }
 
     /// Returns the number of remaining runs of this scenario.
-    fn left(&self, scenario: &Listed) -> u64 {
+    fn remaining_runs(&self, scenario: &Listed) -> u64 {
         match self.progress.next(&scenario.name) {
-            None => self.runs(scenario),
+            None => self.total_runs(scenario),
             Some(_) if !scenario.seeded => 0,
             Some(next) => self.end.saturating_sub(next),
         }
     }
 
     /// Returns the number of finished runs.
-    fn done(&self) -> u64 {
-        self.scenarios.iter().map(|(_, one)| self.runs(one) - self.left(one)).sum()
+    fn completed_runs(&self) -> u64 {
+        self.scenarios.iter().map(|(_, one)| self.total_runs(one) - self.remaining_runs(one)).sum()
     }
 
     /// Executes the remaining runs.
     ///
     /// # Errors
-    /// Returns an error if a piece cannot be saved, or if the test program crashes and the options say to stop then.
+    /// Returns an error if a batch cannot be saved, or if the test program crashes and the options say to stop on a
+    /// crash.
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
-        let (all, done) = (self.scenarios.iter().map(|(_, one)| self.runs(one)).sum(), self.done());
+        let (all, done) =
+            (self.scenarios.iter().map(|(_, one)| self.total_runs(one)).sum(), self.completed_runs());
         match done {
             0 => {
                 eprintln!(
@@ -183,15 +186,15 @@ impl Session {
         }
         self.progress.delete_report()?;
         let mut bar = Bar::new(all, done);
-        let mut sizes: Vec<PieceSize> =
-            self.scenarios.iter().map(|_| PieceSize { seeds: FIRST_SEEDS, single: 0 }).collect();
+        let mut sizes: Vec<BatchSize> =
+            self.scenarios.iter().map(|_| BatchSize { seeds: INITIAL_BATCH_SIZE, single: 0 }).collect();
         while let Some(next) = self.next_scenario() {
-            bar.begin_piece(&self.scenarios[next].1.name, self.done());
+            bar.begin_batch(&self.scenarios[next].1.name, self.completed_runs());
             let (began, size) = (Instant::now(), &mut sizes[next]);
-            let piece = match self.run_piece(next, size.seeds, &mut bar)? {
+            let piece = match self.run_batch(next, size.seeds, &mut bar)? {
                 Outcome::Finished(piece) => piece,
                 Outcome::Crashed { status, .. } if size.seeds == 1 => {
-                    self.crashed_piece(next, status, &bar)?
+                    self.crashed_batch(next, status, &bar)?
                 }
                 Outcome::Crashed { results, .. } => {
                     size.narrow(results, self.jobs);
@@ -207,31 +210,31 @@ impl Session {
     /// Returns the scenario with the most remaining runs, so that all advance evenly. Scripts, which run only once,
     /// come first.
     fn next_scenario(&self) -> Option<usize> {
-        let open = (0..self.scenarios.len()).filter(|at| self.left(&self.scenarios[*at].1) > 0);
+        let open = (0..self.scenarios.len()).filter(|at| self.remaining_runs(&self.scenarios[*at].1) > 0);
         open.max_by_key(|at| {
             let scenario = &self.scenarios[*at].1;
-            (!scenario.seeded, self.left(scenario), std::cmp::Reverse(*at))
+            (!scenario.seeded, self.remaining_runs(scenario), std::cmp::Reverse(*at))
         })
     }
 
-    /// Returns the first seed of the scenario's next piece.
+    /// Returns the first seed of the scenario's next batch.
     fn first_seed(&self, scenario: &Listed) -> u64 {
         if scenario.seeded { self.progress.next(&scenario.name).unwrap_or(self.from) } else { 0 }
     }
 
     /// Runs the next seeds of a scenario.
-    fn run_piece(&self, number: usize, seeds: u64, bar: &mut Bar) -> Result<Outcome, CliError> {
+    fn run_batch(&self, number: usize, seeds: u64, bar: &mut Bar) -> Result<Outcome, CliError> {
         let (program, scenario) = &self.scenarios[number];
         let from = self.first_seed(scenario);
-        let to = from + seeds.min(self.left(scenario));
+        let to = from + seeds.min(self.remaining_runs(scenario));
         let (began, cpu) = (Instant::now(), children_cpu());
         let mut command = program.command("run");
         command.args(["--names", &scenario.name, "--seed-range", &format!("{from}..{to}"), "--no-hash"]);
-        command.args(["--jobs", &self.jobs.to_string()]).env("RAFTLAB_TRACE_DIR", self.progress.traces());
+        command.args(["--jobs", &self.jobs.to_string()]).env("RAFTLAB_TRACE_DIR", self.progress.traces_dir());
         let (mut totals, mut failures, mut ended) = (Totals::default(), Vec::new(), false);
         let status = program.messages(command, |message| match message {
             Line::Run(run) => {
-                totals.add(&Totals::of(&run));
+                totals.add(&Totals::from_run(&run));
                 bar.add_run();
                 if run.verdict != RunVerdict::Pass {
                     self.add_failure(&run, &mut failures, bar);
@@ -244,18 +247,18 @@ impl Session {
             return Ok(Outcome::Crashed { status, results: totals.runs });
         }
         let cpu_ms = children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
-        let spent = Spent { wall_ms: millis(began.elapsed()), cpu_ms };
-        Ok(Outcome::Finished(Piece { scenario: scenario.name.clone(), from, to, totals, spent, failures }))
+        let spent = TimeSpent { wall_ms: millis(began.elapsed()), cpu_ms };
+        Ok(Outcome::Finished(Batch { scenario: scenario.name.clone(), from, to, totals, spent, failures }))
     }
 
-    /// Adds a failing run to the failures of its piece. Keeps the trace only for the first run of each cause: thousands
-    /// of traces would fill the disk, and any run can be replayed.
+    /// Adds a failing run to its batch's failures. Keeps the trace only for the first run with each cause: thousands of
+    /// traces would fill the disk, and any run can be replayed.
     fn add_failure(&self, run: &RunLine, failures: &mut Vec<Failures>, bar: &Bar) {
-        let new = Failures::of(run);
+        let new = Failures::from_run(run);
         let is_known = failures.iter().any(|one| one.cause == new.cause)
             || self.progress.has_failed(&new.scenario, &new.cause);
         if is_known {
-            let trace = self.progress.traces().join(format!("{}-{}.jsonl", run.scenario, run.seed));
+            let trace = self.progress.traces_dir().join(format!("{}-{}.jsonl", run.scenario, run.seed));
             // A trace that cannot be deleted only wastes disk space.
             let _ = std::fs::remove_file(trace);
         } else {
@@ -264,11 +267,11 @@ impl Session {
         Failures::merge(failures, new);
     }
 
-    /// Returns the piece for a single run in which the program crashed.
+    /// Returns the batch for a single run in which the program crashed.
     ///
     /// # Errors
     /// Returns an error if the options say to stop after a crash.
-    fn crashed_piece(&self, number: usize, status: ExitStatus, bar: &Bar) -> Result<Piece, CliError> {
+    fn crashed_batch(&self, number: usize, status: ExitStatus, bar: &Bar) -> Result<Batch, CliError> {
         let scenario = &self.scenarios[number].1;
         let (name, seed) = (&scenario.name, self.first_seed(scenario));
         if self.stops_at_crash {
@@ -283,13 +286,13 @@ impl Session {
                 or called exit"
         );
         bar.print(&format!("{name}, seed {seed}: {sentence}"));
-        Ok(Piece {
+        Ok(Batch {
             scenario: name.clone(),
             from: seed,
             to: seed + 1,
             totals: Totals { runs: 1, failed: 1, ..Totals::default() },
-            spent: Spent::default(),
-            failures: vec![Failures::of_crash(name, seed, sentence)],
+            spent: TimeSpent::default(),
+            failures: vec![Failures::from_crash(name, seed, sentence)],
         })
     }
 
@@ -308,7 +311,7 @@ impl Session {
         }
         match format {
             Format::Json => print!("{json}"),
-            Format::Human => print!("{}", human(&relative(&self.progress.report()))),
+            Format::Human => print!("{}", human(&relative(&self.progress.report_path()))),
         }
         Ok(())
     }

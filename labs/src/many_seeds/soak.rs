@@ -3,7 +3,7 @@
 //! The order of fields and lists is fixed, and everything except the two times depends only on the test programs and
 //! the seeds. Rules that were never exercised are listed with 0.
 
-use super::totals::{Failures, Spent, Totals};
+use super::totals::{Failures, TimeSpent, Totals};
 use super::{Options, Progress, Session, group_by_cause, text};
 use crate::cli::SoakArguments;
 use crate::error::CliError;
@@ -20,12 +20,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// The version of the report format. Readers reject other versions.
-pub const FORMAT: u32 = 2;
+pub const FORMAT_VERSION: u32 = 2;
 
 /// The report of a completed `soak` command.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// The version of this format: [`FORMAT`].
+    /// The version of this format: [`FORMAT_VERSION`].
     pub soak_report: u32,
     /// The version of the kit.
     pub kit: String,
@@ -35,7 +35,7 @@ pub struct Report {
     /// the program was built elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// The commit of the source code ([`Git::commit`]); `None` if the program was built elsewhere or git is not
+    /// The commit of the source code ([`Git::head_commit`]); `None` if the program was built elsewhere or git is not
     /// available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
@@ -43,7 +43,7 @@ pub struct Report {
     pub labs: Vec<String>,
     /// The first seed.
     pub from: u64,
-    /// The number of seeds that every seeded scenario ran at least, starting with `from`.
+    /// The minimum number of seeds that each seeded scenario ran with, starting at `from`.
     pub seeds: u64,
     /// The number of runs.
     pub runs: u64,
@@ -65,7 +65,7 @@ pub struct Report {
     /// The obligations of every rule, in the order of the catalogue.
     pub obligations: Vec<Obligations>,
     /// The failures, by scenario and cause.
-    pub failures: Vec<Failing>,
+    pub failures: Vec<FailureEntry>,
     /// The totals of every scenario, in the order of the test programs.
     pub scenarios: Vec<ScenarioTotals>,
 }
@@ -81,7 +81,7 @@ pub struct Obligations {
 
 /// The failures of one scenario for one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failing {
+pub struct FailureEntry {
     /// The command that replays the first of them.
     pub replay: String,
     /// The failures.
@@ -121,9 +121,9 @@ pub struct Sources {
 
 impl Sources {
     /// Returns the sources of the workspace at `root`.
-    pub fn of(root: &Path) -> Sources {
-        let code = files::of_workspace(root).and_then(|files| fingerprint::code(&files));
-        Sources { code: code.ok(), commit: Git::at(root).commit().ok() }
+    pub fn from_workspace(root: &Path) -> Sources {
+        let code = files::read_workspace(root).and_then(|files| fingerprint::code(&files));
+        Sources { code: code.ok(), commit: Git::at(root).head_commit().ok() }
     }
 }
 
@@ -141,8 +141,8 @@ pub fn main(arguments: &SoakArguments) -> Result<ExitCode, CliError> {
     let mut session = Session::open(&options, &suites)?;
     session.run()?;
     let scenarios = session.scenarios.iter().map(|(_, listed)| listed);
-    let report = Report::of(&session.progress, scenarios, &arguments.labs, sources);
-    session.finish(&text::json(&report), arguments.common.format, |file| human(&report, file))?;
+    let report = Report::from_progress(&session.progress, scenarios, &arguments.labs, sources);
+    session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
     Ok(ExitCode::from(u8::from(report.failed > 0)))
 }
 
@@ -151,21 +151,21 @@ fn suites(arguments: &SoakArguments) -> Result<(Vec<Suite>, Sources), CliError> 
     if let Some(path) = &arguments.common.binary {
         return Ok((run::suite_at(path)?, Sources::default()));
     }
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     run::check_labs(&workspace, &arguments.labs)?;
     let binaries = if arguments.optimized { workspace.build_optimized()? } else { workspace.build()? };
-    Ok((run::listed(binaries)?, Sources::of(&workspace.root)))
+    Ok((run::list_suites(binaries)?, Sources::from_workspace(&workspace.root)))
 }
 
 impl Report {
-    /// Creates the report on these scenarios after all their runs.
-    pub fn of<'a>(
+    /// Creates the report for these scenarios once all their runs have finished.
+    pub fn from_progress<'a>(
         progress: &Progress,
         scenarios: impl IntoIterator<Item = &'a Listed>,
         labs: &[String],
         sources: Sources,
     ) -> Report {
-        let (mut all, mut spent) = (Totals::default(), Spent::default());
+        let (mut all, mut spent) = (Totals::default(), TimeSpent::default());
         let (mut failures, mut by_scenario) = (Vec::new(), Vec::new());
         for Listed { name, seeded, .. } in scenarios {
             let done = progress.scenario(name);
@@ -182,11 +182,11 @@ impl Report {
         });
         let failing = |failures: Failures| {
             let first = failures.seeds.first().copied().unwrap_or_default();
-            Failing { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
+            FailureEntry { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
         };
         let seeded = by_scenario.iter().filter(|one| one.seeded);
         Report {
-            soak_report: FORMAT,
+            soak_report: FORMAT_VERSION,
             kit: env!("CARGO_PKG_VERSION").to_owned(),
             fingerprint: progress.identity().fingerprint.clone(),
             code: sources.code,
@@ -210,7 +210,7 @@ impl Report {
 }
 
 /// Renders a readable summary. `file` is the path of the complete report.
-fn human(report: &Report, file: &str) -> String {
+fn render(report: &Report, file: &str) -> String {
     let groups = group_by_cause(report.failures.iter().map(|failing| failing.failures.clone()));
     let mut out = text::failures(&groups, report.runs, report.scenarios.len(), (report.from, report.seeds));
     out.push('\n');
@@ -229,7 +229,7 @@ fn human(report: &Report, file: &str) -> String {
         &format!("{all} obligations of {} met: {}", text::plural(met.len() as u64, "rule"), each.join(", ")),
     );
     if !never.is_empty() {
-        row(&mut out, "never met", &table::compress(never.iter().map(|one| one.rule.as_str())));
+        row(&mut out, "never met", &table::abbreviate_rules(never.iter().map(|one| one.rule.as_str())));
     }
     row(&mut out, "build", &report.fingerprint);
     // Paths are not wrapped, so that they can be copied.

@@ -12,14 +12,14 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// The version of the report format. Readers reject other versions.
-pub const FORMAT: u32 = 1;
+pub const FORMAT_VERSION: u32 = 1;
 /// The maximum number of groups for which a run is shrunk. The largest groups come first.
 const MAX_SHRUNK_GROUPS: usize = 8;
 
 /// The report of a completed `stress` command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// The version of this format: [`FORMAT`].
+    /// The version of this format: [`FORMAT_VERSION`].
     pub stress_report: u32,
     /// The hash of the test programs.
     pub fingerprint: String,
@@ -63,17 +63,18 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
     let (suites, kit) = shrink::suites(arguments.common.binary.as_deref(), &arguments.tests)?;
     let mut session = Session::open(&options, &suites)?;
     session.run()?;
-    let mut report = Report::of(&session.progress, session.scenarios.iter().map(|(_, listed)| listed));
+    let mut report =
+        Report::from_progress(&session.progress, session.scenarios.iter().map(|(_, listed)| listed));
     if !arguments.no_shrink {
         let folder = match arguments.common.dir {
-            Some(_) => session.progress.shrunk(),
-            None => shrink::folder(&session.target),
+            Some(_) => session.progress.shrunk_dir(),
+            None => shrink::default_dir(&session.target),
         };
         for group in report.groups.iter_mut().filter(|group| !group.not_judged).take(MAX_SHRUNK_GROUPS) {
             shrink_run(group, &session, kit.clone(), &folder)?;
         }
     }
-    session.finish(&text::json(&report), arguments.common.format, |file| human(&report, file))?;
+    session.finish(&text::json(&report), arguments.common.format, |file| render(&report, file))?;
     Ok(ExitCode::from(u8::from(report.failed + report.not_judged > 0)))
 }
 
@@ -90,7 +91,7 @@ fn shrink_run(
     match program.shrink(&group.test, group.seed, None) {
         Ok(shrunk) => {
             let path = folder.join(shrink::file_name(&group.test, group.seed));
-            shrink::write(&Schedule::of(&shrunk, kit), &shrunk, &path)?;
+            shrink::write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
             group.file = Some(shrink::relative(&path));
             group.shrunk = Some(shrunk);
         }
@@ -100,8 +101,8 @@ fn shrink_run(
 }
 
 impl Report {
-    /// Creates the report on these scenarios after all their runs.
-    pub fn of<'a>(progress: &Progress, scenarios: impl IntoIterator<Item = &'a Listed>) -> Report {
+    /// Creates the report for these scenarios once all their runs have finished.
+    pub fn from_progress<'a>(progress: &Progress, scenarios: impl IntoIterator<Item = &'a Listed>) -> Report {
         let (mut tests, mut failures) = (Vec::new(), Vec::new());
         for listed in scenarios {
             let done = progress.scenario(&listed.name);
@@ -114,7 +115,7 @@ impl Report {
             groups.iter().filter(|group| group.not_judged == not_judged).map(|group| group.runs).sum()
         };
         Report {
-            stress_report: FORMAT,
+            stress_report: FORMAT_VERSION,
             fingerprint: progress.identity().fingerprint.clone(),
             from: progress.identity().from,
             runs: tests.iter().map(|test| test.runs).sum(),
@@ -127,7 +128,7 @@ impl Report {
 }
 
 /// Renders a readable summary. `file` is the path of the complete report.
-fn human(report: &Report, file: &str) -> String {
+fn render(report: &Report, file: &str) -> String {
     let seeds = report.tests.iter().filter(|test| test.seeded).map(|test| test.runs).min().unwrap_or(0);
     let mut out = text::failures(&report.groups, report.runs, report.tests.len(), (report.from, seeds));
     out.push_str(&format!("\n  {:<12}{file}\n", "report"));

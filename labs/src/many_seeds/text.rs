@@ -1,8 +1,9 @@
-//! Renders the failures of many runs, by cause, with at most 80 columns. Colour carries no information of its own.
+//! Renders the failures from many runs, grouped by cause, in at most 80 columns. Colour is never the only way
+//! information is conveyed.
 
 use super::Group;
 use crate::layout::row;
-use crate::shrink::{changes, left};
+use crate::shrink::{changes, describe_remaining};
 use crate::table;
 use indicatif::HumanCount;
 use scenario::shell_word;
@@ -90,7 +91,7 @@ fn describe(out: &mut String, group: &Group) {
     row(out, "seeds", &seeds(group));
     if let Some(shrunk) = &group.shrunk {
         row(out, "smaller", &changes(shrunk));
-        for line in left(shrunk, MAX_FAULTS) {
+        for line in describe_remaining(shrunk, MAX_FAULTS) {
             row(out, "left", &line);
         }
     }
@@ -107,7 +108,7 @@ fn describe(out: &mut String, group: &Group) {
 
 fn seeds(group: &Group) -> String {
     let of_scenario = |(test, seeds): (&String, &Vec<u64>)| {
-        let ranges = table::ranges(seeds);
+        let ranges = table::abbreviate_seeds(seeds);
         let ranges = match ranges.match_indices(", ").nth(MAX_RANGES - 1) {
             Some((end, _)) => format!("{}, …", &ranges[..end]),
             None => ranges,

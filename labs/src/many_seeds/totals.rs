@@ -25,7 +25,7 @@ pub struct Totals {
 
 impl Totals {
     /// Returns the totals of a single run.
-    pub fn of(run: &RunLine) -> Totals {
+    pub fn from_run(run: &RunLine) -> Totals {
         Totals {
             runs: 1,
             failed: u64::from(run.verdict != RunVerdict::Pass),
@@ -53,7 +53,7 @@ impl Totals {
 
 /// The time that runs took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spent {
+pub struct TimeSpent {
     /// The elapsed time in milliseconds.
     pub wall_ms: u64,
     /// The CPU time in milliseconds; `None` if the system does not report it.
@@ -61,15 +61,15 @@ pub struct Spent {
     pub cpu_ms: Option<u64>,
 }
 
-impl Default for Spent {
-    fn default() -> Spent {
-        Spent { wall_ms: 0, cpu_ms: Some(0) }
+impl Default for TimeSpent {
+    fn default() -> TimeSpent {
+        TimeSpent { wall_ms: 0, cpu_ms: Some(0) }
     }
 }
 
-impl Spent {
+impl TimeSpent {
     /// Adds more time. The CPU time becomes unknown if either value is unknown.
-    pub fn add(&mut self, other: Spent) {
+    pub fn add(&mut self, other: TimeSpent) {
         self.wall_ms += other.wall_ms;
         self.cpu_ms = self.cpu_ms.zip(other.cpu_ms).map(|(one, two)| one + two);
     }
@@ -77,7 +77,7 @@ impl Spent {
 
 /// The run with the fewest events among those that failed for the same reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Smallest {
+pub struct SmallestRun {
     /// The number of events.
     pub events: u64,
     /// The seed of the run.
@@ -97,7 +97,7 @@ pub struct Failures {
     pub not_judged: bool,
     /// The run with the fewest events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub smallest: Option<Smallest>,
+    pub smallest: Option<SmallestRun>,
     /// The failing seeds, in ascending order.
     pub seeds: Vec<u64>,
     /// What happened in the first run, in one sentence.
@@ -111,8 +111,8 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// Creates the failures for a single run.
-    pub(super) fn of(run: &RunLine) -> Failures {
+    /// Creates a failure entry for a single run.
+    pub(super) fn from_run(run: &RunLine) -> Failures {
         let report = run
             .report
             .clone()
@@ -125,7 +125,7 @@ impl Failures {
                 .clone()
                 .unwrap_or_else(|| "the cause is missing. This is a bug in the kit".to_owned()),
             not_judged: matches!(kind, None | Some(CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged)),
-            smallest: Some(Smallest { events: run.events, seed: run.seed }),
+            smallest: Some(SmallestRun { events: run.events, seed: run.seed }),
             seeds: vec![run.seed],
             sentence: run.cause.as_ref().map(|cause| cause.sentence.clone()).unwrap_or_default(),
             report,
@@ -133,8 +133,8 @@ impl Failures {
         }
     }
 
-    /// Creates the failures for a single run in which the test program crashed.
-    pub(super) fn of_crash(scenario: &str, seed: u64, sentence: String) -> Failures {
+    /// Creates a failure entry for a single run in which the test program crashed.
+    pub(super) fn from_crash(scenario: &str, seed: u64, sentence: String) -> Failures {
         Failures {
             scenario: scenario.to_owned(),
             cause: "the test program crashed".to_owned(),

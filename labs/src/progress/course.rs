@@ -3,7 +3,7 @@
 //! Parts are in the order of `labs/student-files.toml`, and functions in the order of the hints. Never builds or runs
 //! anything.
 
-use super::stubs::{self, Place};
+use super::stubs::{self, Location};
 use crate::error::CliError;
 use crate::fingerprint;
 use crate::hint_files::{self, PartHints};
@@ -14,14 +14,14 @@ use scenario::line::Listed;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The progress in the whole course.
+/// Progress through the whole course.
 #[derive(Clone, Debug, Default)]
 pub struct Course {
     /// The parts, in order.
     pub parts: Vec<PartProgress>,
 }
 
-/// The progress in one part.
+/// Progress through one part.
 #[derive(Clone, Debug, Default)]
 pub struct PartProgress {
     /// The name of the part, for example `lab2a`.
@@ -38,7 +38,7 @@ pub struct Function {
     /// Its name.
     pub name: String,
     /// Its location, if found.
-    pub place: Option<Place>,
+    pub place: Option<Location>,
     /// Whether it is more than a stub.
     pub written: bool,
 }
@@ -69,9 +69,9 @@ pub enum Outcome {
     Failed(u64),
 }
 
-/// The next task of a student.
+/// A student's next task.
 #[derive(Clone, Copy, Debug)]
-pub enum Next<'a> {
+pub enum NextTask<'a> {
     /// Write this function.
     Write(&'a PartProgress, &'a Function),
     /// Find out why this test fails.
@@ -104,9 +104,9 @@ impl PartProgress {
         Some((self.passed().filter_map(|test| test.points).sum(), all))
     }
 
-    /// Returns whether something is known to be left to do. A part without any test results does not count, because it
-    /// may have been handed out with its solution.
-    fn is_open(&self) -> bool {
+    /// Returns whether this part is known to have work remaining. A part without any test results does not count,
+    /// because it may have been handed out with its solution.
+    fn is_unfinished(&self) -> bool {
         let passed = self.passed().count();
         let is_partly_run = passed > 0 && passed < self.tests.len();
         self.stubs().next().is_some() || self.failed().next().is_some() || is_partly_run
@@ -118,14 +118,14 @@ impl PartProgress {
     }
 
     /// Returns the next task in this part.
-    pub fn next(&self) -> Next<'_> {
+    pub fn next(&self) -> NextTask<'_> {
         if let Some(function) = self.stubs().next() {
-            return Next::Write(self, function);
+            return NextTask::Write(self, function);
         }
         if let Some(test) = self.failed().next() {
-            return Next::Fix(self, test);
+            return NextTask::Fix(self, test);
         }
-        if self.passed().count() < self.tests.len() { Next::Run(self) } else { Next::Done }
+        if self.passed().count() < self.tests.len() { NextTask::Run(self) } else { NextTask::Done }
     }
 }
 
@@ -134,30 +134,30 @@ impl Course {
     ///
     /// # Errors
     /// Returns an error if the list of student files, the hints or a student's file cannot be read.
-    pub fn of(workspace: &Workspace) -> Result<Course, CliError> {
+    pub fn load(workspace: &Workspace) -> Result<Course, CliError> {
         let root = &workspace.root;
         let list = StudentFiles::load(root).map_err(CliError::failed)?;
         let target = targets::directory(root);
         let last = LastResult::load_all(&targets::results_directory(&target));
         let scenarios = scenarios(workspace, &target);
         let parts = list.parts.iter().map(|part| {
-            let hints = hint_files::of_part(root, &part.lab)?;
+            let hints = hint_files::read_part_hints(root, &part.lab)?;
             Ok(PartProgress {
                 lab: part.lab.clone(),
-                functions: functions(part, &hints, &texts(root, part)?),
+                functions: functions(part, &hints, &read_part_files(root, part)?),
                 tests: tests(part, &hints, &scenarios, &last),
             })
         });
         Ok(Course { parts: parts.collect::<Result<_, CliError>>()? })
     }
 
-    /// Returns the part that the student is working on: a started part with something left to do. If there is none,
-    /// returns the next open part after the last started one, because labs 1 and 2 may be done in either order; then
-    /// any other open part.
+    /// Returns the part that the student is working on: a started part with work remaining. Failing that, returns the
+    /// next unfinished part after the last started one, because labs 1 and 2 can be done in either order, and then any
+    /// other unfinished part.
     pub fn current(&self) -> Option<&PartProgress> {
         let after_begun = self.parts.iter().rposition(PartProgress::is_started).map_or(0, |last| last + 1);
-        let is_open = |part: &&PartProgress| part.is_open();
-        let under_way = self.parts.iter().find(|part| part.is_open() && part.is_started());
+        let is_open = |part: &&PartProgress| part.is_unfinished();
+        let under_way = self.parts.iter().find(|part| part.is_unfinished() && part.is_started());
         under_way
             .or_else(|| self.parts[after_begun..].iter().find(is_open))
             .or_else(|| self.parts.iter().find(is_open))
@@ -165,8 +165,8 @@ impl Course {
     }
 
     /// Returns the next task in the course.
-    pub fn next(&self) -> Next<'_> {
-        self.current().map_or(Next::Done, PartProgress::next)
+    pub fn next(&self) -> NextTask<'_> {
+        self.current().map_or(NextTask::Done, PartProgress::next)
     }
 }
 
@@ -175,8 +175,9 @@ fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, 
     let mut found: BTreeMap<String, (Listed, u64)> = BTreeMap::new();
     for binary in built::newest(workspace, target) {
         let package = binary.directory().strip_prefix(&workspace.root).ok().and_then(Path::to_str);
-        let tested = package.map(fingerprint::tested).unwrap_or_default();
-        let edited = tested.iter().map(|folder| edited_ms(&workspace.root.join(folder))).max().unwrap_or(0);
+        let tested = package.map(fingerprint::tested_dirs).unwrap_or_default();
+        let edited =
+            tested.iter().map(|folder| last_modified_ms(&workspace.root.join(folder))).max().unwrap_or(0);
         for listed in binary.list().unwrap_or_default() {
             found.insert(listed.name.clone(), (listed, edited));
         }
@@ -184,14 +185,17 @@ fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, 
     found
 }
 
-/// Returns the last modification time of any file below this folder, in milliseconds since 1970.
-fn edited_ms(folder: &Path) -> u64 {
+/// Returns the latest modification time of any file under this folder, in milliseconds since the Unix epoch.
+fn last_modified_ms(folder: &Path) -> u64 {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    entries.map(|path| if path.is_dir() { edited_ms(&path) } else { built_ms(&path) }).max().unwrap_or(0)
+    entries
+        .map(|path| if path.is_dir() { last_modified_ms(&path) } else { built_ms(&path) })
+        .max()
+        .unwrap_or(0)
 }
 
 /// Reads the files of a part.
-fn texts(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
+fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
     let read = |file: &String| match std::fs::read(root.join(file)) {
         Ok(bytes) => Ok((file.clone(), String::from_utf8_lossy(&bytes).into_owned())),
         Err(why) => Err(CliError::failed(format!(
@@ -207,8 +211,8 @@ fn texts(root: &Path, part: &Part) -> Result<Vec<(String, String)>, CliError> {
 /// marker.
 fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<Function> {
     let function = |name: &String| {
-        let place = |(file, text): &(String, String)| stubs::place(file, text, &part.lab, name);
-        let places: Vec<Place> = texts.iter().filter_map(place).collect();
+        let place = |(file, text): &(String, String)| stubs::locate(file, text, &part.lab, name);
+        let places: Vec<Location> = texts.iter().filter_map(place).collect();
         Function {
             name: name.clone(),
             place: places.iter().find(|place| place.task.is_some()).or(places.first()).cloned(),
@@ -216,7 +220,7 @@ fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<
         }
     };
     let mut names: Vec<String> = hints.functions.iter().map(|hints| hints.name.clone()).collect();
-    for name in texts.iter().flat_map(|(_, text)| stubs::marked(text, &part.lab)) {
+    for name in texts.iter().flat_map(|(_, text)| stubs::marked_functions(text, &part.lab)) {
         if !names.contains(&name) {
             names.push(name);
         }

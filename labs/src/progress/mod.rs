@@ -7,8 +7,8 @@
 mod course;
 mod stubs;
 
-pub use course::{Course, Function, Next, Outcome, PartProgress, Test};
-pub use stubs::{Place, is_stub, marked, place};
+pub use course::{Course, Function, NextTask, Outcome, PartProgress, Test};
+pub use stubs::{Location, is_stub, locate, marked_functions};
 
 use crate::cli::ProgressArguments;
 use crate::error::CliError;
@@ -24,14 +24,14 @@ const MAX_LISTED: usize = 8;
 
 /// Runs the command.
 pub fn main(arguments: &ProgressArguments) -> Result<ExitCode, CliError> {
-    let workspace = Workspace::here()?;
-    let mut course = Course::of(&workspace)?;
+    let workspace = Workspace::current()?;
+    let mut course = Course::load(&workspace)?;
     if arguments.run {
         let begun = course.parts.iter().filter(|part| part.is_started());
         let begun: Vec<String> = begun.map(|part| part.lab.clone()).collect();
         if !begun.is_empty() {
             run::run_quietly(&workspace, &begun)?;
-            course = Course::of(&workspace)?;
+            course = Course::load(&workspace)?;
         }
     }
     print!("{}", render(&course));
@@ -101,7 +101,7 @@ fn describe_part(out: &mut String, part: &PartProgress) {
     }
 }
 
-/// Joins the first names, followed by the number of the others.
+/// Joins the first few names, followed by a count of the rest.
 pub(crate) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.collect();
     match names.len().saturating_sub(MAX_LISTED) {
@@ -112,24 +112,24 @@ pub(crate) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Describes the next task: a sentence, followed by helpful commands.
-pub(crate) fn describe_next(next: &Next<'_>) -> String {
+pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
     let (sentence, commands) = match next {
-        Next::Write(part, function) => {
+        NextTask::Write(part, function) => {
             let place = function.place.as_ref();
             let place = place.map(|place| format!("in {}, line {}", place.file, place.line));
             let place = place.unwrap_or_else(|| format!("for {}", part.lab));
             (format!("Next: write {} {place}.", function.name), vec!["cargo labs hint".to_owned()])
         }
-        Next::Fix(_, test) => {
+        NextTask::Fix(_, test) => {
             let seed = if let Outcome::Failed(seed) = test.result { seed } else { 0 };
             let commands =
                 vec![format!("cargo labs replay {} {seed}", test.name), "cargo labs hint".to_owned()];
             (format!("Next: find out why {} fails.", test.name), commands)
         }
-        Next::Run(part) => {
+        NextTask::Run(part) => {
             (format!("Next: run the tests of {}.", part.lab), vec![format!("cargo labs run {}", part.lab)])
         }
-        Next::Done => {
+        NextTask::Done => {
             let sentence = "Every function is written, and every test passed. To test with more seeds:";
             (sentence.to_owned(), vec!["cargo labs stress lab".to_owned()])
         }

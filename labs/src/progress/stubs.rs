@@ -3,16 +3,16 @@
 //! Works on lines of text, so it can handle files that do not compile.
 
 /// The maximum number of lines between a marker and its function, which may have attributes and documentation.
-const MARKER_DISTANCE: usize = 12;
+const MAX_MARKER_DISTANCE: usize = 12;
 
 /// The location of a function.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     /// The path of the file, relative to the workspace root.
     pub file: String,
     /// The line number, counted from 1.
     pub line: usize,
-    /// The task in the function's marker.
+    /// The task description in the function's marker.
     pub task: Option<String>,
 }
 
@@ -23,36 +23,37 @@ pub fn is_stub(text: &str, part: &str, function: &str) -> bool {
     text.lines().any(|line| line.contains(&message) && !line.trim_start().starts_with("//"))
 }
 
-/// Returns the functions with a marker of this part, in order.
-pub fn marked(text: &str, part: &str) -> Vec<String> {
+/// Returns the functions that have a marker for this part, in order.
+pub fn marked_functions(text: &str, part: &str) -> Vec<String> {
     let marker = format!("// region {part}:");
     let lines: Vec<&str> = text.lines().collect();
     let markers = (0..lines.len()).filter(|at| lines[*at].trim_start().starts_with(&marker));
-    let function = |at: usize| lines[at + 1..].iter().take(MARKER_DISTANCE).find_map(|line| declared(line));
+    let function =
+        |at: usize| lines[at + 1..].iter().take(MAX_MARKER_DISTANCE).find_map(|line| declared_function(line));
     markers.filter_map(function).map(str::to_owned).collect()
 }
 
 /// Finds a function of this part in a file: the one with a marker, or else the first with this name.
-pub fn place(file: &str, text: &str, part: &str, function: &str) -> Option<Place> {
+pub fn locate(file: &str, text: &str, part: &str, function: &str) -> Option<Location> {
     let lines: Vec<&str> = text.lines().collect();
-    let places = (0..lines.len()).filter(|at| declared(lines[*at]) == Some(function));
-    let places: Vec<Place> = places
-        .map(|at| Place { file: file.to_owned(), line: at + 1, task: task(&lines[..at], part) })
+    let places = (0..lines.len()).filter(|at| declared_function(lines[*at]) == Some(function));
+    let places: Vec<Location> = places
+        .map(|at| Location { file: file.to_owned(), line: at + 1, task: task(&lines[..at], part) })
         .collect();
     places.iter().find(|place| place.task.is_some()).or(places.first()).cloned()
 }
 
 /// Returns the name of the function that this line declares.
-fn declared(line: &str) -> Option<&str> {
+fn declared_function(line: &str) -> Option<&str> {
     let (before, after) = line.split_once("fn ")?;
     let length = after.find(|letter: char| !letter.is_alphanumeric() && letter != '_')?;
     let is_code = !before.contains("//") && (before.is_empty() || before.ends_with(' '));
     (is_code && length > 0 && after[length..].starts_with(['(', '<'])).then_some(&after[..length])
 }
 
-/// Returns the task in this part's marker directly above a function.
+/// Returns the task description from this part's marker directly above a function.
 fn task(lines_above: &[&str], part: &str) -> Option<String> {
     let marker = format!("// region {part}:");
-    let near = lines_above.iter().rev().take(MARKER_DISTANCE).take_while(|line| line.trim() != "}");
+    let near = lines_above.iter().rev().take(MAX_MARKER_DISTANCE).take_while(|line| line.trim() != "}");
     near.filter_map(|line| line.trim().strip_prefix(&marker)).map(|task| task.trim().to_owned()).next()
 }

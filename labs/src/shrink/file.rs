@@ -1,8 +1,8 @@
-//! The file of a shrunk run: a comment for readers, and the data for a replay.
+//! The file format for a shrunk run: a human-readable comment, and the data needed to replay it.
 //!
-//! The numbers in the file refer to faults, and another kit may number the faults differently. Playing the file there
-//! would pass or fail for no reason. The file therefore contains a fingerprint of the kit, and another kit rejects it.
-//! The fingerprint does not cover the student's code, so the file can be replayed until the run passes.
+//! The numbers in the file refer to faults, which another version of the kit may number differently. Replaying the file
+//! there would give a meaningless result. The file therefore contains a fingerprint of the kit, and other versions
+//! reject it. The fingerprint does not cover the student's code, so the file can be replayed until the run passes.
 //!
 //! Unknown fields are rejected, because the run may depend on them.
 
@@ -14,13 +14,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::path::Path;
 
 /// The version of the format. Other versions are rejected.
-pub const FORMAT: i64 = 1;
+pub const FORMAT_VERSION: i64 = 1;
 
 /// A shrunk run that can be replayed, and its failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    /// The version of the format: [`FORMAT`].
+    /// The version of the format: [`FORMAT_VERSION`].
     pub schedule: i64,
     /// The fingerprint of the scenarios and the simulation ([`crate::fingerprint::kit`]); `None` if the test program
     /// was built elsewhere.
@@ -65,9 +65,9 @@ fn read_seed<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
 
 impl Schedule {
     /// Creates the schedule of a shrunk run.
-    pub fn of(shrunk: &ShrunkLine, kit: Option<String>) -> Schedule {
+    pub fn from_shrunk(shrunk: &ShrunkLine, kit: Option<String>) -> Schedule {
         Schedule {
-            schedule: FORMAT,
+            schedule: FORMAT_VERSION,
             kit,
             test: shrunk.scenario.clone(),
             seed: shrunk.seed,
@@ -88,7 +88,7 @@ impl Schedule {
     /// Reads the file of a shrunk run.
     ///
     /// # Errors
-    /// Returns an error if the file cannot be read, is not a schedule, or has another format version.
+    /// Returns an error if the file cannot be read, is not a schedule, or has a different format version.
     pub fn read(path: &Path) -> Result<Schedule, CliError> {
         let place = path.display();
         let text = tracecheck::text::read(path).map_err(|why| {
@@ -103,7 +103,7 @@ impl Schedule {
     /// Parses the contents of a file.
     ///
     /// # Errors
-    /// Returns a phrase that follows the name of the file, for example "is not …".
+    /// On error, returns a phrase to follow the file name, for example "is not …".
     pub fn parse(text: &str) -> Result<Schedule, String> {
         let table: toml_edit::DocumentMut = text.parse().map_err(|why: toml_edit::TomlError| {
             format!("is not a valid schedule: invalid TOML: {}", one_line(why.message()))
@@ -114,7 +114,7 @@ impl Schedule {
                     file that `cargo labs shrink` has written"
                     .to_owned());
             }
-            Some(Some(FORMAT)) => {}
+            Some(Some(FORMAT_VERSION)) => {}
             Some(_) => {
                 return Err(
                     "was written by another version of raftlab: shrink the run again with `cargo labs shrink`".to_owned()

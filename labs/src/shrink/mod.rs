@@ -6,9 +6,9 @@
 mod file;
 mod text;
 
-pub use file::{FORMAT, Schedule};
-pub(crate) use text::left;
-pub use text::{changes, human};
+pub use file::{FORMAT_VERSION, Schedule};
+pub(crate) use text::describe_remaining;
+pub use text::{changes, render};
 
 use crate::cli::{Format, ShrinkArguments};
 use crate::error::CliError;
@@ -25,14 +25,14 @@ use std::process::ExitCode;
 pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     let out = arguments.out.as_deref().map(absolute).transpose()?;
     let (suites, kit) = suites(arguments.binary.as_deref(), std::slice::from_ref(&arguments.test))?;
-    let (suite, test) = run::one_scenario(&suites, &arguments.test)?;
+    let (suite, test) = run::find_scenario(&suites, &arguments.test)?;
     let program = &suite.binary;
     let shrunk = program.shrink(test, arguments.seed, arguments.runs.map(|runs| runs.get()))?;
-    let path = out.unwrap_or_else(|| folder(program.target()).join(file_name(test, arguments.seed)));
-    write(&Schedule::of(&shrunk, kit), &shrunk, &path)?;
+    let path = out.unwrap_or_else(|| default_dir(program.target()).join(file_name(test, arguments.seed)));
+    write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
     match arguments.format {
         Format::Json => println!("{}", Line::Shrunk(shrunk).to_json()),
-        Format::Human => print!("{}", human(&shrunk, &relative(&path))),
+        Format::Human => print!("{}", render(&shrunk, &relative(&path))),
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -46,18 +46,18 @@ pub(crate) fn suites(
     if let Some(path) = binary {
         return Ok((run::suite_at(path)?, None));
     }
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     run::check_labs(&workspace, tests)?;
-    Ok((run::suites(&workspace)?, kit(&workspace)))
+    Ok((run::suites(&workspace)?, kit_fingerprint(&workspace)))
 }
 
 /// Returns the fingerprint of the kit in this workspace; `None` if its files cannot be read.
-pub(crate) fn kit(workspace: &Workspace) -> Option<String> {
-    files::of_workspace(&workspace.root).ok().and_then(|files| fingerprint::kit(&files).ok())
+pub(crate) fn kit_fingerprint(workspace: &Workspace) -> Option<String> {
+    files::read_workspace(&workspace.root).ok().and_then(|files| fingerprint::kit(&files).ok())
 }
 
 /// Returns the default directory for shrunk runs, given the build directory.
-pub(crate) fn folder(target: &Path) -> PathBuf {
+pub(crate) fn default_dir(target: &Path) -> PathBuf {
     target.join("raftlab").join("shrunk")
 }
 
@@ -134,8 +134,8 @@ impl Binary {
         })
     }
 
-    /// Runs a scenario with a plan. If the run fails, its report shows `again` as the command for a replay.
-    pub fn planned(
+    /// Runs a scenario with a plan. If the run fails, its report shows `again` as the replay command.
+    pub fn run_with_plan(
         &self,
         (name, seed): (&str, u64),
         plan: &Plan,

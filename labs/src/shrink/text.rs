@@ -1,18 +1,18 @@
 //! Describes a shrunk run, on the terminal and in the comment of its file.
 
 use crate::layout::row;
-use scenario::line::{Extent, ShrunkLine};
+use scenario::line::{RunSize, ShrunkLine};
 use scenario::shell_word;
 
 /// The maximum number of remaining faults that are listed.
 const MAX_LISTED: usize = 12;
 
 /// Renders the description for the terminal.
-pub fn human(shrunk: &ShrunkLine, path: &str) -> String {
+pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("{}, seed {}: shrunk after {} runs\n\n", shrunk.scenario, shrunk.seed, shrunk.runs);
     row(&mut out, "happened", &shrunk.sentence);
     row(&mut out, "smaller", &changes(shrunk));
-    for line in left(shrunk, MAX_LISTED) {
+    for line in describe_remaining(shrunk, MAX_LISTED) {
         row(&mut out, "left", &line);
     }
     for note in notes(shrunk) {
@@ -28,7 +28,7 @@ pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("A shrunk failing run of {}, seed {}.\n\n", shrunk.scenario, shrunk.seed);
     row(&mut out, "happened", &shrunk.sentence);
     row(&mut out, "smaller", &changes(shrunk));
-    for line in left(shrunk, usize::MAX) {
+    for line in describe_remaining(shrunk, usize::MAX) {
         row(&mut out, "left", &line);
     }
     out.push_str(&format!("  {:<12}cargo labs replay {}\n", "replay", shell_word(path)));
@@ -36,13 +36,13 @@ pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     out
 }
 
-/// Returns the reduction, for example `events 1003 → 117, faults 5 → 0`. Omits what the run never had.
+/// Returns the reduction, for example `events 1003 → 117, faults 5 → 0`. Omits counts that were zero to begin with.
 pub fn changes(shrunk: &ShrunkLine) -> String {
     let (before, after) = (&shrunk.before, &shrunk.after);
     if before == after {
         return "nothing could be removed".to_owned();
     }
-    let seconds = |extent: &Extent| format!("{:.1} s", extent.virtual_ns as f64 / 1e9);
+    let seconds = |extent: &RunSize| format!("{:.1} s", extent.virtual_ns as f64 / 1e9);
     let mut parts = vec![format!("events {} → {}", before.events, after.events)];
     parts.push(format!("time {} → {}", seconds(before), seconds(after)));
     for (what, before, after) in [
@@ -58,7 +58,7 @@ pub fn changes(shrunk: &ShrunkLine) -> String {
 }
 
 /// Describes what remains in the run, one item per line: at most `most` faults, and the restrictions of the plan.
-pub(crate) fn left(shrunk: &ShrunkLine, most: usize) -> Vec<String> {
+pub(crate) fn describe_remaining(shrunk: &ShrunkLine, most: usize) -> Vec<String> {
     let line = |fault: &scenario::Fault| format!("{:.3} s\u{a0} {}", fault.t_ns as f64 / 1e9, fault.what);
     let mut lines: Vec<String> = shrunk.faults.iter().take(most).map(line).collect();
     match shrunk.faults.len() {

@@ -1,7 +1,7 @@
-//! A minimal HTTP server for a single page on this machine.
+//! A minimal HTTP server that serves a single page locally.
 //!
-//! - It listens only on the loopback interface, and its URL contains a random secret, so other pages and other users
-//!   get no reply.
+//! - It listens only on the loopback interface, and its URL contains a random secret, so other web pages and other
+//!   users cannot access it.
 //! - The size of requests is limited, and slow clients are disconnected.
 //!
 //! Each connection serves one request, which is parsed by httparse. A server crate was rejected because it would slow
@@ -37,7 +37,7 @@ pub(super) struct Request {
 }
 
 /// An HTTP response.
-pub(super) struct Reply {
+pub(super) struct Response {
     status: &'static str,
     kind: &'static str,
     body: Vec<u8>,
@@ -49,29 +49,29 @@ impl Request {
     }
 }
 
-impl Reply {
-    fn new(status: &'static str, kind: &'static str, body: impl Into<Vec<u8>>) -> Reply {
-        Reply { status, kind, body: body.into() }
+impl Response {
+    fn new(status: &'static str, kind: &'static str, body: impl Into<Vec<u8>>) -> Response {
+        Response { status, kind, body: body.into() }
     }
 
-    pub(super) fn html(page: String) -> Reply {
-        Reply::new("200 OK", "text/html; charset=utf-8", page)
+    pub(super) fn html(page: String) -> Response {
+        Response::new("200 OK", "text/html; charset=utf-8", page)
     }
 
-    pub(super) fn json(text: String) -> Reply {
-        Reply::new("200 OK", "application/json", text)
+    pub(super) fn json(text: String) -> Response {
+        Response::new("200 OK", "application/json", text)
     }
 
-    pub(super) fn text(text: String) -> Reply {
-        Reply::new("200 OK", "text/plain; charset=utf-8", text)
+    pub(super) fn text(text: String) -> Response {
+        Response::new("200 OK", "text/plain; charset=utf-8", text)
     }
 
-    pub(super) fn wrong(sentence: String) -> Reply {
-        Reply::new("400 Bad Request", "text/plain; charset=utf-8", sentence)
+    pub(super) fn bad_request(sentence: String) -> Response {
+        Response::new("400 Bad Request", "text/plain; charset=utf-8", sentence)
     }
 
-    pub(super) fn missing() -> Reply {
-        Reply::new("404 Not Found", "text/plain; charset=utf-8", "not found")
+    pub(super) fn not_found() -> Response {
+        Response::new("404 Not Found", "text/plain; charset=utf-8", "not found")
     }
 }
 
@@ -98,7 +98,7 @@ impl HttpServer {
     /// Serves requests until the process ends.
     pub(super) fn serve(
         self,
-        answer: impl Fn(Request) -> Reply + Send + Sync + 'static,
+        answer: impl Fn(Request) -> Response + Send + Sync + 'static,
     ) -> Result<ExitCode, CliError> {
         let (answer, secret, address) = (Arc::new(answer), Arc::new(self.secret), self.address);
         for stream in self.socket.incoming() {
@@ -118,13 +118,13 @@ fn handle(
     mut stream: TcpStream,
     secret: &str,
     address: SocketAddr,
-    answer: &dyn Fn(Request) -> Reply,
+    answer: &dyn Fn(Request) -> Response,
 ) -> io::Result<()> {
     stream.set_read_timeout(Some(READ_TIMEOUT))?;
     stream.set_nodelay(true)?;
     let reply = match read(&mut stream, secret, address)? {
         Some(request) => answer(request),
-        None => Reply::missing(),
+        None => Response::not_found(),
     };
     let head = format!(
         "HTTP/1.1 {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\
@@ -162,7 +162,7 @@ fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result
             let found = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
             std::str::from_utf8(found.value).ok()
         };
-        // Checking the host prevents attacks by DNS rebinding.
+        // Checking the host prevents DNS rebinding attacks.
         let own = [format!("{address}"), format!("localhost:{}", address.port())];
         let is_here = header("host").is_some_and(|host| own.iter().any(|own| own == host));
         let path =

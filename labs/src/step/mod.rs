@@ -14,11 +14,11 @@ mod session;
 
 use crate::cli::StepArguments;
 use crate::error::CliError;
-use crate::explore::explorer;
+use crate::explore::build_explorer;
 use crate::progress::Course;
 use crate::targets::{Binary, Workspace};
 use crate::watch::{Sources, build};
-use http::{HttpServer, Reply, Request};
+use http::{HttpServer, Request, Response};
 use scenario::line::Line;
 use serde::Deserialize;
 use serde_json::json;
@@ -31,7 +31,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 use tracecheck::read::Reader;
 use tracecheck::schema::RunId;
-use tracecheck::view::page::{ELEMENTS, LOOK, Parts};
+use tracecheck::view::page::{ELEMENTS, Parts, THEME_CSS};
 
 const MARKUP: &str = include_str!("page/step.html");
 const STYLE: &str = include_str!("page/step.css");
@@ -47,11 +47,11 @@ const SCRIPTS: [&str; 8] = [
     include_str!("page/input.js"),
 ];
 
-/// How long a request for new code waits before it returns without any.
+/// How long a long-poll request waits for a new build before it returns.
 const BUILD_POLL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The code that is currently played.
-struct Code {
+/// The build that is currently in use.
+struct CurrentBuild {
     program: Binary,
     /// The number of builds.
     build: u64,
@@ -60,7 +60,7 @@ struct Code {
 }
 
 struct Shared {
-    code: Mutex<Code>,
+    code: Mutex<CurrentBuild>,
     built: Condvar,
     session: Session,
     workspace: Workspace,
@@ -68,24 +68,24 @@ struct Shared {
 
 /// Runs the command until the user stops it.
 pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
-    let workspace = Workspace::here()?;
+    let workspace = Workspace::current()?;
     let program = match &arguments.binary {
         Some(path) => {
             let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
             Binary::at(path, workspace.root.join("raft"))
         }
-        None => explorer()?.0,
+        None => build_explorer()?.0,
     };
-    let parts = parts(arguments.servers);
+    let parts = configurations(arguments.servers);
     let script = match &arguments.what {
-        None => Script { head: parts[part_of(&workspace)].1.clone(), steps: Vec::new() },
-        Some(what) => match (run_of_trace(what), arguments.seed) {
+        None => Script { head: parts[default_configuration(&workspace)].1.clone(), steps: Vec::new() },
+        Some(what) => match (trace_run_id(what), arguments.seed) {
             // The same test and seed give the same run, played with the current code.
-            (Some(RunId { name, seed }), None) => script_of_run(&program, &name, seed, &workspace.root)?,
+            (Some(RunId { name, seed }), None) => script_for_run(&program, &name, seed, &workspace.root)?,
             (None, None) if !what.starts_with("lab") || Path::new(what).exists() => {
                 read(what, &workspace.root)?
             }
-            (_, seed) => script_of_run(&program, what, seed.unwrap_or(0), &workspace.root)?,
+            (_, seed) => script_for_run(&program, what, seed.unwrap_or(0), &workspace.root)?,
         },
     };
     let questions = match &arguments.questions {
@@ -111,28 +111,28 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     // Reports errors in the script here instead of in the browser.
     session.data(&program, &script, None)?;
     let server = HttpServer::open(arguments.port)?;
-    let code = Mutex::new(Code { program, build: 0, error: None });
+    let code = Mutex::new(CurrentBuild { program, build: 0, error: None });
     let shared = Arc::new(Shared { code, built: Condvar::new(), session, workspace });
     if arguments.binary.is_none() {
         let watching = shared.clone();
-        std::thread::spawn(move || watching.follow_code());
+        std::thread::spawn(move || watching.rebuild_on_change());
     }
     let news = match arguments.questions {
         None => "Whenever you save your code, the page replays the same steps with it.",
         Some(_) => "Only you can see your answers.",
     };
-    // Printed at once, because a program that starts this command may read only the address.
+    // Printed in a single write, because a program that starts this command may read only the address.
     let message = format!("Your Raft: {}\nPress Ctrl-C to stop. {news}\n", server.url());
     print!("{message}");
     if !arguments.no_browser && open::that_detached(server.url()).is_err() {
-        println!("Cannot start a browser. Open the address yourself.");
+        println!("Cannot start a browser. Open the address manually.");
     }
-    server.serve(move |request| shared.answer(&request, &script))
+    server.serve(move |request| shared.handle(&request, &script))
 }
 
 /// Returns the initial configurations that a session can start with: a name, and the script lines that describe the
 /// cluster.
-fn parts(servers: u8) -> Vec<(&'static str, String)> {
+fn configurations(servers: u8) -> Vec<(&'static str, String)> {
     let first = |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
     // The configuration that a script of lab 4B attacks.
     let attacked = |servers, voters, mode| {
@@ -157,8 +157,8 @@ fn parts(servers: u8) -> Vec<(&'static str, String)> {
 
 /// Returns the index of the configuration for the student's current part. Later configurations would call functions
 /// that are not written yet.
-fn part_of(workspace: &Workspace) -> usize {
-    let course = Course::of(workspace).ok();
+fn default_configuration(workspace: &Workspace) -> usize {
+    let course = Course::load(workspace).ok();
     let lab = course.as_ref().and_then(|course| course.current()).map_or("", |part| part.lab.as_str());
     match lab {
         "lab1" | "lab2a" => 0,
@@ -169,24 +169,24 @@ fn part_of(workspace: &Workspace) -> usize {
     }
 }
 
-/// Returns the run that this file is a trace of, if it is a trace.
-fn run_of_trace(file: &str) -> Option<RunId> {
+/// If this file is a trace, returns the ID of its run.
+fn trace_run_id(file: &str) -> Option<RunId> {
     let file = std::fs::File::open(file).ok()?;
     Reader::open(BufReader::new(file)).ok().map(|(header, _)| header.run)
 }
 
-/// Converts the run of a test to a script, and prints the notes on it.
-fn script_of_run(program: &Binary, test: &str, seed: u64, root: &Path) -> Result<Script, CliError> {
-    let (script, notes) = retold(program, test, seed, root)?;
+/// Converts a test run to a script, and prints the accompanying notes.
+fn script_for_run(program: &Binary, test: &str, seed: u64, root: &Path) -> Result<Script, CliError> {
+    let (script, notes) = convert_run(program, test, seed, root)?;
     notes.iter().for_each(|note| println!("{note}."));
     Ok(script)
 }
 
-/// Converts the run of a test to a script with notes.
+/// Converts a test run to a script with notes.
 ///
 /// # Errors
 /// Returns an error if there is no such test, or if its run cannot be expressed as a script.
-pub fn retold(
+pub fn convert_run(
     program: &Binary,
     test: &str,
     seed: u64,
@@ -205,7 +205,7 @@ pub fn retold(
             ),
         }));
     };
-    if let Some(file) = script_of(name, root).filter(|_| !is_seeded) {
+    if let Some(file) = script_path(name, root).filter(|_| !is_seeded) {
         return Ok((read(&file.display().to_string(), root)?, Vec::new()));
     }
     let mut command = program.command("retell");
@@ -220,12 +220,12 @@ pub fn retold(
         Line::Refused { sentence } => converted = Some(Err(CliError::usage(sentence))),
         _ => {}
     })?;
-    converted.unwrap_or_else(|| Err(program.no_answer("convert this run to a script", status)))
+    converted.unwrap_or_else(|| Err(program.no_answer_error("convert this run to a script", status)))
 }
 
-/// Returns the script of a Raft test that does not depend on seeds. Tests without one are explorations, which consist
-/// of thousands of runs.
-pub fn script_of(test: &str, root: &Path) -> Option<PathBuf> {
+/// Returns the script of a Raft test that does not depend on the seed. Unseeded tests without a script are
+/// explorations, which consist of thousands of runs.
+pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
     // The files are named after the tests.
     let name = test.splitn(3, '_').last().unwrap_or_default();
     let file = root.join("raft/tests/labs/scripts").join(name).with_extension("script");
@@ -247,13 +247,13 @@ fn read(what: &str, root: &Path) -> Result<Script, CliError> {
 
 /// Renders the page with this data. An exported page sends no requests.
 fn page(data: &str, asks: bool) -> String {
-    let (style, script) = (format!("{LOOK}{STYLE}"), SCRIPTS.concat());
+    let (style, script) = (format!("{THEME_CSS}{STYLE}"), SCRIPTS.concat());
     let parts = Parts { markup: MARKUP, style: &style, script: &script, asks };
     parts.with("Your Raft servers, step by step", data)
 }
 
 #[derive(Deserialize)]
-struct Played {
+struct PlayRequest {
     #[serde(flatten)]
     script: Script,
     #[serde(default)]
@@ -261,7 +261,7 @@ struct Played {
 }
 
 #[derive(Deserialize)]
-struct Kept {
+struct SaveRequest {
     #[serde(flatten)]
     script: Script,
     name: String,
@@ -273,34 +273,36 @@ impl Shared {
         (code.program.clone(), code.build)
     }
 
-    fn answer(&self, request: &Request, first: &Script) -> Reply {
+    fn handle(&self, request: &Request, first: &Script) -> Response {
         let (program, number) = self.program();
         let answered = match (request.method.as_str(), request.path.as_str()) {
             ("GET", "") => {
-                self.session.data(&program, first, Some(number)).map(|data| Reply::html(page(&data, true)))
+                self.session.data(&program, first, Some(number)).map(|data| Response::html(page(&data, true)))
             }
             ("GET", "export") => {
                 let script = self.session.last();
-                self.session.data(&program, &script, None).map(|data| Reply::html(page(&data, false)))
+                self.session.data(&program, &script, None).map(|data| Response::html(page(&data, false)))
             }
-            ("GET", "trace") => self.session.trace().map(Reply::html),
+            ("GET", "trace") => self.session.trace().map(Response::html),
             ("GET", path) if path.starts_with("code?seen=") => {
                 let seen = path.trim_start_matches("code?seen=").parse().unwrap_or(0);
-                Ok(Reply::json(self.news(seen).to_string()))
+                Ok(Response::json(self.wait_for_build(seen).to_string()))
             }
-            ("POST", "play") => request.json::<Played>().and_then(|Played { script, known }| {
-                self.session.play(&program, &script, known).map(|played| Reply::json(played.json(&json!({}))))
+            ("POST", "play") => request.json::<PlayRequest>().and_then(|PlayRequest { script, known }| {
+                self.session
+                    .play(&program, &script, known)
+                    .map(|played| Response::json(played.json(&json!({}))))
             }),
-            ("POST", "keep") => request.json::<Kept>().and_then(|Kept { script, name }| {
-                session::keep(&self.workspace.root, program.directory(), &name, &script).map(Reply::text)
+            ("POST", "keep") => request.json::<SaveRequest>().and_then(|SaveRequest { script, name }| {
+                session::save(&self.workspace.root, program.directory(), &name, &script).map(Response::text)
             }),
-            _ => return Reply::missing(),
+            _ => return Response::not_found(),
         };
-        answered.unwrap_or_else(|why| Reply::wrong(why.to_string()))
+        answered.unwrap_or_else(|why| Response::bad_request(why.to_string()))
     }
 
     /// Waits for a newer build than the one that the page has seen.
-    fn news(&self, seen: u64) -> serde_json::Value {
+    fn wait_for_build(&self, seen: u64) -> serde_json::Value {
         let code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
         let waited = self.built.wait_timeout_while(code, BUILD_POLL_TIMEOUT, |code| code.build == seen);
         let (code, _) = waited.unwrap_or_else(PoisonError::into_inner);
@@ -308,8 +310,8 @@ impl Shared {
     }
 
     /// Rebuilds the code whenever it changes.
-    fn follow_code(&self) {
-        let mut sources = Sources::below(&self.workspace.root);
+    fn rebuild_on_change(&self) {
+        let mut sources = Sources::scan(&self.workspace.root);
         let packages = [self.program().0.directory().to_owned()];
         loop {
             std::thread::sleep(Duration::from_millis(300));

@@ -14,7 +14,7 @@ use tracecheck::read::Reader;
 use tracecheck::schema::{Event, Record, Stamp};
 
 /// The first words of lines that configure the cluster. All other lines are steps.
-const HEAD: [&str; 11] = [
+const SETUP_KEYWORDS: [&str; 11] = [
     "servers",
     "real",
     "voters",
@@ -29,7 +29,7 @@ const HEAD: [&str; 11] = [
 ];
 
 /// The maximum number of printed lines that are shown for the last step.
-const MAX_PRINTED: usize = 30;
+const MAX_PRINTED_LINES: usize = 30;
 
 /// The start of a line that describes a moment.
 const MOMENT_PREFIX: &str = "{\"type\":\"moment\",";
@@ -50,9 +50,9 @@ impl Script {
     /// Returns an error if no line declares the servers.
     pub fn parse(text: &str) -> Result<Script, String> {
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-        let (head, steps): (Vec<&str>, Vec<&str>) = lines
-            .filter(|line| !line.is_empty())
-            .partition(|line| line.split_whitespace().next().is_some_and(|verb| HEAD.contains(&verb)));
+        let (head, steps): (Vec<&str>, Vec<&str>) = lines.filter(|line| !line.is_empty()).partition(|line| {
+            line.split_whitespace().next().is_some_and(|verb| SETUP_KEYWORDS.contains(&verb))
+        });
         if !head.iter().any(|line| line.starts_with("servers ")) {
             return Err("not a valid script: a line such as `servers s1 s2 s3` is missing".to_owned());
         }
@@ -66,25 +66,25 @@ impl Script {
 }
 
 /// The result of playing a script.
-pub(super) struct Played {
-    /// The servers and messages after each step that the page does not know yet, as JSON for the page.
+pub(super) struct PlayResult {
+    /// The servers and messages after each step that the page has not seen yet, as JSON.
     moments: Vec<String>,
     /// Why the run stopped; `None` if no rule was broken.
-    ended: Option<Ended>,
+    ended: Option<RunEnding>,
 }
 
-impl Played {
-    /// Serializes the result together with these additional members.
+impl PlayResult {
+    /// Serializes the result together with these additional JSON fields.
     pub(super) fn json(&self, more: &Value) -> String {
         let mut rest = more.clone();
         rest["ended"] = json!(self.ended);
-        // Replaces the opening brace, so that the members continue the object.
+        // Drops the opening brace, so that the fields continue the object.
         format!("{{\"moments\":[{}],{}", self.moments.join(","), &rest.to_string()[1..])
     }
 }
 
 #[derive(Serialize)]
-struct Ended {
+struct RunEnding {
     rule: Option<String>,
     sentence: String,
     should: Option<String>,
@@ -92,11 +92,11 @@ struct Ended {
     /// The virtual time at which the run ended.
     t_ns: u64,
     /// The last lines that servers printed. Nothing else is known about the step in which the run ended.
-    printed: Vec<Printed>,
+    printed: Vec<PrintedLine>,
 }
 
 #[derive(Serialize)]
-struct Printed {
+struct PrintedLine {
     t_ns: u64,
     server: String,
     line: String,
@@ -148,7 +148,12 @@ impl Session {
     }
 
     /// Plays a script. The first `known` moments are omitted from the result.
-    pub(super) fn play(&self, program: &Binary, script: &Script, known: usize) -> Result<Played, CliError> {
+    pub(super) fn play(
+        &self,
+        program: &Binary,
+        script: &Script,
+        known: usize,
+    ) -> Result<PlayResult, CliError> {
         // The runs share their files, so only one can be played at a time.
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let (file, trace) = (self.folder.path().join("steps.script"), self.folder.path().join("trace.jsonl"));
@@ -169,15 +174,15 @@ impl Session {
             match serde_json::from_str(line) {
                 Ok(Line::Run(line)) => played = Some(Ok(line)),
                 Ok(Line::Refused { sentence }) => {
-                    played = Some(Err(CliError::usage(without_file(&sentence, &file))));
+                    played = Some(Err(CliError::usage(strip_location(&sentence, &file))));
                 }
                 _ => {}
             }
         })?;
-        let run = played.unwrap_or_else(|| Err(program.no_answer("play these steps", status)))?;
+        let run = played.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
         last.clone_from(script);
-        let ended = (run.verdict != RunVerdict::Pass).then(|| ended(&run, &trace));
-        Ok(Played { moments, ended })
+        let ended = (run.verdict != RunVerdict::Pass).then(|| run_ending(&run, &trace));
+        Ok(PlayResult { moments, ended })
     }
 
     /// Returns the last run as a page of `tracecheck view`.
@@ -195,7 +200,7 @@ impl Session {
 }
 
 /// Removes the file name and line number from an error in a script, because the user has never seen that file.
-fn without_file(sentence: &str, file: &Path) -> String {
+fn strip_location(sentence: &str, file: &Path) -> String {
     let why = sentence.strip_prefix(&format!("{}: ", file.display())).unwrap_or(sentence);
     if let Some((_, step)) = why.split_once(" cannot be read: ") {
         return format!("invalid step: {step}");
@@ -205,7 +210,7 @@ fn without_file(sentence: &str, file: &Path) -> String {
 }
 
 /// Returns the reason why a run ended, and the events that prove it.
-fn ended(run: &RunLine, trace: &Path) -> Ended {
+fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let text = fs::read_to_string(trace).unwrap_or_default();
     let judged = tracecheck::judge_text(&text).ok().map(|(_, verdicts)| verdicts);
     // An unsafe mode may break other rules first, which this run does not check.
@@ -216,12 +221,12 @@ fn ended(run: &RunLine, trace: &Path) -> Ended {
     let is_rule = violation.is_some_and(|violation| tracecheck::rule(violation.rule.id).is_some());
     let sentence = run.cause.as_ref().map(|cause| cause.sentence.clone());
     let report = run.report.clone().unwrap_or_default();
-    let (records, t_ns) = (records(&text), run.virtual_ns);
-    let printed = printed(&records);
+    let (records, t_ns) = (parse_records(&text), run.virtual_ns);
+    let printed = printed_lines(&records);
     let Some(violation) = violation else {
         let sentence =
             sentence.unwrap_or_else(|| report.lines().next().unwrap_or("the run failed").to_owned());
-        return Ended { rule: None, sentence, should: None, witnesses: Vec::new(), t_ns, printed };
+        return RunEnding { rule: None, sentence, should: None, witnesses: Vec::new(), t_ns, printed };
     };
     let when = |at: Stamp| records.iter().find(|record| record.at == at).map_or(0, |record| record.t_ns);
     let witness = |witness: &tracecheck::Witness| Witness {
@@ -229,7 +234,7 @@ fn ended(run: &RunLine, trace: &Path) -> Ended {
         server: witness.at.node.to_string(),
         note: witness.note.clone(),
     };
-    Ended {
+    RunEnding {
         rule: is_rule.then(|| format!("{} broken", violation.rule.id)),
         sentence: sentence.unwrap_or_else(|| violation.sentence.clone()),
         should: if is_rule {
@@ -243,26 +248,26 @@ fn ended(run: &RunLine, trace: &Path) -> Ended {
     }
 }
 
-fn printed(records: &[Record]) -> Vec<Printed> {
+fn printed_lines(records: &[Record]) -> Vec<PrintedLine> {
     let line = |record: &Record| match &record.event {
         Event::Printed { by, line } => {
-            Some(Printed { t_ns: record.t_ns, server: by.to_string(), line: line.clone() })
+            Some(PrintedLine { t_ns: record.t_ns, server: by.to_string(), line: line.clone() })
         }
         _ => None,
     };
-    let mut last: Vec<Printed> = records.iter().rev().filter_map(line).take(MAX_PRINTED).collect();
+    let mut last: Vec<PrintedLine> = records.iter().rev().filter_map(line).take(MAX_PRINTED_LINES).collect();
     last.reverse();
     last
 }
 
-fn records(text: &str) -> Vec<Record> {
+fn parse_records(text: &str) -> Vec<Record> {
     let Ok((_, mut reader)) = Reader::open(text.as_bytes()) else { return Vec::new() };
     let next = || reader.next_record();
     std::iter::from_fn(next).map_while(Result::ok).map(|(_, record)| record).collect()
 }
 
-/// Saves the steps as a script, which then counts as a test of the student's own. Returns the commands that play it.
-pub(super) fn keep(root: &Path, package: &Path, name: &str, script: &Script) -> Result<String, CliError> {
+/// Saves the steps as a script, which becomes one of the student's own tests. Returns the commands that play it.
+pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> Result<String, CliError> {
     let fits = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || "-_".contains(letter);
     if name.is_empty() || name.len() > 60 || !name.chars().all(fits) {
         return Err(CliError::usage(format!(

@@ -1,6 +1,6 @@
 //! Runs built test programs, and reads their results.
 //!
-//! Output of a student's code is never mistaken for a result. A program that crashed or was stopped is distinguished
+//! Output from a student's code is never mistaken for a result. A program that crashed or was stopped is distinguished
 //! from one that finished.
 
 use crate::error::CliError;
@@ -12,8 +12,8 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// The environment variable with a command that starts test programs, one argument per line. It contains the grader's
-/// sandbox when an instructor examines a student's code.
+/// The environment variable that holds a launcher command for test programs, one argument per line. It is set to the
+/// grader's sandbox when an instructor examines a student's code.
 const LAUNCHER: &str = "RAFTLAB_LAUNCHER";
 
 /// A built test program.
@@ -27,7 +27,7 @@ pub struct Binary {
     /// The command that starts the program, with its first arguments; empty to start the program directly.
     launcher: Vec<OsString>,
     /// Whether the environment contains only `variables`.
-    is_bare: bool,
+    clears_env: bool,
     /// The socket of the process that manages the servers' cores; `None` if they run inside this program.
     cores: Option<PathBuf>,
 }
@@ -48,11 +48,11 @@ pub struct Request {
 /// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seeds {
-    /// This number of seeds, starting with 0.
+    /// This many seeds, starting at 0.
     UpTo(u64),
-    /// This number of seeds, starting with 0, but only up to a scenario's first failing seed.
+    /// This many seeds, starting at 0, but stopping at a scenario's first failing seed.
     UntilFailure(u64),
-    /// From the first value to the second (exclusive), but only up to a scenario's first failing seed.
+    /// A half-open range of seeds, stopping at a scenario's first failing seed.
     RangeUntilFailure(u64, u64),
     /// Only this seed.
     Only(u64),
@@ -70,23 +70,23 @@ pub enum Traces {
     },
     /// All traces, in this directory.
     All(PathBuf),
-    /// The trace of the only run, in this file.
+    /// The trace of a single run, in this file.
     File(PathBuf),
 }
 
 /// How a test program ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum Termination {
     /// It finished all requested runs.
-    All,
-    /// It crashed, as described by this sentence.
-    Died(String),
+    Finished,
+    /// It crashed, as described by this message.
+    Crashed(String),
     /// It was stopped by the caller or by a timeout.
-    Silent,
+    Stopped,
 }
 
-/// Describes a crash of the test program while it served `request`. `last` describes the last result.
-pub fn death(request: &Request, last: Option<String>, status: impl std::fmt::Display) -> String {
+/// Describes a test program crash that occurred while running `request`. `last` describes the last result.
+pub fn describe_crash(request: &Request, last: Option<String>, status: impl std::fmt::Display) -> String {
     let when = match (&request.names[..], request.seeds, last) {
         ([name], Seeds::Only(seed), _) => format!("in {name} with seed {seed}"),
         (_, _, None) => "before its first result".to_owned(),
@@ -126,11 +126,11 @@ fn read_lines(stream: Option<ChildStdout>) -> Receiver<String> {
     receiver
 }
 
-fn stop(mut child: Child) -> Ended {
+fn stop(mut child: Child) -> Termination {
     // An error means that the program has already exited.
     let _ = child.kill();
     let _ = child.wait();
-    Ended::Silent
+    Termination::Stopped
 }
 
 impl Binary {
@@ -138,14 +138,14 @@ impl Binary {
     pub fn at(path: PathBuf, directory: PathBuf) -> Binary {
         let launcher = std::env::var_os(LAUNCHER).unwrap_or_default();
         let launcher = launcher.to_string_lossy().lines().map(OsString::from).collect();
-        Binary { path, directory, variables: Vec::new(), launcher, is_bare: false, cores: None }
+        Binary { path, directory, variables: Vec::new(), launcher, clears_env: false, cores: None }
     }
 
-    /// Returns this program, started by a command that receives the program and its arguments as further arguments. The
-    /// program does not inherit the environment.
+    /// Returns a copy that is started through `launcher`, which receives the program and its arguments as extra
+    /// arguments. The program does not inherit the environment.
     #[must_use]
-    pub fn started_by(&self, launcher: Vec<OsString>) -> Binary {
-        Binary { launcher, is_bare: true, ..self.clone() }
+    pub fn with_launcher(&self, launcher: Vec<OsString>) -> Binary {
+        Binary { launcher, clears_env: true, ..self.clone() }
     }
 
     /// Returns this program with an additional environment variable.
@@ -156,11 +156,11 @@ impl Binary {
         binary
     }
 
-    /// Returns this program with another directory for traces and results. In the grader's sandbox, it is the only
-    /// writable one.
+    /// Returns a copy that writes traces and results to `folder`. In the grader's sandbox, that is the only writable
+    /// directory.
     #[must_use]
     pub fn with_results(&self, folder: &Path) -> Binary {
-        self.with_variable(super::RESULTS, &folder.to_string_lossy())
+        self.with_variable(super::RESULTS_DIR_VAR, &folder.to_string_lossy())
     }
 
     /// Returns this program with the servers' cores in other processes, reached at this socket (`--raftlab cores`).
@@ -173,7 +173,7 @@ impl Binary {
     ///
     /// # Errors
     /// Returns an error if the file cannot be renamed.
-    pub fn aside(&self, name: &str) -> Result<Binary, CliError> {
+    pub fn move_aside(&self, name: &str) -> Result<Binary, CliError> {
         let stem = self.path.file_stem().unwrap_or_default().display();
         let path = self.path.with_file_name(format!("{stem}.{name}{}", std::env::consts::EXE_SUFFIX));
         std::fs::rename(&self.path, &path).map_err(|why| {
@@ -186,7 +186,7 @@ impl Binary {
     ///
     /// # Errors
     /// Returns an error if the file cannot be copied.
-    pub fn copied(&self, path: &Path) -> Result<Binary, CliError> {
+    pub fn copy_to(&self, path: &Path) -> Result<Binary, CliError> {
         let part = path.with_extension("part");
         // An older program at `path` may still be running, so it is replaced instead of overwritten.
         let copied = std::fs::copy(&self.path, &part).and_then(|_| std::fs::rename(&part, path));
@@ -217,28 +217,28 @@ impl Binary {
     /// # Errors
     /// Returns an error if the program cannot be started, or does not answer like a test program with scenarios.
     pub fn list(&self) -> Result<Vec<Listed>, CliError> {
-        let output = self.command("list").output().map_err(|why| self.not_started(&why))?;
+        let output = self.command("list").output().map_err(|why| self.spawn_error(&why))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let listed: Result<Vec<Listed>, _> = text.lines().map(serde_json::from_str).collect();
         match listed {
             Ok(listed) if output.status.success() => Ok(listed),
-            _ => Err(self.no_answer("list its scenarios", output.status)),
+            _ => Err(self.no_answer_error("list its scenarios", output.status)),
         }
     }
 
-    /// Executes the requested runs, and passes on each result as it arrives.
+    /// Executes the requested runs, and forwards each result as it arrives.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started or crashes.
     pub fn run(&self, request: &Request, result: impl FnMut(RunLine)) -> Result<(), CliError> {
         match self.run_within(request, None, result)? {
-            Ended::All | Ended::Silent => Ok(()),
-            Ended::Died(sentence) => Err(CliError::failed(sentence)),
+            Termination::Finished | Termination::Stopped => Ok(()),
+            Termination::Crashed(sentence) => Err(CliError::failed(sentence)),
         }
     }
 
-    /// Executes the requested runs, and passes on each result as it arrives. With `patience`, stops the program if no
-    /// result arrives for that long, and hides its other output.
+    /// Executes the requested runs, and forwards each result as it arrives. If `patience` is set, stops the program
+    /// when no result arrives within that time, and hides its other output.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -247,7 +247,7 @@ impl Binary {
         request: &Request,
         patience: Option<Duration>,
         mut result: impl FnMut(RunLine),
-    ) -> Result<Ended, CliError> {
+    ) -> Result<Termination, CliError> {
         self.run_while(request, patience, |line| line.map(&mut result).is_some())
     }
 
@@ -261,12 +261,12 @@ impl Binary {
         request: &Request,
         pause: Option<Duration>,
         mut result: impl FnMut(Option<RunLine>) -> bool,
-    ) -> Result<Ended, CliError> {
+    ) -> Result<Termination, CliError> {
         let mut command = self.run_command(request);
         if pause.is_some() {
             command.stderr(Stdio::null());
         }
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|why| self.not_started(&why))?;
+        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|why| self.spawn_error(&why))?;
         let (mut ended, mut last) = (false, None);
         let lines = read_lines(child.stdout.take());
         loop {
@@ -295,8 +295,12 @@ impl Binary {
                 _ => {}
             }
         }
-        let status = child.wait().map_err(|why| self.not_started(&why))?;
-        Ok(if ended { Ended::All } else { Ended::Died(death(request, last, status)) })
+        let status = child.wait().map_err(|why| self.spawn_error(&why))?;
+        Ok(if ended {
+            Termination::Finished
+        } else {
+            Termination::Crashed(describe_crash(request, last, status))
+        })
     }
 
     fn run_command(&self, request: &Request) -> Command {
@@ -320,7 +324,7 @@ impl Binary {
         command
     }
 
-    /// Runs a command of this program, and passes on each message that it prints.
+    /// Runs one of this program's commands, and forwards each message that it prints.
     pub(crate) fn messages(
         &self,
         mut command: Command,
@@ -333,15 +337,15 @@ impl Binary {
         })
     }
 
-    /// Like `messages`, but passes on the unparsed lines.
+    /// Like `messages`, but forwards the unparsed lines.
     pub(crate) fn lines(
         &self,
         command: &mut Command,
         mut line: impl FnMut(&str),
     ) -> Result<ExitStatus, CliError> {
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|why| self.not_started(&why))?;
+        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|why| self.spawn_error(&why))?;
         read_lines(child.stdout.take()).iter().for_each(|text| line(&text));
-        child.wait().map_err(|why| self.not_started(&why))
+        child.wait().map_err(|why| self.spawn_error(&why))
     }
 
     /// Returns a process builder for the subcommand `what`, to which arguments can be added.
@@ -349,7 +353,7 @@ impl Binary {
         let mut words = self.launcher.iter().map(OsString::as_os_str).chain([self.path.as_os_str()]);
         let mut command = Command::new(words.next().unwrap_or_default());
         command.args(words);
-        if self.is_bare {
+        if self.clears_env {
             command.env_clear();
         }
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
@@ -362,12 +366,12 @@ impl Binary {
         command
     }
 
-    pub(crate) fn not_started(&self, why: &std::io::Error) -> CliError {
+    pub(crate) fn spawn_error(&self, why: &std::io::Error) -> CliError {
         CliError::failed(format!("cannot start the test program {}: {why}", self.path.display()))
     }
 
     /// Creates the error for a program that exited without an answer.
-    pub(crate) fn no_answer(&self, task: &str, status: ExitStatus) -> CliError {
+    pub(crate) fn no_answer_error(&self, task: &str, status: ExitStatus) -> CliError {
         CliError::failed(format!("the test program {} failed to {task} ({status})", self.path.display()))
     }
 }

@@ -24,36 +24,36 @@ impl Drop for Cores {
 }
 
 impl Binary {
-    /// Returns the program unchanged, or with isolated cores if `apart` is set.
+    /// Returns the program with isolated cores if `apart` is set, and unchanged otherwise.
     ///
     /// # Errors
-    /// See [`Binary::apart`].
+    /// See [`Binary::isolated`].
     pub fn isolated_if(&self, apart: bool) -> Result<(Binary, Option<Cores>), CliError> {
         if !apart {
             return Ok((self.clone(), None));
         }
-        self.apart().map(|(binary, cores)| (binary, Some(cores)))
+        self.isolated().map(|(binary, cores)| (binary, Some(cores)))
     }
 
-    /// Returns this program with isolated cores: each server's core runs in a separate process until the second value
-    /// is dropped.
+    /// Returns this program with isolated cores: each server's core runs in a separate process until the returned
+    /// [`Cores`] is dropped.
     ///
     /// # Errors
-    /// Returns an error with the program's reason if this system does not support isolated cores.
-    pub fn apart(&self) -> Result<(Binary, Cores), CliError> {
+    /// Returns the program's error message if this system does not support isolated cores.
+    pub fn isolated(&self) -> Result<(Binary, Cores), CliError> {
         let folder = tempfile::Builder::new().prefix("raftlab-").tempdir();
         let folder = folder
             .map_err(|why| CliError::failed(format!("cannot create a directory for the socket: {why}")))?;
         let socket = folder.path().join("cores");
         let mut command = self.command("cores");
         let program = command.arg(&socket).stderr(Stdio::piped()).spawn();
-        let program = program.map_err(|why| self.not_started(&why))?;
+        let program = program.map_err(|why| self.spawn_error(&why))?;
         let mut cores = Cores { program, _folder: folder };
         while !socket.exists() {
             if let Ok(Some(_)) = cores.program.try_wait() {
                 let mut said = String::new();
                 if let Some(mut stderr) = cores.program.stderr.take() {
-                    // If reading fails, only the reason is missing from the message.
+                    // If reading fails, the message merely lacks the reason.
                     let _ = stderr.read_to_string(&mut said);
                 }
                 let said = said.trim().trim_start_matches("error: ");

@@ -1,13 +1,13 @@
 //! The workspace and its test programs.
 //!
-//! Every package with a test target named `labs` has scenarios. The programs are the same that `cargo test` runs, so
+//! Every package with a test target named `labs` has scenarios. These are the same programs that `cargo test` runs, so
 //! the results agree.
 
 mod binary;
 pub(crate) mod built;
 mod isolated;
 
-pub use binary::{Binary, Ended, Request, Seeds, Traces, death};
+pub use binary::{Binary, Request, Seeds, Termination, Traces, describe_crash};
 pub use isolated::Cores;
 
 use crate::error::CliError;
@@ -17,11 +17,11 @@ use std::process::{Command, Stdio};
 
 /// The name of test targets with scenarios.
 const TARGET: &str = "labs";
-/// The environment variable with the directory for traces and last results.
-pub const RESULTS: &str = "RAFTLAB_TRACE_DIR";
+/// The environment variable that names the directory for traces and last results.
+pub const RESULTS_DIR_VAR: &str = "RAFTLAB_TRACE_DIR";
 
-/// The profile settings of the fastest build that still has the checks of `cargo test`.
-const OPTIMIZED: [&str; 6] = [
+/// The profile settings for the fastest build that keeps the checks that `cargo test` enables.
+const OPTIMIZED_PROFILE: [&str; 6] = [
     "inherits='release'",
     "codegen-units=1",
     "lto='fat'",
@@ -48,10 +48,10 @@ impl Workspace {
     ///
     /// # Errors
     /// Returns an error if there is none, or if cargo cannot read it.
-    pub fn here() -> Result<Workspace, CliError> {
+    pub fn current() -> Result<Workspace, CliError> {
         let mut command = cargo();
         command.args(["locate-project", "--workspace", "--message-format", "plain"]);
-        let output = command.output().map_err(no_cargo)?;
+        let output = command.output().map_err(cargo_spawn_error)?;
         let manifest = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
         if let (true, Some(root)) = (output.status.success(), manifest.parent()) {
             return Ok(Workspace { root: root.to_owned(), target_directory: None });
@@ -64,7 +64,7 @@ impl Workspace {
             ));
         }
         eprint!("{said}");
-        Err(unreadable())
+        Err(unreadable_error())
     }
 
     /// Returns a cargo command that runs in this workspace.
@@ -81,18 +81,18 @@ impl Workspace {
     ///
     /// # Errors
     /// Returns an error if the workspace has no scenarios.
-    pub fn building(&self) -> Result<Command, CliError> {
+    pub fn build_command(&self) -> Result<Command, CliError> {
         let packages = self.packages()?;
         if packages.is_empty() {
             return Err(CliError::usage(
                 "nothing to run: no package in this workspace has a test target named `labs`",
             ));
         }
-        Ok(self.building_of(packages.iter().map(String::as_str)))
+        Ok(self.build_command_for(packages.iter().map(String::as_str)))
     }
 
     /// Returns the command that builds the test programs of these packages.
-    pub fn building_of<'a>(&self, packages: impl IntoIterator<Item = &'a str>) -> Command {
+    pub fn build_command_for<'a>(&self, packages: impl IntoIterator<Item = &'a str>) -> Command {
         let mut command = self.cargo();
         command.args(["test", "--no-run", "--test", TARGET, "--message-format=json-render-diagnostics"]);
         command.args(packages.into_iter().flat_map(|name| ["--package", name])).stdin(Stdio::null());
@@ -104,20 +104,21 @@ impl Workspace {
         self.build_with(&[])
     }
 
-    /// Builds them with cargo's release profile.
-    pub(crate) fn build_released(&self) -> Result<Vec<Binary>, CliError> {
+    /// Builds the test programs with cargo's release profile.
+    pub(crate) fn build_release(&self) -> Result<Vec<Binary>, CliError> {
         self.build_with(&["--release".to_owned()])
     }
 
-    /// Builds them for long test series, with the checks of `cargo test`. Takes minutes.
+    /// Builds optimized test programs for long series of runs, keeping the checks that `cargo test` enables. Takes
+    /// minutes.
     pub(crate) fn build_optimized(&self) -> Result<Vec<Binary>, CliError> {
-        let settings = OPTIMIZED.iter().map(|setting| format!("--config=profile.soak.{setting}"));
+        let settings = OPTIMIZED_PROFILE.iter().map(|setting| format!("--config=profile.soak.{setting}"));
         self.build_with(&std::iter::once("--profile=soak".to_owned()).chain(settings).collect::<Vec<_>>())
     }
 
     fn build_with(&self, arguments: &[String]) -> Result<Vec<Binary>, CliError> {
-        let mut command = self.building()?;
-        let output = command.args(arguments).stderr(Stdio::inherit()).output().map_err(no_cargo)?;
+        let mut command = self.build_command()?;
+        let output = command.args(arguments).stderr(Stdio::inherit()).output().map_err(cargo_spawn_error)?;
         if !output.status.success() {
             return Err(CliError::failed(
                 "the code does not compile, so no tests were run. Fix the errors above first",
@@ -130,8 +131,8 @@ impl Workspace {
     pub(crate) fn packages(&self) -> Result<Vec<String>, CliError> {
         let mut command = self.cargo();
         command.args(["metadata", "--no-deps", "--format-version", "1"]).stderr(Stdio::inherit());
-        let output = command.output().map_err(no_cargo)?;
-        let metadata: Value = serde_json::from_slice(&output.stdout).map_err(|_| unreadable())?;
+        let output = command.output().map_err(cargo_spawn_error)?;
+        let metadata: Value = serde_json::from_slice(&output.stdout).map_err(|_| unreadable_error())?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         let with_scenarios = packages.filter(|package| {
             let mut targets = package["targets"].as_array().into_iter().flatten();
@@ -155,19 +156,19 @@ pub fn directory(root: &Path) -> PathBuf {
 
 /// Returns the directory for the last results of tests, given the build directory.
 pub(crate) fn results_directory(target: &Path) -> PathBuf {
-    let named = std::env::var_os(RESULTS).filter(|value| !value.is_empty());
+    let named = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
     named.map_or_else(|| target.join("raftlab"), PathBuf::from)
 }
 
 /// Creates the error for a failure to start cargo.
-pub fn no_cargo(why: std::io::Error) -> CliError {
+pub fn cargo_spawn_error(why: std::io::Error) -> CliError {
     CliError::failed(format!(
         "cannot start cargo: {why}. Make sure that Rust is installed and cargo is in \
         the PATH"
     ))
 }
 
-fn unreadable() -> CliError {
+fn unreadable_error() -> CliError {
     CliError::failed("cargo cannot read this workspace. Fix the error above first")
 }
 

@@ -1,7 +1,7 @@
-//! `labs/kit.toml`: the hash of every file in a starter at the time when it was handed out.
+//! `labs/kit.toml`: the hash of every file in a starter at the time it was handed out.
 //!
 //! `cargo labs upgrade` compares these hashes with the current files to find the student's edits, without needing the
-//! old starter. A merge by git was rejected because it would confront beginners with conflicts.
+//! old starter. Rejected: a git merge, because it would leave beginners to resolve conflicts.
 //!
 //! The record lists every file of the starter except itself and the crates in `vendor/`, whose checksums cargo
 //! maintains.
@@ -18,7 +18,7 @@ pub const PATH: &str = "labs/kit.toml";
 pub const VENDOR: &str = "vendor/";
 
 /// The format version that this code reads and writes.
-const FORMAT: i64 = 1;
+const FORMAT_VERSION: i64 = 1;
 const HEAD: &str = "\
 # The files of this starter as it was handed out. `cargo labs upgrade` uses this record to find your changes, and
 # rewrites it. Do not edit it.
@@ -43,19 +43,19 @@ pub fn hash(bytes: &[u8]) -> String {
 
 impl KitRecord {
     /// Creates the record of these files, which include the solutions of the parts in `solved`.
-    pub fn of(files: &Files, solved: Vec<String>) -> KitRecord {
+    pub fn from_files(files: &Files, solved: Vec<String>) -> KitRecord {
         let recorded = files.iter().filter(|(path, _)| *path != PATH && !path.starts_with(VENDOR));
         let files = recorded.map(|(path, bytes)| (path.clone(), hash(bytes))).collect();
-        KitRecord { format: FORMAT, solved, files }
+        KitRecord { format: FORMAT_VERSION, solved, files }
     }
 
     /// Parses the record.
     ///
     /// # Errors
-    /// Returns a phrase that follows the name of the file, for example "cannot be read: …".
+    /// On error, returns a phrase to follow the file name, for example "cannot be read: …".
     pub fn parse(text: &str) -> Result<KitRecord, String> {
         let format = text.parse::<DocumentMut>().ok().and_then(|record| record.get("format")?.as_integer());
-        if format.is_some_and(|format| format > FORMAT) {
+        if format.is_some_and(|format| format > FORMAT_VERSION) {
             return Err("has a newer format than this version of `cargo labs` supports".to_owned());
         }
         toml_edit::de::from_str(text).map_err(|why| format!("cannot be read: {}", why.to_string().trim_end()))

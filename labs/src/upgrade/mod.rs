@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 /// Runs the command.
 pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
-    let root = Workspace::here()?.root;
+    let root = Workspace::current()?.root;
     let record = std::fs::read_to_string(root.join(kit_record::PATH)).map_err(|_| {
         CliError::usage(format!(
             "cannot upgrade this tree: there is no {}, so it is not a starter, or its starter is too old to \
@@ -29,9 +29,10 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
             kit_record::PATH
         ))
     })?;
-    let (_clone, directory) = directory_of(&arguments.starter)?;
-    let new = files::of_workspace(&directory).map_err(CliError::failed)?;
-    let new = Starter::of(new).map_err(|why| CliError::usage(format!("{} {why}", arguments.starter)))?;
+    let (_clone, directory) = fetch_starter(&arguments.starter)?;
+    let new = files::read_workspace(&directory).map_err(CliError::failed)?;
+    let new =
+        Starter::from_files(new).map_err(|why| CliError::usage(format!("{} {why}", arguments.starter)))?;
     let here = read_tree(&root, &record, &new.files).map_err(|why| {
         CliError::usage(format!(
             "this tree {why}. The new starter may have a newer upgrade command. To use it, run here: cargo \
@@ -53,16 +54,16 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
              add --all` and `git commit -m start` here first"
         })
     })?;
-    refuse_uncommitted(&git, &here.files, &plan)?;
+    reject_uncommitted(&git, &here.files, &plan)?;
     commit(&root, &git, &here.files, &plan)?;
     let after = git.run(&["rev-parse", "--short", "HEAD"]).map_err(CliError::failed)?;
     print!("{}", text::upgraded(&plan, &new.list, &before, &after));
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the directory of the new starter. If it has to be cloned, the clone is deleted when the first value is
-/// dropped.
-fn directory_of(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> {
+/// Returns the directory of the new starter. If it has to be cloned, the clone is deleted when the returned [`TempDir`]
+/// is dropped.
+fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> {
     let path = Path::new(starter);
     // A bare repository is also a directory, but has no files to read.
     if path.is_dir() && !path.join("HEAD").is_file() {
@@ -94,11 +95,11 @@ fn read_tree(root: &Path, record: &str, new: &Files) -> Result<Starter, String> 
     let crates = files::paths_below(&root.join(kit_record::VENDOR)).unwrap_or_default();
     let crates = crates.into_iter().map(|path| format!("{}{path}", kit_record::VENDOR));
     let paths: BTreeSet<String> = old.files.keys().chain(new.keys()).cloned().chain(crates).collect();
-    Starter::of(files::read(root, paths)?)
+    Starter::from_files(files::read(root, paths)?)
 }
 
 /// Rejects an upgrade that would replace uncommitted changes.
-fn refuse_uncommitted(git: &Git, here: &Files, plan: &Plan) -> Result<(), CliError> {
+fn reject_uncommitted(git: &Git, here: &Files, plan: &Plan) -> Result<(), CliError> {
     let paths = |arguments: &[&str]| -> Result<BTreeSet<String>, CliError> {
         Ok(git.paths(arguments).map_err(CliError::failed)?.into_iter().collect())
     };
@@ -122,13 +123,13 @@ fn commit(root: &Path, git: &Git, here: &Files, plan: &Plan) -> Result<(), CliEr
     let paths: Vec<&str> = plan.changes.keys().map(String::as_str).collect();
     let has_identity = git.run(&["var", "GIT_COMMITTER_IDENT"]).is_ok();
     let git = if has_identity { git.clone() } else { git.clone().as_kit() };
-    let stage = || git.feed(&["update-index", "--add", "--remove", "-z", "--stdin"], &paths);
+    let stage = || git.run_with_paths(&["update-index", "--add", "--remove", "-z", "--stdin"], &paths);
     let committed = write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))
         .and_then(|()| stage())
         .and_then(|_| {
             let paths_from_input = ["--pathspec-from-file=-", "--pathspec-file-nul"];
             let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", "Upgrade the labs' kit", "--only"];
-            git.feed(&[&commit[..], &paths_from_input[..]].concat(), &paths)
+            git.run_with_paths(&[&commit[..], &paths_from_input[..]].concat(), &paths)
         });
     let Err(why) = committed else { return Ok(()) };
     let undone = write(root, plan.changes.keys().map(|path| (path, here.get(path)))).and_then(|()| stage());
@@ -155,8 +156,8 @@ fn write<'a>(
                 {
                     return Err(format!("cannot delete {}: {why}", path.display()));
                 }
-                // Also removes folders that are now empty. The first non-empty one cannot be removed, which ends the
-                // loop.
+                // Also removes folders that are now empty. The loop ends at the first non-empty folder, which cannot be
+                // removed.
                 let mut folders = path.ancestors().skip(1);
                 while folders.next().is_some_and(|folder| std::fs::remove_dir(folder).is_ok()) {}
             }

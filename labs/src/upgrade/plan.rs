@@ -1,8 +1,8 @@
 //! Plans an upgrade: decides for each file whether it changes, based on the old kit's record, the new starter and the
 //! files of this tree.
 //!
-//! A student's file is written only if the student has not edited it or requests the released solution. A file of the
-//! kit is written only if it differs between the old and the new kit. A second upgrade to the same starter therefore
+//! A student's file is written only if the student has not edited it or has requested the released solution. A kit file
+//! is written only if it differs between the old and the new kit. A second upgrade to the same starter therefore
 //! changes nothing.
 
 use super::kit_record::{self, KitRecord};
@@ -11,7 +11,7 @@ use crate::signatures;
 use crate::student_files::{self, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A file of the kit that cargo modifies and can always regenerate.
+/// A kit file that cargo modifies and can always regenerate.
 const LOCK: &str = "Cargo.lock";
 
 /// A starter, or a student's tree that was created from one.
@@ -29,8 +29,8 @@ impl Starter {
     /// Creates a starter from its files.
     ///
     /// # Errors
-    /// Returns a phrase that follows the name of the starter, for example "is not a starter: …".
-    pub fn of(files: Files) -> Result<Starter, String> {
+    /// On error, returns a phrase to follow the starter's name, for example "is not a starter: …".
+    pub fn from_files(files: Files) -> Result<Starter, String> {
         let text = |path: &str| {
             let bytes = files.get(path).ok_or_else(|| format!("is not a starter: it has no {path}"))?;
             Ok::<_, String>(String::from_utf8_lossy(bytes).into_owned())
@@ -56,16 +56,16 @@ pub struct Plan {
     pub changes: BTreeMap<String, Option<Vec<u8>>>,
     /// Students' files that are replaced by the released solution on request.
     pub taken: Vec<String>,
-    /// Files of the kit that the student had edited, and that are replaced by the new kit's version.
+    /// Kit files that the student edited and that are replaced by the new kit's version.
     pub replaced: Vec<String>,
-    /// Files of the kit that the student has edited, and that stay because the new kit did not change them.
+    /// Kit files that the student edited and that are kept because the new kit did not change them.
     pub edited: Vec<String>,
     /// Parts that the new starter adds.
     pub parts: Vec<String>,
-    /// Parts whose solution the new starter includes, but the student did not request.
+    /// Parts whose solution is in the new starter but was not requested.
     pub solutions: Vec<String>,
-    /// For each student's file, sentences about items that the new kit needs and the file lacks.
-    pub needs: BTreeMap<String, Vec<String>>,
+    /// For each student file, messages about items that the new kit needs and the file lacks.
+    pub missing_items: BTreeMap<String, Vec<String>>,
 }
 
 /// The decision for a file.
@@ -94,7 +94,7 @@ pub fn plan(here: &Starter, new: &Starter, take: &[String]) -> Result<Plan, Stri
     let with_solution = new.files_of(|lab| new_solutions.contains(&lab));
     let students: BTreeSet<&str> = new.list.files().into_iter().chain(here.list.files()).collect();
     // Computed from the current files, because the starter may have been edited after it was created.
-    let record = KitRecord::of(&new.files, new.record.solved.clone());
+    let record = KitRecord::from_files(&new.files, new.record.solved.clone());
     let mut plan = Plan::default();
     let paths: BTreeSet<&String> =
         here.files.keys().chain(new.files.keys()).chain(here.record.files.keys()).collect();
@@ -130,12 +130,12 @@ pub fn plan(here: &Starter, new: &Starter, take: &[String]) -> Result<Plan, Stri
     let is_new = |lab: &String| here.list.parts.iter().all(|part| part.lab != *lab);
     plan.parts = new.list.parts.iter().map(|part| part.lab.clone()).filter(is_new).collect();
     plan.solutions = new_solutions.into_iter().filter(|lab| !take.contains(lab)).cloned().collect();
-    plan.needs = needs(here, new, &plan);
+    plan.missing_items = find_missing_items(here, new, &plan);
     Ok(plan)
 }
 
-/// Decides for a file of the kit that differs from the new kit. `old` and `new` are its hashes in the old and the new
-/// kit.
+/// Decides what to do with a kit file that differs from the new kit. `old` and `new` are its hashes in the old and the
+/// new kit.
 fn decide_for_kit(path: &str, old: Option<&String>, new: Option<&String>, is_edited: bool) -> Decision {
     match (old, new) {
         _ if path.starts_with(kit_record::VENDOR) => Decision::Write,
@@ -171,10 +171,10 @@ fn check_released(new: &Starter, take: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Finds items that the new kit needs from the student's files and that are missing there.
-fn needs(here: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<String, Vec<String>> {
+/// Finds items that the new kit needs but the student's files lack.
+fn find_missing_items(here: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<String, Vec<String>> {
     let offered = |files: &Files, path: &str| {
-        files.get(path).and_then(|bytes| signatures::offered(&String::from_utf8_lossy(bytes)).ok())
+        files.get(path).and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
     };
     let stay = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
     let needs = stay.filter_map(|path| {

@@ -23,7 +23,7 @@ pub(super) fn upgraded(plan: &Plan, new: &StudentFiles, before: &str, after: &st
         (&plan.taken, "These files now contain the released solution. To restore your own version:"),
         (
             &plan.replaced,
-            "You had edited these files of the kit, and the upgrade replaced them. To restore your version:",
+            "You had edited these kit files, and the upgrade replaced them. To restore your version:",
         ),
     ] {
         if !paths.is_empty() {
@@ -49,11 +49,11 @@ fn notes(plan: &Plan) -> Vec<String> {
     let mut blocks = Vec::new();
     if !plan.edited.is_empty() {
         let paths = plan.edited.iter().map(|path| format!("  {path}\n")).collect::<String>();
-        let sentence = "You have edited these files of the kit. Your versions were kept, but your work is \
-            graded with the original files:";
+        let sentence = "You have edited these kit files. Your versions were kept, but your work will be graded with \
+            the original files:";
         blocks.push(paragraph(sentence) + &paths);
     }
-    for (path, sentences) in &plan.needs {
+    for (path, sentences) in &plan.missing_items {
         let options = Options::new(80).initial_indent("  - ").subsequent_indent("    ");
         let sentences = sentences.iter().map(|sentence| format!("{}\n", fill(sentence, &options)));
         let intro = paragraph(&format!("The new kit requires changes to your {path}:"));
@@ -73,7 +73,7 @@ fn paragraph(text: &str) -> String {
     format!("{}\n", fill(text.trim_end(), 80))
 }
 
-/// Joins the first paths, followed by the number of the others.
+/// Joins the first few paths, followed by a count of the rest.
 pub(super) fn list(paths: &[&str]) -> String {
     match paths.len().checked_sub(MAX_LISTED) {
         Some(others @ 1..) => format!("{}, and {others} more", paths[..MAX_LISTED].join(", ")),

@@ -1,12 +1,12 @@
 //! Builds the test programs for `watch`, and condenses the compiler's errors.
 
 use crate::error::CliError;
-use crate::targets::{Binary, Workspace, binaries, no_cargo};
+use crate::targets::{Binary, Workspace, binaries, cargo_spawn_error};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The maximum number of errors after the first that are shown, one line each.
+/// The maximum number of errors to show after the first, one line each.
 const MAX_SHORT_ERRORS: usize = 8;
 
 /// Builds the test programs of the packages in these directories, or of all packages if there are none. The inner error
@@ -30,7 +30,8 @@ pub(crate) fn build(
     let mut built = Vec::new();
     for mut command in commands {
         command.args(["--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
-        let output = command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(no_cargo)?;
+        let output =
+            command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
         if !output.status.success() {
             let errors = errors(&messages);
@@ -44,15 +45,15 @@ pub(crate) fn build(
 
 /// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and one line.
 pub fn errors(messages: &str) -> String {
-    // The compiler reports an error of a library twice: for the library itself and for its tests.
+    // The compiler reports an error in a library twice: once for the library and once for its tests.
     let mut errors: Vec<(String, String)> = Vec::new();
     for line in messages.lines() {
         let message = serde_json::from_str::<Value>(line).unwrap_or_default()["message"].take();
-        // An error without a location only counts the others.
+        // An error without a location is just a summary of the others.
         let has_place = message["spans"].as_array().is_some_and(|spans| !spans.is_empty());
         if message["level"] == "error" && has_place {
             let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
-            let error = (short(&message), full);
+            let error = (one_line(&message), full);
             if !errors.contains(&error) {
                 errors.push(error);
             }
@@ -73,7 +74,7 @@ pub fn errors(messages: &str) -> String {
 }
 
 /// Returns the location and the message of an error in one line.
-fn short(error: &Value) -> String {
+fn one_line(error: &Value) -> String {
     let spans = error["spans"].as_array();
     let primary = spans.into_iter().flatten().find(|span| span["is_primary"] == true);
     let place = primary

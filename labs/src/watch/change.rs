@@ -25,14 +25,14 @@ pub struct Changes {
     pub passing: Vec<String>,
     /// Tests that fail now and passed before.
     pub failing: Vec<String>,
-    /// Tests that still fail, but for another reason.
+    /// Tests that still fail, but for a different reason.
     pub other_cause: Vec<String>,
     /// Tests that no longer call an unwritten function, but fail later.
     pub further: Vec<String>,
 }
 
 impl Changes {
-    /// Compares two sets of results. A test without an earlier result counts as failed before.
+    /// Compares two sets of results. A test with no earlier result counts as previously failing.
     pub fn between(before: &TestResults, now: &TestResults) -> Changes {
         use TestResult::{Failed, NotWritten, Passed};
         let mut changes = Changes::default();
@@ -50,7 +50,7 @@ impl Changes {
         changes
     }
 
-    /// Describes the changes in one sentence per line. Also returns a sentence if nothing changed.
+    /// Describes the changes, one sentence per line, or says that nothing changed.
     pub fn describe(&self) -> String {
         let lines = [
             (&self.failing, "now fails", "now fail"),

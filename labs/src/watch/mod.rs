@@ -15,9 +15,9 @@ use crate::cli::WatchArguments;
 use crate::error::CliError;
 use crate::layout::paragraph;
 use crate::progress::{Course, Outcome, list};
-use crate::run::{self, Chosen};
+use crate::run::{self, Selection};
 use crate::table::Row;
-use crate::targets::{self, Binary, Ended, Request, Seeds, Traces, Workspace, built};
+use crate::targets::{self, Binary, Request, Seeds, Termination, Traces, Workspace, built};
 use scenario::last_result::SEEDS;
 use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::path::PathBuf;
@@ -38,8 +38,8 @@ struct Watch {
 
 /// Runs the command.
 pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
-    let workspace = Workspace::here()?;
-    let course = Course::of(&workspace)?;
+    let workspace = Workspace::current()?;
+    let course = Course::load(&workspace)?;
     let wanted = match &arguments.tests[..] {
         [] => {
             let part = course.current().or(course.parts.last());
@@ -56,14 +56,14 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     run::check_labs(&workspace, &wanted)?;
     println!("Watching {}. The tests run again on every save. Press Ctrl-C to stop.", wanted.join(" and "));
     println!("The first build may take a minute or two.");
-    let sources = Sources::below(&workspace.root);
+    let sources = Sources::scan(&workspace.root);
     let has_wanted = |program: &Binary| {
         let mut scenarios = program.list().unwrap_or_default().into_iter();
         scenarios.any(|one| wanted.iter().any(|name| one.name.starts_with(name.as_str())))
     };
     let programs = built::newest(&workspace, &targets::directory(&workspace.root)).into_iter();
     let packages = programs.filter(has_wanted).map(|program| program.directory().to_owned()).collect();
-    let results = results_of(&course);
+    let results = previous_results(&course);
     let mut watch = Watch { workspace, wanted, sources, packages, results, reported: None };
     loop {
         if watch.build_and_run()? {
@@ -77,7 +77,7 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Returns the results from before this command started.
-fn results_of(course: &Course) -> TestResults {
+fn previous_results(course: &Course) -> TestResults {
     let tests = course.parts.iter().flat_map(|part| &part.tests);
     let results = tests.filter_map(|test| match test.result {
         Outcome::Unknown => None,
@@ -100,8 +100,8 @@ impl Watch {
         if self.sources.have_changed() {
             return Ok(false);
         }
-        let suites = run::listed(programs)?;
-        let chosen = run::choose(&suites, &self.wanted)?;
+        let suites = run::list_suites(programs)?;
+        let chosen = run::select(&suites, &self.wanted)?;
         self.packages = chosen.iter().map(|one| one.suite.binary.directory().to_owned()).collect();
         let mut rows = Vec::new();
         for one in &chosen {
@@ -116,11 +116,11 @@ impl Watch {
     }
 
     /// Runs the tests of one program. Returns `None` if a save interrupted them.
-    fn run(&mut self, chosen: &Chosen<'_>) -> Result<Option<Vec<Row>>, CliError> {
+    fn run(&mut self, chosen: &Selection<'_>) -> Result<Option<Vec<Row>>, CliError> {
         let request = Request {
             names: chosen.scenarios.iter().map(|one| one.name.clone()).collect(),
             seeds: Seeds::UntilFailure(SEEDS),
-            jobs: run::processors(),
+            jobs: run::default_jobs(),
             traces: Traces::Failing { hashes: false },
         };
         let mut rows: Vec<Row> =
@@ -133,10 +133,10 @@ impl Watch {
             }
             !self.sources.have_changed()
         })?;
-        if let Ended::Died(sentence) = &ended {
+        if let Termination::Crashed(sentence) = &ended {
             println!("\n{}", paragraph(sentence, "", ""));
         }
-        Ok((ended != Ended::Silent).then_some(rows))
+        Ok((ended != Termination::Stopped).then_some(rows))
     }
 
     /// Prints what changed, how many tests pass, and one failure.
@@ -149,8 +149,8 @@ impl Watch {
         let differences = if is_first_run { String::new() } else { changes.describe() };
         println!("\n{differences}{}: {passed} of {} tests pass.", self.wanted.join(" and "), rows.len());
         let failures: Vec<&RunLine> = rows.iter().filter_map(|row| row.failures().next()).collect();
-        // In order of interest: a test that has just broken, one that fails for another reason or further on, and any
-        // that fails for more than an unwritten function.
+        // In order of interest: a test that has just broken, one that fails for a different reason or gets further, and
+        // then any whose failure is not just a stub.
         let by_interest = [&changes.failing, &changes.other_cause, &changes.further];
         let changed = by_interest
             .into_iter()
@@ -164,7 +164,7 @@ impl Watch {
         self.results.extend(now);
     }
 
-    /// Prints the report of a failing run, or one line if it was already printed last time.
+    /// Prints the report for a failing run, or a single line if the same report was printed last time.
     fn print_failure(&mut self, run: &RunLine) {
         let failure = (run.scenario.clone(), run.key.clone());
         let (name, seed) = (&run.scenario, run.seed);

@@ -1,8 +1,8 @@
 //! Detects changes to the sources of a workspace.
 //!
 //! Polls the modification time of every file three times a second, which takes a few milliseconds each time. This works
-//! in containers, on network drives and with every editor. File system events were rejected because some of these do
-//! not deliver them.
+//! in containers, on network drives and with every editor. Rejected: file system events, because they are not delivered
+//! in all of these setups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ const IGNORED: [&str; 3] = ["target", "vendor", "node_modules"];
 /// The modification time and size of each file.
 type Stamps = BTreeMap<PathBuf, (Option<SystemTime>, u64)>;
 
-/// The sources below a folder, as of the last check.
+/// The sources under a folder, as of the last check.
 #[derive(Debug)]
 pub struct Sources {
     root: PathBuf,
@@ -27,13 +27,13 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// Returns the current sources below `root`.
-    pub fn below(root: &Path) -> Sources {
+    /// Returns the current sources under `root`.
+    pub fn scan(root: &Path) -> Sources {
         Sources { root: root.to_owned(), stamps: stamps(root), last_check: Instant::now() }
     }
 
-    /// Returns whether a file has been saved, added or removed since. Returns false without checking if the last check
-    /// was less than `POLL_INTERVAL` ago.
+    /// Returns whether a file has been saved, added or removed since the recorded state. Returns false without checking
+    /// if the last check was less than `POLL_INTERVAL` ago.
     pub fn have_changed(&mut self) -> bool {
         if self.last_check.elapsed() < POLL_INTERVAL {
             return false;

@@ -41,7 +41,7 @@ const SETTINGS: [(&str, &str); 6] = [
     (".github/workflows/labs.yml", include_str!("added/labs.yml")),
 ];
 
-/// Adds these files to a starter with these parts, of which the first `solved` include their solution.
+/// Adds these files to a starter that contains `parts`, of which the first `solved` include their solution.
 pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: Assistants) {
     let labs: Vec<&str> = parts.iter().map(|part| part.lab.as_str()).collect();
     let lists: Vec<String> =

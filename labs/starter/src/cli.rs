@@ -42,7 +42,7 @@ pub struct StarterArguments {
     /// Structure of Raft's core: functions to implement, or only its interface.
     #[arg(long, value_enum, default_value_t)]
     pub style: Style,
-    /// Include all dependencies, so that students can build without a network.
+    /// Include all dependencies, so that students can build offline.
     #[arg(long)]
     pub vendor: bool,
     /// How much AGENTS.md permits coding assistants to do; nothing enforces it.
@@ -57,11 +57,11 @@ pub struct CheckArguments {
     #[arg(long, value_enum, default_value_t)]
     pub style: Style,
     /// Number of seeds that the solution must pass at every step.
-    #[arg(long, value_name = "N", value_parser = seeds, default_value = "3")]
+    #[arg(long, value_name = "N", value_parser = parse_seed_count, default_value = "3")]
     pub seeds: NonZeroU64,
 }
 
-fn seeds(text: &str) -> Result<NonZeroU64, String> {
+fn parse_seed_count(text: &str) -> Result<NonZeroU64, String> {
     text.parse().map_err(|_| {
         "the number of seeds must be a whole number of at least 1, for example --seeds 10".to_owned()
     })

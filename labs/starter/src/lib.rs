@@ -92,17 +92,18 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
             included"
         ));
     }
-    let is_solved_core = |part: &Part| part.files.iter().any(|file| file.starts_with(student_files::CORE));
+    let is_solved_core =
+        |part: &Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
     if let (Style::Open, Some(part)) =
         (handout.style, list.parts[..solved].iter().find(|part| is_solved_core(part)))
     {
         return Err(format!(
-            "cannot include a solution of {} in the open style, in which students design Raft's core \
-             themselves; create a guided starter for those who need one",
+            "cannot include a solution of {} in the open style, in which students design Raft's core themselves; \
+             create a guided starter for students who need it",
             part.lab
         ));
     }
-    let course = files::of_workspace(root)?;
+    let course = files::read_workspace(root)?;
     let regions = regions_by_file(&course, &list).map_err(|wrong| wrong.join("\n       "))?;
     let mut files = selection::select(&course);
     // The root file of each crate in which students write, and whether the crate has stubs.
@@ -136,19 +137,19 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
     Ok(files)
 }
 
-/// Returns a sentence for every invalid marker in the workspace at `root`.
+/// Returns a message for every invalid marker in the workspace at `root`.
 ///
 /// # Errors
 /// Returns an error if the workspace or the list of students' files cannot be read.
 pub fn invalid_markers(root: &Path) -> Result<Vec<String>, String> {
-    let (course, list) = (files::of_workspace(root)?, StudentFiles::load(root)?);
+    let (course, list) = (files::read_workspace(root)?, StudentFiles::load(root)?);
     Ok(regions_by_file(&course, &list).err().unwrap_or_default())
 }
 
 /// Returns the regions of every source file that has any.
 ///
 /// # Errors
-/// Returns a sentence for every problem with the markers and the list of students' files.
+/// On error, returns a message for every problem with the markers and the list of students' files.
 pub fn regions_by_file(
     course: &Files,
     list: &StudentFiles,
@@ -187,7 +188,7 @@ pub fn regions_by_file(
     if wrong.is_empty() { Ok(found) } else { Err(wrong) }
 }
 
-/// Inserts lines below the documentation at the top of a source file, formatted as by rustfmt.
+/// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would format them.
 fn insert_below_docs(text: &str, lines: &str) -> String {
     let docs: usize =
         text.split_inclusive('\n').take_while(|line| line.starts_with("//!")).map(str::len).sum();

@@ -1,7 +1,7 @@
 //! Adapts manifests and aliases, so that they only refer to what the starter contains.
 
 use labs::files::Files;
-use mutants::sharing::document;
+use mutants::sharing::parse_manifest;
 use std::collections::BTreeSet;
 use toml_edit::{DocumentMut, Item, Table, TableLike};
 
@@ -19,7 +19,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
     let mut dependencies = BTreeSet::new();
     for package in &packages {
         let path = format!("{package}/{MANIFEST}");
-        let mut manifest = document(files, &path)?;
+        let mut manifest = parse_manifest(files, &path)?;
         remove_missing_targets(&mut manifest, package, files);
         remove_unused_dev_dependencies(&mut manifest, package, files);
         // No crate has a build script. These dependencies only request features for the instructors' crates.
@@ -27,7 +27,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
         dependencies.extend(dependencies_of(&manifest));
         files.insert(path, manifest.to_string().into_bytes());
     }
-    let mut manifest = document(files, MANIFEST)?;
+    let mut manifest = parse_manifest(files, MANIFEST)?;
     let workspace = manifest["workspace"].or_insert(Item::Table(Table::new()));
     let mut removed = BTreeSet::new();
     workspace.as_table_like_mut().map(|workspace| workspace.remove("default-members"));
@@ -46,7 +46,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
     }
     let mut names = BTreeSet::new();
     for directory in &removed {
-        let removed = document(course, &format!("{directory}/{MANIFEST}"))?;
+        let removed = parse_manifest(course, &format!("{directory}/{MANIFEST}"))?;
         names.extend(removed["package"]["name"].as_str().map(str::to_owned));
     }
     remove_profiles(&mut manifest, &names);
@@ -54,7 +54,7 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
     remove_aliases(files, &names)
 }
 
-/// Removes the build settings of these packages, because cargo would warn about them at every command.
+/// Removes the profile settings for these packages, because cargo would warn about them on every command.
 fn remove_profiles(manifest: &mut DocumentMut, names: &BTreeSet<String>) {
     let profiles = manifest.get_mut("profile").and_then(Item::as_table_mut);
     for (_, profile) in profiles.into_iter().flat_map(Table::iter_mut) {
@@ -123,7 +123,7 @@ fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> Result<(), Str
     if !files.contains_key(CONFIG) {
         return Ok(());
     }
-    let mut config = document(files, CONFIG)?;
+    let mut config = parse_manifest(files, CONFIG)?;
     if let Some(aliases) = config.get_mut("alias").and_then(Item::as_table_mut) {
         let runs_removed = |alias: &str| alias.split_whitespace().any(|word| names.contains(word));
         aliases.retain(|_, alias| !alias.as_str().is_some_and(runs_removed));

@@ -1,25 +1,25 @@
 //! The open style: students get only the interface of Raft's core, and design the rest.
 //!
-//! - Choice: it is derived from the guided starter. A single file of the students replaces the server that the labs
-//!   build, and everything that refers to that server's functions is removed.
+//! - Choice: it is derived from the guided starter. A single student file replaces the server that the labs build, and
+//!   everything that refers to that server's functions is removed.
 //! - Reason: the code around the core only uses its interface, so nothing else has to change.
 //! - Rejected: a second kit.
 
 use crate::{ALLOW_IN_FILE, insert_below_docs, regions};
 use labs::files::Files;
-use labs::student_files::{self, CORE, OWN_CORE, Part, StudentFiles};
+use labs::student_files::{self, CORE_DIR, OWN_CORE, Part, StudentFiles};
 use toml_edit::DocumentMut;
 
 /// The students' file, whose functions become stubs.
 const TEMPLATE: &str = include_str!("../own_core.rs");
-/// The module with the server that the labs build, and the module that replaces it.
+/// The module that contains the server built in the labs, and the module that replaces it.
 pub(crate) const SERVER: &str = "guided";
 const OWN_SERVER: &str = "own_core";
 /// The first lines of the list of students' files.
 const LIST_HEAD: &str =
     "# The files that students own, lab by lab. The upgrade and the grader read this list.\n\n";
-/// The sections of a chapter that guide from function to function.
-const GUIDED_SECTIONS: [&str; 2] = ["\n## What is there\n", "\n## In small steps\n"];
+/// The sections of a chapter that walk students through the functions.
+const GUIDED_SECTIONS: [&str; 2] = ["\n## What is provided\n", "\n## In small steps\n"];
 /// The chapter on designing a core.
 const DESIGN: &str = "[your own design](design.md)";
 const BOOK: &str = "labs/book/src/";
@@ -31,18 +31,18 @@ const HINTS: &str = "labs/hints/";
 /// Returns an error if something that must be changed does not exist.
 pub fn convert(files: &mut Files) -> Result<StudentFiles, String> {
     let guided = StudentFiles::parse(&text(files, student_files::PATH)?)?;
-    let open = guided.open();
+    let open = guided.for_open_style();
     let list = toml_edit::ser::to_string_pretty(&open).map_err(|why| why.to_string())?;
     files.insert(student_files::PATH.to_owned(), format!("{LIST_HEAD}{list}").into_bytes());
     let core: Vec<&str> = guided.all().flat_map(|part| &part.files).map(String::as_str).collect();
-    let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE)).collect();
+    let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
     let functions = functions(files, &core)?;
     convert_handouts(files, &guided, &core, &functions)?;
-    let server = [format!("{CORE}{SERVER}.rs"), format!("{CORE}{SERVER}/")];
+    let server = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
     files.retain(|path, _| {
         !core.contains(&path.as_str()) && !server.iter().any(|server| path.starts_with(server.as_str()))
     });
-    change(files, &format!("{CORE}mod.rs"), |text| {
+    edit_file(files, &format!("{CORE_DIR}mod.rs"), |text| {
         text.contains(&format!("\nmod {SERVER};\n")).then(|| text.replace(SERVER, OWN_SERVER))
     })?;
     files.insert(OWN_CORE.to_owned(), own_core()?.into_bytes());
@@ -56,7 +56,7 @@ fn own_core() -> Result<String, String> {
     Ok(insert_below_docs(&stubs, ALLOW_IN_FILE))
 }
 
-/// Returns the functions in these files that students of the guided style write, except those whose names are ordinary
+/// Returns the functions in these files that students write in the guided style, except those whose names are ordinary
 /// words.
 fn functions(files: &Files, core: &[&str]) -> Result<Vec<String>, String> {
     let mut functions = Vec::new();
@@ -75,10 +75,10 @@ fn convert_handouts(
     core: &[&str],
     functions: &[String],
 ) -> Result<(), String> {
-    let is_of_core = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE));
+    let is_of_core = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
     for Part { lab, .. } in guided.all().filter(is_of_core) {
         files.remove(&format!("{HINTS}{lab}.toml"));
-        change(files, &format!("{BOOK}{lab}.md"), |text| {
+        edit_file(files, &format!("{BOOK}{lab}.md"), |text| {
             let task = between(text, "\n**You write** ", "\n\n")?;
             let text = text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN}."));
             GUIDED_SECTIONS
@@ -86,21 +86,21 @@ fn convert_handouts(
                 .try_fold(text, |text, heading| Some(text.replace(between(&text, heading, "\n## ")?, "")))
         })?;
     }
-    // Its last step is about Raft's functions for reads.
-    change(files, &format!("{BOOK}lab3a.md"), |text| {
+    // The chapter's last step is about Raft's read functions.
+    edit_file(files, &format!("{BOOK}lab3a.md"), |text| {
         Some(text.replace(between(text, "\n### 6. Read without writing\n", "\n## ")?, ""))
     })?;
-    // It relates each line of Figure 2 to its function, and lists functions to check when a rule is broken.
+    // These files map each line of Figure 2 to its function, and list functions to check when a rule is broken.
     files.remove(&format!("{BOOK}figure2.md"));
     files.remove(&format!("{HINTS}rules.toml"));
-    change(files, &format!("{BOOK}SUMMARY.md"), |text| {
+    edit_file(files, &format!("{BOOK}SUMMARY.md"), |text| {
         Some(text.replace(between(text, "\n- [Figure 2, line by line]", "\n")?, ""))
     })?;
     let first = regions::find(TEMPLATE).map_err(|why| why.sentence)?.swap_remove(0);
     let line = 1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
     let said =
         format!("not implemented: {}: {}: {} ({OWN_CORE}:{line})", first.lab, first.function, first.sentence);
-    change(files, &format!("{BOOK}start.md"), |text| {
+    edit_file(files, &format!("{BOOK}start.md"), |text| {
         let sample = between(text, "\nnot implemented: lab2a: ", "\n```")?;
         Some(text.replace(sample, &format!("\n{}", textwrap::fill(&said, 88))))
     })?;
@@ -116,7 +116,7 @@ fn convert_handouts(
     Ok(())
 }
 
-/// Returns a file of hints without the entries that mention one of these functions.
+/// Returns a hints file without the entries that mention any of these functions.
 fn without_hints_on(functions: &[String], text: &str) -> Result<String, String> {
     let mut hints: DocumentMut = text.parse().map_err(|why: toml_edit::TomlError| why.to_string())?;
     for (_, topics) in hints.iter_mut() {
@@ -136,8 +136,8 @@ fn text(files: &Files, path: &str) -> Result<String, String> {
     Ok(String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Changes a file. `new` returns `None` if it does not find what it should replace.
-fn change(files: &mut Files, path: &str, new: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
+/// Edits a file. `new` returns `None` if it cannot find the text to replace.
+fn edit_file(files: &mut Files, path: &str, new: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
     let new = new(&text(files, path)?).ok_or_else(|| {
         format!(
             "cannot adapt {path} to the open style, because the text to replace was not found; see \

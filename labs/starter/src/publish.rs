@@ -1,6 +1,6 @@
 //! `cargo labs starter`: writes the starter as a git repository with one commit, optionally with all dependencies.
 //!
-//! Invariant: equal sources and options give the same bytes, including the commit hash.
+//! Invariant: the same sources and options produce identical bytes, including the commit hash.
 
 use crate::cli::StarterArguments;
 use crate::{Handout, generate, vendor};
@@ -14,15 +14,15 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 
 /// The commit date if the course's own tree has no history: 1 January 2025.
-const DATE: u64 = 1_735_689_600;
-const MESSAGE: &str = "Add the starter";
+const FALLBACK_DATE: u64 = 1_735_689_600;
+const COMMIT_MESSAGE: &str = "Add the starter";
 
 /// Runs the command.
 pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let out = &arguments.out;
-    refuse_nonempty(out)?;
-    let workspace = Workspace::here()?;
-    refuse_inside(&workspace.root, out)?;
+    reject_nonempty(out)?;
+    let workspace = Workspace::current()?;
+    reject_inside_course(&workspace.root, out)?;
     let handout = Handout {
         through: arguments.through.as_deref(),
         solved: arguments.solved.as_deref(),
@@ -49,7 +49,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Rejects a directory that is not empty.
-fn refuse_nonempty(directory: &Path) -> Result<(), CliError> {
+fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
     let has_entries = std::fs::read_dir(directory).map(|mut entries| entries.next().is_some());
     let sentence = match has_entries {
         Ok(false) => return Ok(()),
@@ -62,7 +62,7 @@ fn refuse_nonempty(directory: &Path) -> Result<(), CliError> {
 
 /// Rejects a directory in the course's own tree, because the next starter would contain it. The build directory is
 /// allowed.
-fn refuse_inside(root: &Path, out: &Path) -> Result<(), CliError> {
+fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
     let canonical = |path: &Path| path.canonicalize().ok();
     let absolute = std::path::absolute(out).unwrap_or_else(|_| out.to_owned());
     // The directory may not exist yet, so its closest existing parent determines where it will be.
@@ -72,7 +72,7 @@ fn refuse_inside(root: &Path, out: &Path) -> Result<(), CliError> {
         return Ok(());
     }
     Err(CliError::usage(format!(
-        "{} is in the course's own tree, and would become a part of it; choose a directory outside, such as \
+        "{} is inside the course's own tree and would become part of it; choose a directory outside it, such as \
          ../starter",
         out.display()
     )))
@@ -87,7 +87,7 @@ fn solved_parts(root: &Path, handout: &Handout<'_>) -> Result<Vec<String>, Strin
 }
 
 /// Writes the files, their record and, if requested, the dependencies; then commits everything. Returns the number of
-/// files without the dependencies, and a sentence about the repository.
+/// files, excluding dependencies, and a status message about the repository.
 fn write(
     course: &Path,
     out: &Path,
@@ -97,7 +97,7 @@ fn write(
 ) -> Result<(usize, String), String> {
     files::write(files, out)?;
     let starter = Workspace { root: out.to_owned(), target_directory: None };
-    // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove them at the first
+    // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove them on the first
     // build.
     let mut tidy = starter.cargo();
     tidy.args(["metadata", "--offline", "--format-version", "1"]).stdout(Stdio::null()).stderr(Stdio::null());
@@ -108,25 +108,25 @@ fn write(
     let mut paths = files::paths_below(out)?;
     let own = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR)).cloned();
     let written = files::read(out, own)?;
-    let record = KitRecord::of(&written, solved).to_text().into_bytes();
+    let record = KitRecord::from_files(&written, solved).to_text().into_bytes();
     files::write(&Files::from([(kit_record::PATH.to_owned(), record)]), out)?;
     paths.push(kit_record::PATH.to_owned());
     Ok((written.len() + 1, commit(course, out, &paths)))
 }
 
-/// Creates a repository with one commit of these files. Returns a sentence about it, or about why it could not be
-/// created.
+/// Creates a repository with one commit containing these files. Returns a message that describes it, or explains why it
+/// could not be created.
 fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     // The date of the course's last commit makes the starter's commit reproducible.
     let date = Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
-    let git = Git::at(out).as_kit().dated(date.unwrap_or(DATE));
+    let git = Git::at(out).as_kit().with_date(date.unwrap_or(FALLBACK_DATE));
     let outer = git.run(&["rev-parse", "--show-toplevel"]).ok();
     let committed = git
         .run(&["init", "--quiet", "--template="])
         .and_then(|_| git.run(&["symbolic-ref", "HEAD", "refs/heads/main"]))
-        .and_then(|_| git.feed(&["update-index", "--add", "-z", "--stdin"], &paths))
-        .and_then(|_| git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", MESSAGE]));
+        .and_then(|_| git.run_with_paths(&["update-index", "--add", "-z", "--stdin"], &paths))
+        .and_then(|_| git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE]));
     match (committed, outer) {
         (Ok(_), None) => "It is a git repository with one commit.".to_owned(),
         (Ok(_), Some(outer)) => format!(

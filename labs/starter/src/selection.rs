@@ -1,8 +1,7 @@
 //! Selects the files of the course that students get.
 //!
-//! They get what they run and read. Files for instructors stay in the course's own tree, and so does what only
-//! developers of the kit need: the kit's own tests, examples and benchmarks, this package, and the documents about
-//! them.
+//! Students get what they need to run and read. Files for instructors stay in the course's own tree, as does everything
+//! that only kit developers need: the kit's own tests, examples and benchmarks, this package, and their documentation.
 
 use labs::files::Files;
 
@@ -21,16 +20,16 @@ const COURSE_ONLY: [&str; 10] = [
 ];
 /// The folder of the graded tests in a package.
 const GRADED_TESTS: &str = "tests/labs/";
-/// Text in the graded tests that refers to benchmarks or to the kit's own tests, which are in modules named `kit`; and
-/// its replacement.
-const REPLACED: [(&str, &str); 4] = [
+/// (text, replacement) pairs for text in the graded tests that refers to benchmarks or to the kit's own tests, which
+/// are in modules named `kit`.
+const REPLACEMENTS: [(&str, &str); 4] = [
     ("\npub(crate) mod kit;\n", "\n"),
     ("\nmod kit;\n", "\n"),
     ("kit::tests()", "Vec::new()"),
     ("// The benchmarks include this program as a module.\n", ""),
 ];
 
-/// Returns the files that students get, unchanged except for [`REPLACED`].
+/// Returns the files that students get, unchanged except for [`REPLACEMENTS`].
 pub(crate) fn select(course: &Files) -> Files {
     let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
@@ -43,7 +42,7 @@ pub(crate) fn select(course: &Files) -> Files {
             return (path.clone(), bytes.clone());
         }
         let text = String::from_utf8_lossy(bytes).into_owned();
-        let text = REPLACED.iter().fold(text, |text, (old, new)| text.replace(old, new));
+        let text = REPLACEMENTS.iter().fold(text, |text, (old, new)| text.replace(old, new));
         (path.clone(), text.into_bytes())
     });
     selected.collect()

@@ -15,7 +15,7 @@ const REASON: &str =
     "// Some parts are not included yet. Without their scenarios, parts of the harness are unused.";
 
 /// Inserted above the first of these parts in the list of students' files.
-const NOTE: &str = "
+const LATER_PARTS_NOTE: &str = "
 # A newer starter adds these parts. Until then, their functions are stubs, and their scenarios are missing.
 ";
 
@@ -72,7 +72,7 @@ fn remove_unused_scripts(files: &mut Files) {
     });
 }
 
-/// Returns the list of students' files with its last `count` parts marked as later.
+/// Returns the list of students' files with its last `count` parts marked as `later`.
 fn with_later_parts(list: &str, count: usize) -> Result<String, String> {
     let unreadable = |why: &dyn std::fmt::Display| format!("cannot read {}: {why}", student_files::PATH);
     let mut list: DocumentMut = list.parse().map_err(|why: toml_edit::TomlError| unreadable(&why))?;
@@ -89,7 +89,7 @@ fn with_later_parts(list: &str, count: usize) -> Result<String, String> {
         later.push(part);
     }
     if let Some(first) = later.get_mut(0) {
-        first.decor_mut().set_prefix(NOTE);
+        first.decor_mut().set_prefix(LATER_PARTS_NOTE);
     }
     list.insert("later", Item::ArrayOfTables(later));
     Ok(list.to_string())

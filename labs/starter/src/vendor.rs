@@ -1,10 +1,10 @@
 //! `cargo labs starter --vendor`: stores the labs' dependencies in a folder of the starter.
 //!
-//! Cargo vendors crates for every platform, including many on which the course cannot be taken. For crates that none of
-//! our platforms needs, only the manifest is kept, which cargo always reads. That saves two thirds of the space.
+//! Cargo vendors crates for every platform, including many that the course does not support. For crates that none of
+//! our platforms needs, only the manifest is kept, because cargo always reads it. That saves two thirds of the space.
 
 use labs::files::{self, Files};
-use labs::targets::{Workspace, no_cargo};
+use labs::targets::{Workspace, cargo_spawn_error};
 use labs::upgrade::kit_record;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -22,7 +22,7 @@ const PLATFORMS: [&str; 6] = [
 ];
 
 /// Cargo configuration that replaces crates.io with the folder.
-const USE_VENDOR: &str = "
+const VENDOR_CONFIG: &str = "
 # The dependencies of the labs are in vendor/, so builds need no network.
 [source.crates-io]
 replace-with = \"vendored\"
@@ -31,18 +31,21 @@ replace-with = \"vendored\"
 directory = \"vendor\"
 ";
 /// A line for .gitattributes that keeps git from changing line endings, on which cargo's checksums depend.
-const KEEP_LINE_ENDS: &str = "/vendor/** -text\n";
+const KEEP_LINE_ENDINGS: &str = "/vendor/** -text\n";
 
 /// Downloads the dependencies into the starter, and configures cargo to use only these.
 pub(crate) fn add(starter: &Workspace) -> Result<(), String> {
     let mut vendor = starter.cargo();
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]).stdin(Stdio::null());
-    let output = vendor.output().map_err(|why| no_cargo(why).sentence)?;
+    let output = vendor.output().map_err(|why| cargo_spawn_error(why).sentence)?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("cannot download the dependencies, which requires a network: {}", said.trim()));
+        return Err(format!(
+            "cannot download the dependencies, which requires network access: {}",
+            said.trim()
+        ));
     }
-    for (path, lines) in [(".cargo/config.toml", USE_VENDOR), (".gitattributes", KEEP_LINE_ENDS)] {
+    for (path, lines) in [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)] {
         let text = std::fs::read_to_string(starter.root.join(path)).unwrap_or_default() + lines;
         files::write(&Files::from([(path.to_owned(), text.into_bytes())]), &starter.root)?;
     }
@@ -63,7 +66,7 @@ fn needed_crates(starter: &Workspace) -> Result<BTreeSet<String>, String> {
     for platform in PLATFORMS {
         let mut metadata = starter.cargo();
         metadata.args(["metadata", "--offline", "--format-version", "1", "--filter-platform", platform]);
-        let output = metadata.stdin(Stdio::null()).output().map_err(|why| no_cargo(why).sentence)?;
+        let output = metadata.stdin(Stdio::null()).output().map_err(|why| cargo_spawn_error(why).sentence)?;
         let said = String::from_utf8_lossy(&output.stderr);
         let metadata: Value = serde_json::from_slice(&output.stdout)
             .map_err(|_| format!("cargo cannot read the vendored crates: {}", said.trim()))?;

@@ -1,4 +1,4 @@
-//! Tests the starter with small invented workspaces. `check-starter` builds real starters.
+//! Tests the starter on small synthetic workspaces. `check-starter` builds real starters.
 
 mod publish;
 mod regions;

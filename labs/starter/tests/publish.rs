@@ -1,4 +1,4 @@
-//! Tests the program `cargo labs starter` with an invented workspace.
+//! Tests the `cargo labs starter` program on a synthetic workspace.
 
 use crate::starter::workspace;
 use labs::files;
@@ -33,7 +33,8 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
         );
         let git = Git::at(&out);
         assert_eq!(git.run(&["status", "--porcelain"]), Ok(String::new()));
-        let starter = Starter::of(files::of_workspace(&out).expect("files")).expect("`upgrade` accepts it");
+        let starter =
+            Starter::from_files(files::read_workspace(&out).expect("files")).expect("`upgrade` accepts it");
         assert_eq!(starter.record.solved, ["lab2a"]);
         git.run(&["rev-parse", "HEAD"]).expect("a commit")
     });
@@ -46,10 +47,7 @@ fn invalid_output_directories_are_rejected() {
     for (out, sentence) in [
         (".", "error: . is not empty, and nothing is overwritten; choose an empty or a new"),
         ("file", "error: file cannot be used: "),
-        (
-            "new",
-            "error: new is in the course's own tree, and would become a part of it; choose a directory",
-        ),
+        ("new", "error: new is inside the course's own tree and would become part of it; choose a directory"),
     ] {
         let (code, _, said) = starter(&["--out", out], course.path());
         assert!(code == Some(2) && said.starts_with(sentence) && said.lines().count() == 1, "{out}: {said}");

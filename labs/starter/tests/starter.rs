@@ -1,8 +1,8 @@
-//! Tests the starter of a small invented workspace in a temporary directory.
+//! Tests the starter for a small synthetic workspace in a temporary directory.
 
 use labs::files::{self, Files};
 use labs::signatures;
-use labs::student_files::{CORE, OWN_CORE, Part, StudentFiles};
+use labs::student_files::{CORE_DIR, OWN_CORE, Part, StudentFiles};
 use mutants::regions;
 use starter::added::Assistants;
 use starter::{ALLOW_IN_CRATE, ALLOW_IN_FILE, Handout, Style, WARN_IN_CRATE, generate, invalid_markers};
@@ -115,8 +115,8 @@ fn stubs_replace_the_solution_and_nothing_else_changes() {
         text(&files, "raft/src/lib.rs"),
         format!("//! Raft.\n{ALLOW_IN_CRATE}{WARN_IN_CRATE}\nmod election;\n")
     );
-    // Without the two lines, the file is formatted as by rustfmt: no blank line at the top, and no two consecutive
-    // ones.
+    // With the two lines removed, the file is still rustfmt-clean: no blank line at the top, and no consecutive blank
+    // lines.
     for path in ["raft/src/election.rs", "raft/src/log.rs"] {
         let deleted = text(&files, path).replace(ALLOW_IN_FILE, "");
         assert!(!deleted.starts_with('\n') && !deleted.contains("\n\n\n"), "{path}: {deleted:?}");
@@ -147,10 +147,7 @@ fn the_readme_matches_the_included_parts() {
         ("lab2b", "cargo test -p raft lab2b_01      # passes: this tree contains its solution\n"),
     ] {
         let readme = text(&generate(workspace.path(), &solved(last)).expect("a good workspace"), "README.md");
-        assert!(
-            readme.contains(command) && readme.contains("- Lab 2A (solution included): `"),
-            "{readme}"
-        );
+        assert!(readme.contains(command) && readme.contains("- Lab 2A (solution included): `"), "{readme}");
         assert!(!readme.contains('@'), "{readme}");
     }
 }
@@ -167,8 +164,11 @@ fn later_parts_have_stubs_but_no_tests() {
     let files = generate(workspace.path(), &through).expect("a good workspace");
     assert_eq!(text(&files, "raft/tests/labs/lab2a.rs"), "// script!(\"first\")\n");
     assert!(files.contains_key("raft/tests/labs/scripts/first.script"));
-    assert!(!files.contains_key("raft/tests/labs/scripts/second.script"), "a later part's script is \
-        included");
+    assert!(
+        !files.contains_key("raft/tests/labs/scripts/second.script"),
+        "a later part's script is \
+        included"
+    );
     let later = text(&files, "raft/tests/labs/lab2b.rs");
     assert!(later.contains("A newer starter adds") && later.contains("Vec::new()"), "{later}");
     assert!(!files.contains_key("raft/tests/labs/lab2b/more.rs"));
@@ -180,15 +180,18 @@ fn later_parts_have_stubs_but_no_tests() {
     let list = StudentFiles::parse(&text(&files, "labs/student-files.toml")).expect("the list is valid");
     let labs = |parts: &[Part]| parts.iter().map(|part| part.lab.clone()).collect::<Vec<_>>().join(" ");
     assert_eq!((labs(&list.parts), labs(&list.later)), ("lab2a".to_owned(), "lab2b".to_owned()));
-    // Pages for students only mention files that they have.
+    // Student-facing pages mention only files that are in the starter.
     for path in ["README.md", "AGENTS.md", ".github/workflows/labs.yml"] {
         let text = text(&files, path);
         assert!(!text.contains("raft/src/log.rs"), "{path}: {text}");
     }
     let both = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
     let refused = generate(workspace.path(), &both).expect_err("this solution cannot be included");
-    assert_eq!(refused, "cannot include the solution of lab2b, because only the parts up to lab2a are \
-        included");
+    assert_eq!(
+        refused,
+        "cannot include the solution of lab2b, because only the parts up to lab2a are \
+        included"
+    );
 }
 
 /// Each level has different instructions, and each protects the student's files.
@@ -224,7 +227,7 @@ fn leaks_are_found() {
         ),
         ("raft/src/notes.rs", &format!("//! Notes.\n\n/*\n{line}\n*/\n")),
     ]);
-    let all = files::of_workspace(workspace.path()).expect("the files are readable");
+    let all = files::read_workspace(workspace.path()).expect("the files are readable");
     let out = generate(workspace.path(), &Handout::default()).expect("a good workspace");
     let found = leaks::find(&all, &out).expect("good markers");
     assert_eq!(found.len(), 2, "{found:?}");
@@ -301,18 +304,26 @@ fn the_open_style_has_only_the_interface() {
     let open = Handout { style: Style::Open, ..Handout::default() };
     let files = generate(root, &open).expect("the open style finds what it replaces");
     let list = StudentFiles::parse(&text(&files, "labs/student-files.toml")).expect("a good list");
-    let is_core = |path: &&str| path.starts_with(CORE);
+    let is_core = |path: &&str| path.starts_with(CORE_DIR);
     assert_eq!(list.files().into_iter().filter(is_core).collect::<Vec<_>>(), [OWN_CORE]);
     assert!(list.files().iter().all(|file| files.contains_key(*file)));
     // Both servers provide everything that the kit calls.
-    let offered = |files: &Files, path: &str| signatures::offered(&text(files, path)).expect("the file is \
-        valid Rust");
+    let offered = |files: &Files, path: &str| {
+        signatures::interface(&text(files, path)).expect(
+            "the file is \
+        valid Rust",
+        )
+    };
     let core = offered(&files, OWN_CORE);
     assert_eq!(signatures::missing(&core, &offered(&guided, "raft/src/core/guided.rs")), [""; 0]);
     let course = StudentFiles::load(root).expect("the list is readable");
     let course = course.files().into_iter().filter(is_core);
-    let functions = course.flat_map(|path| regions::find(&text(&guided, path)).expect("the markers are \
-        valid"));
+    let functions = course.flat_map(|path| {
+        regions::find(&text(&guided, path)).expect(
+            "the markers are \
+        valid",
+        )
+    });
     let functions: Vec<String> =
         functions.map(|region| region.function).filter(|name| name.contains('_')).collect();
     assert!(functions.len() > 40, "{functions:?}");

@@ -132,7 +132,7 @@ fn starters_cannot_create_starters() {
 
 #[test]
 fn a_crash_is_reported_with_advice() {
-    use labs::targets::{Request, Seeds, Traces, death};
+    use labs::targets::{Request, Seeds, Traces, describe_crash};
     let request = |names: &[&str], seeds, jobs| Request {
         names: names.iter().map(|name| (*name).to_owned()).collect(),
         seeds,
@@ -141,14 +141,16 @@ fn a_crash_is_reported_with_advice() {
     };
     let last = Some("lab2a_01 with seed 3".to_owned());
     let many = request(&["lab2a_01", "lab2a_02"], Seeds::UpTo(10), 4);
-    assert!(death(&many, last.clone(), "signal: 6").contains(") some time after lab2a_01 with seed 3. "));
-    assert!(death(&many, None, "signal: 6").ends_with("Use --jobs 1 to find the scenario"));
-    // With one run at a time, the next run crashed.
-    let one_by_one = death(&Request { jobs: 1, ..many }, last, "signal: 6");
+    assert!(
+        describe_crash(&many, last.clone(), "signal: 6").contains(") some time after lab2a_01 with seed 3. ")
+    );
+    assert!(describe_crash(&many, None, "signal: 6").ends_with("Use --jobs 1 to find the scenario"));
+    // With one job, the crash must have happened in the next run.
+    let one_by_one = describe_crash(&Request { jobs: 1, ..many }, last, "signal: 6");
     assert!(one_by_one.contains(") right after lab2a_01 with seed 3. ") && !one_by_one.contains("--jobs"));
-    // `replay` has no option --jobs.
+    // `replay` has no --jobs option.
     assert_eq!(
-        death(&request(&["lab2a_01"], Seeds::Only(7), 1), None, "signal: 6"),
+        describe_crash(&request(&["lab2a_01"], Seeds::Only(7), 1), None, "signal: 6"),
         "the test program crashed (signal: 6) in lab2a_01 with seed 7. The code probably overflowed the \
          stack, aborted or called exit"
     );

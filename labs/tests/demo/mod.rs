@@ -1,6 +1,6 @@
 //! Demos: their recordings match their scripts, and their texts fit a terminal.
 
-use labs::demo::{By, ClusterView, Recording, STORIES, Story, StoryFiles, pages};
+use labs::demo::{BugSource, ClusterView, Recording, STORIES, Story, StoryFiles, pages};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use tracecheck::Verdict;
@@ -18,14 +18,14 @@ fn story(files: &StoryFiles) -> Story {
 fn only_the_faulty_implementation_breaks_the_rule() {
     for files in &STORIES {
         let story = story(files);
-        let wrong = Recording::read(files.wrong, &story, story.without.as_deref()).expect(
+        let wrong = Recording::read(files.faulty, &story, story.ignored_rule.as_deref()).expect(
             "the trace matches the \
                 script",
         );
         let broken = wrong.broken.as_ref().expect("a rule is broken");
         assert_eq!(broken.violation.rule.id, story.rule, "{}", files.name);
         assert_eq!(wrong.verdicts.failed().count(), 1, "{}: not exactly one broken rule", files.name);
-        let right = Recording::read(files.right, &story, None).expect("the trace matches the script");
+        let right = Recording::read(files.correct, &story, None).expect("the trace matches the script");
         assert_eq!(right.verdicts.failed().next(), None, "{}", files.name);
         let kept = right.verdicts.get(&story.rule);
         assert!(matches!(kept, Some(Verdict::Pass(1..))), "{}: {kept:?}", files.name);
@@ -55,9 +55,9 @@ fn demos_fit_a_terminal_and_work_without_colour() {
     }
 }
 
-/// To accept a change, run `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p labs demo`, and review the difference as text.
+/// To accept a change, run `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p labs demo`, and review the diff.
 #[test]
-fn the_text_of_a_demo() {
+fn demo_text_matches_the_golden_file() {
     let files = STORIES.iter().find(|files| files.name == "lost-vote").expect("the story");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/demo/lost-vote.txt");
     let reads = text(files, false);
@@ -72,7 +72,7 @@ fn the_text_of_a_demo() {
 #[test]
 fn server_views_include_logs_snapshots_and_disks() {
     let files = STORIES.iter().find(|files| files.name == "snapshot").expect("the story");
-    let recording = Recording::read(files.right, &story(files), None).expect("a trace");
+    let recording = Recording::read(files.correct, &story(files), None).expect("a trace");
     let mut views = ClusterView::new(&recording.header);
     let mut seen = Vec::new();
     for line in &recording.lines {
@@ -100,18 +100,18 @@ fn server_views_include_logs_snapshots_and_disks() {
 #[test]
 fn recordings_of_other_scripts_are_rejected() {
     let [one, two, ..] = STORIES;
-    let cut = &two.right[..two.right.len() - 400];
+    let cut = &two.correct[..two.correct.len() - 400];
     let cases = [
-        (StoryFiles { wrong: two.right, ..two }, "the faulty implementation does not break L3"),
-        (StoryFiles { right: two.wrong, ..two }, "the correct implementation breaks a rule"),
-        (StoryFiles { wrong: one.wrong, ..two }, "the faulty implementation does not break L3"),
-        (StoryFiles { right: cut, ..two }, "is cut off"),
-        (StoryFiles { script: "# title\n# rule: L3\n", ..two }, "the head of the script has no `wrong`"),
+        (StoryFiles { faulty: two.correct, ..two }, "the faulty implementation does not break L3"),
+        (StoryFiles { correct: two.faulty, ..two }, "the correct implementation breaks a rule"),
+        (StoryFiles { faulty: one.faulty, ..two }, "the faulty implementation does not break L3"),
+        (StoryFiles { correct: cut, ..two }, "is cut off"),
+        (StoryFiles { script: "# title\n# rule: L3\n", ..two }, "the script header has no `wrong`"),
         (StoryFiles { script: "", ..two }, "the script has no title"),
     ];
     for (files, sentence) in cases {
         let said = pages(&files, false).expect_err("the demo is invalid");
-        let kit = said.starts_with("the demo figure8 is damaged: ")
+        let kit = said.starts_with("the demo figure8 is corrupt: ")
             && said.ends_with(
                 "This is a bug in the \
                 kit",
@@ -136,7 +136,7 @@ fn demos_refer_to_existing_tests_and_mutants() {
         assert!(tests.contains(&format!("\"{lab}\"")), "{lab}");
         // Starters do not contain `grading/mutants`.
         let mutants = root.join("grading/mutants");
-        if let By::Mutant(id) = story(files).by {
+        if let BugSource::Mutant(id) = story(files).bug_source {
             assert!(!mutants.is_dir() || mutants.join(format!("{id}.toml")).is_file(), "{id}");
         }
     }
@@ -153,7 +153,7 @@ fn demos_refer_to_existing_tests_and_mutants() {
 }
 
 #[test]
-fn the_demo_command() {
+fn the_demo_command_runs_end_to_end() {
     let demo = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
         let output = command.arg("demo").args(arguments).stdin(Stdio::null()).output().expect("it starts");

@@ -1,24 +1,24 @@
 //! The report of `cargo labs doctor` on good machines, bad ones, and this one.
 
-use labs::doctor::{Facts, Guarantee, Health, Memory, Place, Setting, Terminal, diagnose, render};
+use labs::doctor::{Facts, Guarantee, Health, Location, Memory, Setting, Terminal, diagnose, render};
 use scenario::line::{GuaranteeLine, Line};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 const GIB: u64 = 1 << 30;
 
-/// Returns the facts about a machine without problems.
+/// Returns the facts for a healthy machine.
 fn healthy() -> Facts {
     Facts {
         rustc: Some("rustc 1.90.0 (1159e78c4 2025-09-14)".to_owned()),
         cargo: Some("cargo 1.90.0 (840b83a10 2025-07-30)".to_owned()),
-        needed: Some("1.88".to_owned()),
+        min_rust_version: Some("1.88".to_owned()),
         cores: Some(8),
         memory: Some(Memory { total: 16 * GIB, available: 10 * GIB }),
         disk: Some((PathBuf::from("course/target"), 50 * GIB)),
         settings: Vec::new(),
         git: Some("git version 2.47.3".to_owned()),
-        place: Place::Course(vec!["lab1".to_owned(), "lab2a".to_owned()]),
+        location: Location::Course(vec!["lab1".to_owned(), "lab2a".to_owned()]),
         held_for_review: Vec::new(),
         terminal: Some(Terminal { columns: Some(120), colors: true }),
         guarantee: Guarantee::Known(GuaranteeLine {
@@ -37,7 +37,7 @@ fn setting(name: &str, value: &str) -> Setting {
 }
 
 /// Returns the severity and the text of the line with this name.
-fn said(facts: &Facts, name: &str) -> (Health, String) {
+fn diagnosis_line(facts: &Facts, name: &str) -> (Health, String) {
     let line = diagnose(facts).into_iter().find(|line| line.name == name).expect("there is such a line");
     assert_eq!(line.health == Health::Ok, line.remedy.is_none(), "a problem without a remedy: {line:?}");
     let remedy = line.remedy.unwrap_or_default();
@@ -46,7 +46,7 @@ fn said(facts: &Facts, name: &str) -> (Health, String) {
 }
 
 #[test]
-fn the_report_on_a_healthy_machine() {
+fn a_healthy_machine_is_reported_as_ready() {
     assert_eq!(
         render(&diagnose(&healthy())),
         "\
@@ -89,8 +89,8 @@ build        ok      No external build settings.
 git          warn    git is not in the PATH. The labs run without it, but your
                      work has no history.
              to do   install git from https://git-scm.com.
-terminal     ok      Output does not go to a terminal: no colours, and no
-                     waiting for keys.
+terminal     ok      Output is not a terminal, so colours and interactive
+                     prompts are disabled.
 guarantee    warn    Unknown: the test program has not been built yet.
              to do   run `cargo labs doctor --build`.
 
@@ -101,7 +101,7 @@ The labs cannot run here until 2 problems are fixed. 5 warnings.
 
 #[test]
 fn old_compilers_fail_and_unknown_ones_warn() {
-    let with = |rustc: &str| said(&Facts { rustc: Some(rustc.to_owned()), ..healthy() }, "rust");
+    let with = |rustc: &str| diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy() }, "rust");
     assert_eq!(with("rustc 1.88.0 (x)").0, Health::Ok);
     assert_eq!(with("rustc 2.0.0 (x)").0, Health::Ok);
     assert_eq!(with("rustc 1.100.0-nightly (x)").0, Health::Ok);
@@ -109,38 +109,44 @@ fn old_compilers_fail_and_unknown_ones_warn() {
     assert_eq!(health, Health::Fail);
     assert!(text.contains("is too old; the course needs 1.88 or later") && text.contains("`rustup update`"));
     assert_eq!(with("rustc of my own").0, Health::Warn);
-    let cargo = said(&Facts { cargo: None, ..healthy() }, "rust");
+    let cargo = diagnosis_line(&Facts { cargo: None, ..healthy() }, "rust");
     assert_eq!((cargo.0, cargo.1.contains("cargo is not in the PATH")), (Health::Fail, true));
 }
 
 #[test]
 fn code_that_is_held_for_review_is_reported_with_its_location() {
     let what = "raft/src/core/election.rs:3:1: `unsafe` can change any memory".to_owned();
-    let (health, text) = said(&Facts { held_for_review: vec![what.clone()], ..healthy() }, "your code");
+    let (health, text) =
+        diagnosis_line(&Facts { held_for_review: vec![what.clone()], ..healthy() }, "your code");
     assert_eq!((health, text.contains(&what)), (Health::Warn, true));
 }
 
 #[test]
 fn insufficient_resources_warn_or_fail() {
-    let disk = |free| said(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy() }, "disk").0;
+    let disk =
+        |free| diagnosis_line(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy() }, "disk").0;
     assert_eq!([disk(5 * GIB), disk(GIB), disk(GIB / 4)], [Health::Ok, Health::Warn, Health::Fail]);
     let memory = |available| Some(Memory { total: 4 * GIB, available });
-    let memory = |available| said(&Facts { memory: memory(available), ..healthy() }, "memory");
+    let memory = |available| diagnosis_line(&Facts { memory: memory(available), ..healthy() }, "memory");
     assert_eq!(memory(3 * GIB).0, Health::Ok);
     assert!(memory(GIB).1.starts_with("1.0 GiB of 4.0 GiB available: the first build may be very slow"));
-    assert_eq!(said(&Facts { cores: Some(1), ..healthy() }, "processors").0, Health::Warn);
+    assert_eq!(diagnosis_line(&Facts { cores: Some(1), ..healthy() }, "processors").0, Health::Warn);
     let narrow = Some(Terminal { columns: Some(60), colors: false });
-    let (health, text) = said(&Facts { terminal: narrow, ..healthy() }, "terminal");
+    let (health, text) = diagnosis_line(&Facts { terminal: narrow, ..healthy() }, "terminal");
     assert!(health == Health::Warn && text.contains("60 columns, without colours"), "{text}");
-    let broken = Facts { place: Place::BrokenCourse("it names no part".to_owned()), ..healthy() };
-    assert_eq!(said(&broken, "course").0, Health::Fail);
-    assert_eq!(said(&Facts { place: Place::OtherWorkspace, ..healthy() }, "course").0, Health::Fail);
+    let broken = Facts { location: Location::BrokenCourse("it names no part".to_owned()), ..healthy() };
+    assert_eq!(diagnosis_line(&broken, "course").0, Health::Fail);
+    assert_eq!(
+        diagnosis_line(&Facts { location: Location::OtherWorkspace, ..healthy() }, "course").0,
+        Health::Fail
+    );
 }
 
 #[test]
 fn flags_are_rated_by_their_effect() {
-    let build =
-        |name: &str, value: &str| said(&Facts { settings: vec![setting(name, value)], ..healthy() }, "build");
+    let build = |name: &str, value: &str| {
+        diagnosis_line(&Facts { settings: vec![setting(name, value)], ..healthy() }, "build")
+    };
     for value in ["-C panic=abort", "-Cpanic=abort", "--codegen panic=abort -g"] {
         assert_eq!(build("RUSTFLAGS", value).0, Health::Fail, "{value}");
     }
@@ -149,10 +155,7 @@ fn flags_are_rated_by_their_effect() {
     }
     for value in ["-C target-cpu=native", "-C panic=unwind", "-D unused"] {
         let (health, text) = build("RUSTFLAGS", value);
-        assert_eq!(
-            (health, text.as_str()),
-            (Health::Ok, "RUSTFLAGS: set, but without an effect on results.")
-        );
+        assert_eq!((health, text.as_str()), (Health::Ok, "RUSTFLAGS: set, but with no effect on results."));
     }
     assert_eq!(build("CARGO_PROFILE_DEV_OPT_LEVEL", "0").0, Health::Warn);
     assert_eq!(build("profile.dev.opt-level", "1").0, Health::Ok);
@@ -160,7 +163,7 @@ fn flags_are_rated_by_their_effect() {
     assert!(health == Health::Warn && text.contains("unset CARGO_BUILD_TARGET"), "{text}");
     let file = Some(PathBuf::from("course/.cargo/config.toml"));
     let setting = Setting { file, ..setting("build.rustflags", "-C panic=abort") };
-    let (_, text) = said(&Facts { settings: vec![setting], ..healthy() }, "build");
+    let (_, text) = diagnosis_line(&Facts { settings: vec![setting], ..healthy() }, "build");
     assert!(
         text.contains("in course/.cargo/config.toml")
             && text.ends_with("remove build.rustflags from that file.")
@@ -179,7 +182,8 @@ fn missing_guarantees_are_listed() {
     };
     let json = Line::Guarantee(line.clone()).to_json();
     assert!(json.starts_with("{\"type\":\"guarantee\",\"protected\":false,"), "{json}");
-    let (health, text) = said(&Facts { guarantee: Guarantee::Known(line), ..healthy() }, "guarantee");
+    let (health, text) =
+        diagnosis_line(&Facts { guarantee: Guarantee::Known(line), ..healthy() }, "guarantee");
     assert_eq!(health, Health::Warn);
     assert!(
         text.ends_with(
@@ -187,13 +191,13 @@ fn missing_guarantees_are_listed() {
         ),
         "{text}"
     );
-    let silent = |fresh| Guarantee::Silent { fresh };
-    for unknown in [Guarantee::NotBuilt, Guarantee::NotBuildable, silent(true), silent(false)] {
+    let silent = |fresh| Guarantee::NoResponse { fresh };
+    for unknown in [Guarantee::NotBuilt, Guarantee::BuildFailed, silent(true), silent(false)] {
         let facts = Facts { guarantee: unknown, ..healthy() };
-        let (health, text) = said(&facts, "guarantee");
+        let (health, text) = diagnosis_line(&facts, "guarantee");
         assert!(health == Health::Warn && text.starts_with("Unknown: "), "{text}");
-        // After a build, the remedy is not another build.
-        let build = matches!(&facts.guarantee, Guarantee::NotBuilt | Guarantee::Silent { fresh: false });
+        // After a build, the remedy must not suggest building again.
+        let build = matches!(&facts.guarantee, Guarantee::NotBuilt | Guarantee::NoResponse { fresh: false });
         assert_eq!(text.contains("doctor --build"), build, "{text}");
     }
 }
@@ -209,7 +213,7 @@ fn doctor(directory: &Path, environment: &[(&str, &str)]) -> Output {
 }
 
 #[test]
-fn the_doctor_command() {
+fn the_doctor_command_runs_end_to_end() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let write = |name: &str, text: &str| {
         let path = directory.path().join(name);
@@ -251,7 +255,7 @@ fn the_doctor_command() {
 /// Ignores older programs and programs without scenarios.
 #[test]
 #[cfg(unix)]
-fn the_newest_test_program_is_asked() {
+fn the_newest_test_program_is_queried() {
     use std::os::unix::fs::PermissionsExt;
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (root, deps) = (directory.path(), directory.path().join("target/debug/deps"));

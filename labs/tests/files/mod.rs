@@ -17,7 +17,7 @@ fn workspace() -> tempfile::TempDir {
 }
 
 fn paths(root: &Path) -> Result<Vec<String>, String> {
-    files::of_workspace(root).map(|files| files.into_keys().collect())
+    files::read_workspace(root).map(|files| files.into_keys().collect())
 }
 
 #[test]
@@ -27,7 +27,8 @@ fn ignored_files_are_excluded() {
     assert_eq!(paths(place.path()), Ok(vec![".gitignore".to_owned(), "Cargo.toml".to_owned()]));
 }
 
-/// Git refuses to read a damaged repository or one of another user. It is then unknown which files are ignored.
+/// Git refuses to read a repository that is corrupt or owned by another user, so there is no way to tell which files
+/// are ignored.
 #[test]
 fn an_unreadable_checkout_is_an_error() {
     let place = workspace();

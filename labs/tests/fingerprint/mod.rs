@@ -1,7 +1,7 @@
 //! Tests which changes to the sources change the fingerprint.
 
 use labs::files::Files;
-use labs::fingerprint::{code, kit, lines, of, packages, tokens};
+use labs::fingerprint::{code, hash_files, kit, packages, significant_lines, tokens};
 
 const SOURCE: &str = "//! A module.\n/// Votes.\npub fn vote(term: u64) -> bool { term > 1 } // why\n";
 
@@ -24,7 +24,7 @@ fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
     ] {
         assert_ne!(of_source(SOURCE), of_source(&other), "{other}");
     }
-    assert_eq!(lines("# why\nservers s1\n\n  # more\nreal s1  \n"), "servers s1\nreal s1\n");
+    assert_eq!(significant_lines("# why\nservers s1\n\n  # more\nreal s1  \n"), "servers s1\nreal s1\n");
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn only_code_that_affects_runs_changes_the_fingerprint() {
     assert_eq!(code(scripts, "# a\nreal s1\n"), code(scripts, "# b\nreal s1\n"));
 }
 
-/// Users keep files with fingerprints: reports of soaks, and shrunk runs.
+/// Fingerprints are stored in files that users keep: soak reports and shrunk runs.
 #[test]
 fn fingerprints_are_stable() {
     let all = files("raft/tests/labs/lab2a.rs", SOURCE);
@@ -75,6 +75,7 @@ fn packages_with_scenarios_are_found() {
 
 #[test]
 fn invalid_sources_are_reported_by_name() {
-    let said = of(&files("raft/src/a.rs", "fn vote( {"), |_| true).expect_err("the source is invalid");
+    let said =
+        hash_files(&files("raft/src/a.rs", "fn vote( {"), |_| true).expect_err("the source is invalid");
     assert!(said.starts_with("raft/src/a.rs is not valid Rust: "), "{said}");
 }

@@ -3,7 +3,7 @@
 use labs::help;
 use labs::hint::{HintBook, Topic, render};
 use labs::hint_files::{self, Hints};
-use labs::progress::{Course, Next, marked};
+use labs::progress::{Course, NextTask, marked_functions};
 use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ fn workspace() -> Workspace {
     Workspace { root, target_directory: None }
 }
 
-/// Returns every file below a folder with this file name ending, with its text.
+/// Returns the path and text of every file under `folder` whose name ends with `ending`.
 fn texts(folder: &Path, ending: &str) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("a folder").flatten() {
@@ -55,9 +55,9 @@ fn hints_are_complete_and_up_to_date() {
     let list = StudentFiles::load(&root).expect("the list of students' files");
     let scenarios = scenarios(&root);
     for part in &list.parts {
-        let chapter = hint_files::of_part(&root, &part.lab).expect("hints");
+        let chapter = hint_files::read_part_hints(&root, &part.lab).expect("hints");
         let texts = part.files.iter().map(|file| fs::read_to_string(root.join(file)).expect("a listed file"));
-        let functions = texts.flat_map(|text| marked(&text, &part.lab));
+        let functions = texts.flat_map(|text| marked_functions(&text, &part.lab));
         let of = |hints: &[Hints]| hints.iter().map(|hints| hints.name.clone()).collect::<BTreeSet<_>>();
         let same = |what: &str, hints: &[Hints], there: BTreeSet<String>| {
             let hinted = of(hints);
@@ -79,7 +79,7 @@ fn hints_are_complete_and_up_to_date() {
         );
     }
     let rules: Vec<String> =
-        hint_files::of_rules(&root).expect("hints").into_iter().map(|look| look.name).collect();
+        hint_files::read_rule_hints(&root).expect("hints").into_iter().map(|look| look.name).collect();
     assert_eq!(rules, tracecheck::rules().iter().map(|rule| rule.id.to_owned()).collect::<Vec<_>>());
 }
 
@@ -102,7 +102,7 @@ fn functions_come_in_the_order_of_the_books_steps() {
         let Ok(book) = fs::read_to_string(root.join(format!("labs/book/src/{}.md", part.lab))) else {
             continue;
         };
-        let hinted = hint_files::of_part(&root, &part.lab).expect("hints").functions;
+        let hinted = hint_files::read_part_hints(&root, &part.lab).expect("hints").functions;
         let hinted: Vec<&str> = hinted.iter().map(|hints| hints.name.as_str()).collect();
         let mut told: Vec<&str> = Vec::new();
         for step in steps(&book) {
@@ -116,11 +116,11 @@ fn functions_come_in_the_order_of_the_books_steps() {
 }
 
 /// Character sequences that occur in code but not in prose.
-const CODE: [&str; 14] =
+const CODE_MARKERS: [&str; 14] =
     ["{", "}", "()", "::", "->", "=>", "==", "!=", "+=", "&&", "||", "let mut ", " self.", " = "];
 
-/// Returns whether a quoted text is not a known name, file or command.
-fn quoted_badly(quoted: &str, root: &Path, sources: &str, scenarios: &BTreeSet<String>) -> bool {
+/// Returns whether `quoted` is something other than a known name, file or command.
+fn is_unknown_reference(quoted: &str, root: &Path, sources: &str, scenarios: &BTreeSet<String>) -> bool {
     if let Some(command) = quoted.strip_prefix("cargo labs ") {
         let name = command.split_whitespace().next().unwrap_or_default();
         return help::command().find_subcommand(name).is_none();
@@ -154,17 +154,17 @@ fn hints_are_prose_of_reasonable_length() {
         if !text.ends_with(['.', '?']) {
             wrong.push(format!("{name} does not end with a full stop or question mark: {text}"));
         }
-        for sign in CODE.iter().filter(|sign| text.contains(*sign)) {
+        for sign in CODE_MARKERS.iter().filter(|sign| text.contains(*sign)) {
             wrong.push(format!("{name} contains code (`{sign}`): {text}"));
         }
         for quoted in text.split('`').skip(1).step_by(2) {
-            if quoted_badly(quoted, &root, &sources, &scenarios) {
+            if is_unknown_reference(quoted, &root, &sources, &scenarios) {
                 wrong.push(format!("{name} mentions `{quoted}`, which does not exist"));
             }
         }
     };
     for part in StudentFiles::load(&root).expect("the list of students' files").parts {
-        let chapter = hint_files::of_part(&root, &part.lab).expect("hints");
+        let chapter = hint_files::read_part_hints(&root, &part.lab).expect("hints");
         for hints in chapter.functions.iter().chain(&chapter.tests) {
             for (text, (least, most)) in levels(hints).into_iter().zip([(40, 260), (80, 360), (30, 600)]) {
                 look(&hints.name, text, least, most);
@@ -174,7 +174,7 @@ fn hints_are_prose_of_reasonable_length() {
             }
         }
     }
-    for rule in hint_files::of_rules(&root).expect("hints") {
+    for rule in hint_files::read_rule_hints(&root).expect("hints") {
         look(&rule.name, &rule.steps, 60, 360);
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
@@ -183,7 +183,7 @@ fn hints_are_prose_of_reasonable_length() {
 #[test]
 fn hints_are_found_by_name() {
     let workspace = workspace();
-    let course = Course::of(&workspace).expect("a course");
+    let course = Course::load(&workspace).expect("a course");
     let book = HintBook::read(&workspace.root, &course).expect("hints");
     let name = |asked: &str| book.find(asked).map(|topic| topic.name()).map_err(|stop| stop.sentence);
     assert_eq!(name("on_vote").as_deref(), Ok("on_vote"));
@@ -206,7 +206,7 @@ fn hints_are_found_by_name() {
 #[test]
 fn hints_fit_a_terminal_and_show_the_next_command() {
     let workspace = workspace();
-    let course = Course::of(&workspace).expect("a course");
+    let course = Course::load(&workspace).expect("a course");
     let book = HintBook::read(&workspace.root, &course).expect("hints");
     let names = ["on_vote", "lab1:read", "lab2d_07_install_crash_unreliable", "K3"];
     for topic in names.map(|name| book.find(name).expect("a hint")) {
@@ -220,6 +220,6 @@ fn hints_fit_a_terminal_and_show_the_next_command() {
     }
     let part = &course.parts[1];
     let topic =
-        book.topic_of_task(&Next::Write(part, &part.functions[0])).expect("a hint for every function");
+        book.topic_of_task(&NextTask::Write(part, &part.functions[0])).expect("a hint for every function");
     assert!(matches!(topic, Topic::Function { .. }) && render(&topic, 1).contains("Task: "));
 }

@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     let tests = seeds::TESTS.iter().chain(shrunk::TESTS);
     #[cfg(unix)]
     let tests = tests.chain(watch::TESTS);
-    let boxed = |(name, test): &(&str, fn())| -> scenario::Other {
+    let boxed = |(name, test): &(&str, fn())| -> scenario::ExtraTest {
         let test = *test;
         let run = move || {
             test();

@@ -11,16 +11,16 @@ use std::time::Duration;
 tests![
     a_bug_in_one_of_a_thousand_seeds_is_found,
     failures_are_grouped_and_shrunk,
-    a_killed_command_can_be_continued,
+    a_killed_command_can_be_resumed,
     the_number_of_seeds_can_change,
-    the_report_of_a_soak,
-    the_report_of_a_stress,
-    a_crash_of_the_program_is_reported_with_its_seed,
-    progress_of_other_runs_is_rejected,
+    soak_prints_its_report,
+    stress_prints_its_report,
+    a_crash_is_reported_with_its_seed,
+    mismatched_progress_is_rejected,
     usage_errors_are_one_sentence,
 ];
 
-/// Runs a soak or a stress with `directory` for its progress.
+/// Runs `soak` or `stress`, saving its progress in `directory`.
 fn run(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String) {
     labs(&[arguments, &["--dir", path_text(directory)]].concat())
 }
@@ -30,8 +30,8 @@ fn read<T: DeserializeOwned>(directory: &Path) -> T {
     serde_json::from_str(&text).expect("a valid report")
 }
 
-/// Returns the report of a soak without the values that differ between runs: the times and the paths of traces.
-fn soaked(directory: &Path) -> soak::Report {
+/// Returns the soak report without the values that differ between runs: timings and trace paths.
+fn soak_report(directory: &Path) -> soak::Report {
     let mut report: soak::Report = read(directory);
     (report.wall_ms, report.cpu_ms) = (0, None);
     for failing in &mut report.failures {
@@ -50,7 +50,7 @@ fn a_bug_in_one_of_a_thousand_seeds_is_found() {
     let (code, out, said) = run(&["soak", "lab2a", "--format", "json"], there.path());
     assert_eq!(code, Some(1), "{said}");
     assert_eq!(out, fs::read_to_string(there.path().join("report.json")).expect("a report"));
-    let (report, bug) = (soaked(there.path()), seeds_with_bug());
+    let (report, bug) = (soak_report(there.path()), seeds_with_bug());
     assert!((5..20).contains(&bug.len()), "the bug does not occur in about one seed of a thousand");
     let [failing] = &report.failures[..] else {
         panic!("not exactly one scenario and cause: {:?}", report.failures)
@@ -100,7 +100,7 @@ fn failures_are_grouped_and_shrunk() {
     assert!(!file.exists(), "--fresh did not delete the results of the earlier stress");
 }
 
-fn a_killed_command_can_be_continued() {
+fn a_killed_command_can_be_resumed() {
     let (killed, whole) = (directory(), directory());
     let progress = killed.path().join("progress.jsonl");
     let mut command = command(&["soak", "lab2a", "--dir", path_text(killed.path())]);
@@ -120,9 +120,9 @@ fn a_killed_command_can_be_continued() {
     let (code, _, said) = run(&["soak", "lab2a"], killed.path());
     assert!(code == Some(1) && said.starts_with("Continuing after "), "{said}");
     run(&["soak", "lab2a"], whole.path());
-    assert_eq!(soaked(killed.path()), soaked(whole.path()));
-    assert_eq!(soaked(killed.path()).failures[0].failures.seeds, seeds_with_bug());
-    // A stress of the same programs uses the saved runs.
+    assert_eq!(soak_report(killed.path()), soak_report(whole.path()));
+    assert_eq!(soak_report(killed.path()).failures[0].failures.seeds, seeds_with_bug());
+    // Running `stress` on the same programs reuses the saved runs.
     let (code, _, said) = run(&["stress", "lab2a", "--seeds", "10000"], killed.path());
     assert!(code == Some(1) && said.starts_with("All 20,001 runs are already done."), "{said}");
 }
@@ -134,25 +134,25 @@ fn the_number_of_seeds_can_change() {
     let (code, _, said) = run(&["soak", "lab2a", "--seeds", "400"], grown.path());
     assert!(code == Some(1) && said.starts_with("Continuing after 121 of 801 runs."), "{said}");
     run(&["soak", "lab2a", "--seeds", "400"], whole.path());
-    assert_eq!(soaked(grown.path()), soaked(whole.path()));
+    assert_eq!(soak_report(grown.path()), soak_report(whole.path()));
     let (code, _, said) = run(&["soak", "lab2a", "--seeds", "100"], grown.path());
     assert!(code == Some(1) && said.starts_with("All 201 runs are already done."), "{said}");
-    assert_eq!(soaked(grown.path()), soaked(whole.path()));
+    assert_eq!(soak_report(grown.path()), soak_report(whole.path()));
     let (code, _, said) = run(&["soak", "lab2a", "--seeds", "100", "--fresh"], grown.path());
     assert!(code == Some(0) && said.starts_with("Starting 201 runs. "), "{said}");
-    assert_eq!(soaked(grown.path()).runs, 201);
+    assert_eq!(soak_report(grown.path()).runs, 201);
 }
 
 /// Returns the first line that is too long for a terminal. Paths and commands are not wrapped.
-fn too_long(text: &str) -> Option<&str> {
+fn first_overlong_line(text: &str) -> Option<&str> {
     text.lines().find(|line| line.chars().count() > 80 && !line.contains(".toml") && !line.contains("report"))
 }
 
-fn the_report_of_a_soak() {
+fn soak_prints_its_report() {
     let there = directory();
     let (_, out, said) = run(&["soak", "lab2a_02", "lab2a_03", "--seeds", "4000"], there.path());
     assert!(said.contains("\nlab2a_02_one_in_a_thousand, seed 171, failed: E1\n"), "{said}");
-    assert_eq!(too_long(&out), None);
+    assert_eq!(first_overlong_line(&out), None);
     let masked = out.lines().map(|line| match line.split_whitespace().next() {
         Some(word @ ("took" | "build" | "report")) => format!("  {word}"),
         _ => line.to_owned(),
@@ -178,11 +178,11 @@ fn the_report_of_a_soak() {
     assert_eq!(masked.collect::<Vec<_>>().join("\n"), expected);
 }
 
-fn the_report_of_a_stress() {
+fn stress_prints_its_report() {
     let there = directory();
     let (_, out, _) =
         run(&["stress", "lab2c_01", "lab2a_03", "--seeds", "20", "--from", "100"], there.path());
-    assert_eq!(too_long(&out), None);
+    assert_eq!(first_overlong_line(&out), None);
     let begin = "21 runs of 2 scenarios (seeds 100 to 119): 10 FAILED (1 cause).
 
 1  E1: 10 runs of lab2c_01_troubled
@@ -204,8 +204,8 @@ fn the_report_of_a_stress() {
     assert!(out.lines().count() <= 24, "{out}");
 }
 
-/// A crash ends a soak. A stress counts it as a run that could not be judged, and continues.
-fn a_crash_of_the_program_is_reported_with_its_seed() {
+/// A crash ends `soak`. `stress` counts it as a run that could not be judged, and continues.
+fn a_crash_is_reported_with_its_seed() {
     let there = directory();
     let (code, _, said) = run(&["soak", "lab2b", "--seeds", "200", "--jobs", "3"], there.path());
     let sentence = "error: the test program crashed (exit status: 3) in lab2b_01_dies with seed 77. ";
@@ -222,7 +222,7 @@ fn a_crash_of_the_program_is_reported_with_its_seed() {
     assert!(out.contains("  replay      cargo labs replay lab2b_01_dies 77\n"), "{out}");
 }
 
-fn progress_of_other_runs_is_rejected() {
+fn mismatched_progress_is_rejected() {
     let there = directory();
     let progress = there.path().join("progress.jsonl");
     let refused = |arguments: &[&str], sentence: &str| {

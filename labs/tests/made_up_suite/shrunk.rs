@@ -63,7 +63,7 @@ fn names_may_be_prefixes_and_paths_may_contain_spaces() {
     let there = directory();
     let folder = there.path().join("my labs");
     fs::create_dir(&folder).expect("a folder");
-    // The trace of an earlier failure of a run that now passes.
+    // A stale trace from an earlier failure of a run that now passes.
     let old = folder.join("lab2c_01_troubled-2.jsonl");
     fs::write(&old, "old").expect("a file");
     let replay = |name: &str, seed: &str| {

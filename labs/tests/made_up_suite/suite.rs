@@ -18,8 +18,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_03_script", false, steady),
         scenario("lab2b_01_dies", true, dies),
         // Scenarios with faults, whose failures can be shrunk.
-        scenario("lab2c_01_troubled", true, crate::troubled::troubled),
-        scenario("lab2c_02_expects_trouble", true, crate::troubled::expects_trouble),
+        scenario("lab2c_01_troubled", true, crate::troubled::with_faults),
+        scenario("lab2c_02_expects_trouble", true, crate::troubled::expects_faults),
     ]
 }
 
@@ -36,13 +36,13 @@ fn one_in_a_thousand(seed: u64) -> Run {
 
 fn dies(seed: u64) -> Run {
     if seed == 77 {
-        // On the thread of the run, the exit would be prevented.
+        // The harness would intercept an exit on the run's own thread.
         std::thread::scope(|scope| drop(scope.spawn(|| std::process::exit(3))));
     }
     elected("dies", seed, 2)
 }
 
-/// Runs a server s1 that starts term 1 and then, if it differs, the term `second`.
+/// Runs a server s1 that starts term 1 and then, if it differs, term `second`.
 fn elected(name: &str, seed: u64, second: Term) -> Run {
     let header = Header {
         schema: SCHEMA,

@@ -1,6 +1,8 @@
-//! Tests of written functions, next tasks and the output of `cargo labs progress`.
+//! Tests of stub detection, next-task selection and the output of `cargo labs progress`.
 
-use labs::progress::{Course, Function, Next, Outcome, PartProgress, Test, is_stub, marked, place, render};
+use labs::progress::{
+    Course, Function, NextTask, Outcome, PartProgress, Test, is_stub, locate, marked_functions, render,
+};
 
 const FILE: &str = r#"
 impl Core {
@@ -28,12 +30,12 @@ fn a_stub_is_found_in_code_that_does_not_compile() {
     assert!(is_stub(FILE, "lab2a", "on_vote"));
     assert!(!is_stub(FILE, "lab2a", "count"), "a stub in a comment was recognized");
     assert!(!is_stub(FILE, "lab2b", "on_vote"), "the stub of another part was recognized");
-    assert_eq!(marked(FILE, "lab2a"), ["on_vote", "count"]);
-    let on_vote = place("a.rs", FILE, "lab2a", "on_vote").expect("it is there");
+    assert_eq!(marked_functions(FILE, "lab2a"), ["on_vote", "count"]);
+    let on_vote = locate("a.rs", FILE, "lab2a", "on_vote").expect("it is there");
     assert_eq!((on_vote.line, on_vote.task.as_deref()), (6, Some("grant or refuse (Figure 2)")));
-    let reply = place("a.rs", FILE, "lab2a", "on_vote_reply").expect("it is there");
+    let reply = locate("a.rs", FILE, "lab2a", "on_vote_reply").expect("it is there");
     assert_eq!((reply.line, reply.task), (18, None));
-    assert_eq!(place("a.rs", FILE, "lab2a", "gone"), None);
+    assert_eq!(locate("a.rs", FILE, "lab2a", "gone"), None);
 }
 
 /// Returns a part with `functions` functions, of which the first `written` are written, and tests with these results.
@@ -52,15 +54,15 @@ fn part(lab: &str, written: usize, functions: usize, results: &[Outcome]) -> Par
 
 fn next(parts: &[PartProgress]) -> String {
     match (Course { parts: parts.to_vec() }).next() {
-        Next::Write(_, function) => format!("write {}", function.name),
-        Next::Fix(_, test) => format!("mend {}", test.name),
-        Next::Run(part) => format!("run {}", part.lab),
-        Next::Done => "done".to_owned(),
+        NextTask::Write(_, function) => format!("write {}", function.name),
+        NextTask::Fix(_, test) => format!("mend {}", test.name),
+        NextTask::Run(part) => format!("run {}", part.lab),
+        NextTask::Done => "done".to_owned(),
     }
 }
 
 #[test]
-fn the_next_task() {
+fn the_next_task_follows_the_students_progress() {
     use Outcome::{Failed, Passed, Unknown};
     let fresh = |lab| part(lab, 0, 3, &[Unknown, Unknown]);
     let done = |lab| part(lab, 3, 3, &[Passed, Passed]);
@@ -82,7 +84,7 @@ fn the_next_task() {
 }
 
 #[test]
-fn the_progress_report() {
+fn the_progress_report_is_rendered() {
     use Outcome::{Failed, Passed, Unknown};
     let parts =
         vec![part("lab1", 7, 7, &[Passed, Passed]), part("lab2a", 2, 4, &[Passed, Failed(3), Unknown])];

@@ -1,6 +1,6 @@
-//! Tests of the interface that a student's file must offer to the kit.
+//! Tests of the interface that a student's file must expose to the kit.
 
-use labs::signatures::{missing, offered};
+use labs::signatures::{interface, missing};
 
 const STUB: &str = "\
 pub(crate) struct Core { pub(crate) term: u64, votes: u8 }
@@ -12,27 +12,27 @@ pub(crate) async fn wait(ms: u64) {}
 impl Drop for Core { fn drop(&mut self) {} }
 ";
 
-/// Returns the items that the stub offers and this text lacks.
-fn lacks(text: &str) -> Vec<String> {
-    let read = |text| offered(text).expect("valid Rust");
+/// Returns the items that the stub exposes and this text lacks.
+fn missing_items(text: &str) -> Vec<String> {
+    let read = |text| interface(text).expect("valid Rust");
     missing(&read(STUB), &read(text))
 }
 
 #[test]
-fn names_of_arguments_layout_and_private_items_do_not_matter() {
-    assert_eq!(lacks(STUB), Vec::<String>::new());
+fn argument_names_layout_and_private_items_do_not_matter() {
+    assert_eq!(missing_items(STUB), Vec::<String>::new());
     let own = STUB
         .replace("from: u8, out: &mut Vec<u8>", "\n        who: u8,\n        effects: &mut Vec<u8>,\n    ")
         .replace("votes: u8", "granted: Vec<u8>, more: bool")
         .replace("fn helper(&self)", "fn other(&mut self, x: u8)")
         + "pub(crate) fn mine() {}\n";
-    assert_eq!(lacks(&own), Vec::<String>::new());
+    assert_eq!(missing_items(&own), Vec::<String>::new());
 }
 
 #[test]
-fn each_difference_is_a_sentence() {
+fn each_difference_is_reported() {
     let gone = STUB.replace("pub(crate) async fn wait(ms: u64) {}\n", "");
-    assert_eq!(lacks(&gone), ["`wait` is missing: `pub(crate) async fn wait(ms: u64)`"]);
+    assert_eq!(missing_items(&gone), ["`wait` is missing: `pub(crate) async fn wait(ms: u64)`"]);
     for (from, to, told) in [
         (
             "from: u8,",
@@ -48,7 +48,7 @@ fn each_difference_is_a_sentence() {
         ("term: u64", "term: u32", "`Core.term` must be declared as `pub(crate) term: u64`, but is "),
         ("Drop for", "Clone for", "`impl Drop for Core` is missing: `impl Drop for Core`"),
     ] {
-        let lacking = lacks(&STUB.replace(from, to));
+        let lacking = missing_items(&STUB.replace(from, to));
         assert!(lacking.len() == 1 && lacking[0].starts_with(told), "{from} -> {to}: {lacking:?}");
     }
 }

@@ -11,7 +11,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Returns the most recently built test program of Raft. This test does not build one.
+/// Returns the most recently built Raft test program. This test does not build one.
 fn program() -> Option<PathBuf> {
     let labs = Path::new(env!("CARGO_BIN_EXE_labs"));
     let built = fs::read_dir(labs.with_file_name("deps")).ok()?.flatten().filter_map(|file| {
@@ -107,7 +107,7 @@ fn an_election_can_be_played_and_explained() {
     browser.eval(PLAYED);
     assert_eq!(browser.eval("session.steps.length"), steps);
     assert!(browser.text(s1).contains("leader"));
-    // Although disks take time, the page finds the step of each event in the violation.
+    // Even though disk writes take time, the page finds the step for each event in the violation.
     browser.eval("act('expect s1 role=follower')");
     let shown = browser.text("#should");
     assert!(shown.contains(&format!("(step {steps})")), "{shown}");
@@ -135,12 +135,12 @@ fn an_impossible_step_is_explained_and_not_added() {
 }
 
 #[test]
-fn a_test_that_is_a_script_needs_no_seed() {
+fn a_scripted_test_needs_no_seed() {
     let Some(mut browser) = Browser::start("a test that is a script") else { return };
     let Some(step) = Step::start(&["lab2a_03"]) else { return };
     browser.open(&step.url);
     assert!(browser.text("#steps").contains("request s2 → s1: vote"), "{}", browser.text("#steps"));
-    // The script does not enable logs, but the disk of this server has one.
+    // The script does not enable logs, but this server has one on its disk.
     assert_eq!(browser.text("[aria-label^=\"Log of s1\"]").split_whitespace().collect::<String>(), "112");
 }
 
@@ -247,10 +247,10 @@ fn automatic_play_has_the_selected_faults_and_is_reproducible() {
 }
 
 #[test]
-fn on_a_small_screen_nothing_is_covered() {
+fn nothing_is_obscured_on_a_small_screen() {
     let Some(mut browser) = Browser::start("a small screen") else { return };
     let Some(step) = Step::start(&["lab4b_03"]) else { return };
-    // The space for a page on a screen with 768 rows.
+    // The viewport size on a screen that is 768 pixels high.
     browser.size(1366, 640);
     browser.open(&step.url);
     assert_eq!(browser.text("#verdict"), "✗ L6 broken");

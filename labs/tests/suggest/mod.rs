@@ -1,6 +1,6 @@
 //! Tests of the suggestions for mistyped names.
 
-use labs::suggest::{nearest, unknown, unknown_whole};
+use labs::suggest::{nearest, unknown_prefix, unknown_test};
 
 fn names() -> Vec<String> {
     [
@@ -27,15 +27,18 @@ fn misspelled_and_partial_names_are_found() {
 }
 
 #[test]
-fn messages_for_unknown_names() {
+fn unknown_names_get_helpful_messages() {
     assert_eq!(
-        unknown_whole("deaf_leader", &names()),
+        unknown_test("deaf_leader", &names()),
         "unknown test `deaf_leader`; did you mean lab2a_14_deaf_leader?"
     );
-    assert_eq!(unknown("zzz", &names()), "no test starts with `zzz`; known labs: lab2a, lab2b and lab3a");
+    assert_eq!(
+        unknown_prefix("zzz", &names()),
+        "no test starts with `zzz`; known labs: lab2a, lab2b and lab3a"
+    );
     for asked in ["lab9x", "lab2", "labs", "lab9x_01"] {
-        let said = unknown(asked, &names());
+        let said = unknown_prefix(asked, &names());
         assert!(said.ends_with("; known labs: lab2a, lab2b and lab3a"), "{said}");
     }
-    assert_eq!(unknown("x", &[]), "no test starts with `x`; there are no tests");
+    assert_eq!(unknown_prefix("x", &[]), "no test starts with `x`; there are no tests");
 }

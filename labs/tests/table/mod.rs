@@ -1,7 +1,7 @@
 //! Tests of the output of `cargo labs run`: the table and the reports below it.
 
-use labs::run::human;
-use labs::table::{Row, compress, ranges};
+use labs::run::render_results;
+use labs::table::{Row, abbreviate_rules, abbreviate_seeds};
 use scenario::line::{Listed, RunLine, RunVerdict};
 
 fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> Row {
@@ -34,7 +34,7 @@ fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> 
 }
 
 #[test]
-fn a_table_with_failures() {
+fn failures_are_shown_with_their_reports() {
     use RunVerdict::{Fail, NotReproducible, Pass};
     let many = [
         "E1", "E2", "E3", "E4", "E6", "E8", "E10", "S1", "S2", "S3", "T1", "L1", "L3", "L5", "D1", "C1", "C2",
@@ -73,14 +73,14 @@ not implemented: lab2a: vote: vote once (election.rs:3)
 4 scenarios, 8 runs: 3 scenarios failed. 16 s of virtual time, 693 RPCs.
 177 obligations of 17 rules met.
 ";
-    assert_eq!(human(&rows), expected);
+    assert_eq!(render_results(&rows), expected);
 }
 
 #[test]
 fn long_lists_of_rules_are_wrapped() {
     let many: Vec<String> = (1..60).step_by(2).map(|number| format!("E{number}")).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
-    let out = human(&[row("lab2a_17_lossy_network", &[(0, RunVerdict::Pass)], &many, "")]);
+    let out = render_results(&[row("lab2a_17_lossy_network", &[(0, RunVerdict::Pass)], &many, "")]);
     assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     assert!(out.contains("E1 E3 E5") && out.contains(" E59\n"), "{out}");
     assert!(out.ends_with("\n1 scenario, 1 run: all passed. 2 s of virtual time, 86 RPCs.\n90 obligations of 30 rules met.\n"), "{out}");
@@ -89,21 +89,21 @@ fn long_lists_of_rules_are_wrapped() {
 #[test]
 fn seeds_are_abbreviated() {
     assert_eq!(
-        ranges(&[1, 2, 3, 5, 7, 8, 20, 21, 22, u64::MAX]),
+        abbreviate_seeds(&[1, 2, 3, 5, 7, 8, 20, 21, 22, u64::MAX]),
         "1–3, 5, 7, 8, 20–22, 18446744073709551615"
     );
-    assert_eq!(ranges(&[]), "");
+    assert_eq!(abbreviate_seeds(&[]), "");
     let all: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed, RunVerdict::Fail)).collect();
-    let out = human(&[row("lab2a_05_deaf", &all, &[], "failed\n\n  broke")]);
+    let out = render_results(&[row("lab2a_05_deaf", &all, &[], "failed\n\n  broke")]);
     assert!(out.contains("\n  also fails with seeds 1–49\n"), "{out}");
     let odd: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed * 2, RunVerdict::Fail)).collect();
-    let out = human(&[row("lab2a_05_deaf", &odd, &[], "failed\n\n  broke")]);
+    let out = render_results(&[row("lab2a_05_deaf", &odd, &[], "failed\n\n  broke")]);
     assert!(out.lines().all(|line| line.chars().count() <= 80) && out.contains("\n    "), "{out}");
 }
 
 #[test]
 fn rule_ids_are_abbreviated() {
-    let short = |ids: &[&str]| compress(ids.iter().copied());
+    let short = |ids: &[&str]| abbreviate_rules(ids.iter().copied());
     assert_eq!(short(&["E10", "E2", "E1", "E3", "L1", "L2"]), "E1–E3 E10 L1 L2");
     assert_eq!(short(&["E1", "E1", "any", "C1"]), "C1 E1 any");
     assert_eq!(short(&[]), "");

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n";
-const LIST_OF_BOTH: &str =
+const LIST_WITH_BOTH_PARTS: &str =
     "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n\n[[part]]\nlab = \"lab2b\"\nfiles = [\"b.rs\"]\n";
 
 fn files_of(texts: &[(&str, &str)]) -> Files {
@@ -19,13 +19,13 @@ fn files_of(texts: &[(&str, &str)]) -> Files {
 fn starter(list: &str, solved: &[&str], texts: &[(&str, &str)]) -> Starter {
     let mut files = files_of(texts);
     files.insert("labs/student-files.toml".to_owned(), list.as_bytes().to_vec());
-    let record = KitRecord::of(&files, solved.iter().map(|lab| (*lab).to_owned()).collect());
+    let record = KitRecord::from_files(&files, solved.iter().map(|lab| (*lab).to_owned()).collect());
     files.insert(kit_record::PATH.to_owned(), record.to_text().into_bytes());
-    Starter::of(files).expect("a valid starter")
+    Starter::from_files(files).expect("a valid starter")
 }
 
-/// Returns the starter after a student wrote these files.
-fn written(starter: &Starter, texts: &[(&str, &str)]) -> Starter {
+/// Returns the starter after a student has written these files.
+fn with_edits(starter: &Starter, texts: &[(&str, &str)]) -> Starter {
     let mut here = starter.clone();
     here.files.extend(files_of(texts));
     here
@@ -41,9 +41,9 @@ fn changes(plan: &Plan) -> Vec<String> {
 }
 
 #[test]
-fn upgrades_change_only_files_of_the_kit() {
+fn upgrades_change_only_kit_files() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1"), ("gone.rs", "1")]);
-    let here = written(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
+    let here = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
     let new =
         starter(LIST, &[], &[("a.rs", "better stub"), ("kit.rs", "2"), ("tests.rs", "2"), ("more.rs", "1")]);
     let planned = plan(&here, &new, &[]).expect("no solution was requested");
@@ -57,7 +57,7 @@ fn upgrades_change_only_files_of_the_kit() {
 #[test]
 fn a_second_upgrade_changes_nothing() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1")]);
-    let mut here = written(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);
+    let mut here = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);
     let new = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "2"), ("tests.rs", "1")]);
     let planned = plan(&here, &new, &[]).expect("no solution was requested");
     // The new kit did not change this file, so the student's version is kept, with a note.
@@ -68,7 +68,7 @@ fn a_second_upgrade_changes_nothing() {
     for (path, text) in planned.changes {
         here.files.insert(path, text.expect("no file is deleted"));
     }
-    let here = Starter::of(here.files).expect("still a valid starter");
+    let here = Starter::from_files(here.files).expect("still a valid starter");
     let again = plan(&here, &new, &[]).expect("no solution was requested");
     assert!(again.changes.is_empty() && again.edited == ["tests.rs"], "{again:?}");
 }
@@ -76,8 +76,8 @@ fn a_second_upgrade_changes_nothing() {
 #[test]
 fn solutions_replace_files_only_on_request() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("b.rs", "stub")]);
-    let new = starter(LIST_OF_BOTH, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
-    for here in [old.clone(), written(&old, &[("a.rs", "mine")])] {
+    let new = starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
+    for here in [old.clone(), with_edits(&old, &[("a.rs", "mine")])] {
         let planned = plan(&here, &new, &[]).expect("no solution was requested");
         assert_eq!(changes(&planned)[0], "b.rs: better stub");
         assert_eq!((planned.solutions, planned.parts), (vec!["lab2a".to_owned()], vec!["lab2b".to_owned()]));
@@ -96,11 +96,11 @@ fn solutions_replace_files_only_on_request() {
 #[test]
 fn missing_functions_are_reported() {
     let old = starter(LIST, &[], &[("a.rs", "pub fn vote() {}")]);
-    let here = written(&old, &[("a.rs", "pub fn vote() { mine() }")]);
+    let here = with_edits(&old, &[("a.rs", "pub fn vote() { mine() }")]);
     let new = starter(LIST, &[], &[("a.rs", "pub fn vote(term: u64) {}")]);
     let planned = plan(&here, &new, &[]).expect("no solution was requested");
     assert_eq!(
-        planned.needs["a.rs"],
+        planned.missing_items["a.rs"],
         ["`vote` must be declared as `pub fn vote(term: u64)`, but is `pub fn vote()`"]
     );
 }
@@ -134,7 +134,7 @@ fn a_student_gets_the_next_part_in_one_commit() {
     let old = [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("kit.rs", "1"), ("old/tests.rs", "1")];
     let new = [("Cargo.toml", "[workspace]\n"), ("a.rs", "solution"), ("b.rs", "stub"), ("kit.rs", "2")];
     files::write(&starter(LIST, &[], &old).files, &mine).expect("files");
-    files::write(&starter(LIST_OF_BOTH, &["lab2a"], &new).files, &newer).expect("files");
+    files::write(&starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &new).files, &newer).expect("files");
     let git = Git::at(&mine).as_kit();
     for command in [&["init", "--quiet"][..], &["add", "--all"], &["commit", "--quiet", "-m", "the starter"]]
     {

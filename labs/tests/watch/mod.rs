@@ -9,7 +9,7 @@ fn results(each: &[(&str, TestResult)]) -> TestResults {
 }
 
 #[test]
-fn changes_between_two_runs() {
+fn changes_between_two_runs_are_described() {
     let failed = |key: &str| TestResult::Failed(Some(key.to_owned()));
     let before = results(&[
         ("a", failed("E1")),
@@ -81,7 +81,7 @@ fn only_changes_to_sources_are_detected() {
     let write = |path: &str, text: &str| fs::write(root.join(path), text).expect("a file");
     write("src/a.rs", "one");
     write("src/b.rs", "one");
-    let mut files = Sources::below(root);
+    let mut files = Sources::scan(root);
     let look = |files: &mut Sources| {
         std::thread::sleep(Duration::from_millis(350));
         files.have_changed()

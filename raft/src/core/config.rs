@@ -16,8 +16,8 @@ pub struct Config {
     /// The voters of the initial configuration.
     pub voters: BTreeSet<Server>,
     /// A follower starts an election after this long without a message from a leader. Each timeout is chosen at random
-    /// from the range. It should be much longer than a message takes, and much shorter than the time between failures
-    /// (§5.2).
+    /// from the range. It should be much longer than the message latency, and much shorter than the time between
+    /// failures (§5.2).
     pub election_timeout: RangeInclusive<Ms>,
     /// The interval between a leader's heartbeats.
     pub heartbeat: Ms,
@@ -107,7 +107,7 @@ impl Config {
             Err(ConfigError::QuorumCheck)
         } else if self.max_entries == 0 || self.max_chunk == 0 {
             Err(ConfigError::EmptyMessages)
-        } else if let Some(mode) = self.unsafe_mode.filter(|_| !UnsafeMode::is_taught()) {
+        } else if let Some(mode) = self.unsafe_mode.filter(|_| !UnsafeMode::is_allowed()) {
             Err(ConfigError::Unsafe(mode))
         } else {
             Ok(())

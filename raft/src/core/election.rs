@@ -23,7 +23,7 @@ impl Core {
     /// a message from the leader resets it (Figure 2, rules for followers).
     // region lab2a: adopt the term and, if it is new, clear your vote; a leader that steps down stops its timers and starts its election timer (Figure 2)
     pub(super) fn become_follower(&mut self, term: Term, leader: Option<Server>, out: &mut Vec<Effect>) {
-        assert!(term >= self.term, "a term never falls: {} to {term}", self.term);
+        assert!(term >= self.term, "the term must never decrease: {} to {term}", self.term);
         if term > self.term {
             self.term = term;
             self.vote = None;
@@ -43,7 +43,7 @@ impl Core {
     /// term (thesis §9.6).
     // region lab2a: count your own pre-vote, reset the election timer, and ask every other voter for a pre-vote in the next term; if you alone are a quorum, start the election (thesis §9.6)
     pub(super) fn become_pre_candidate(&mut self, out: &mut Vec<Effect>) {
-        assert!(self.role != Role::Leader, "a leader has nothing to ask for");
+        assert!(self.role != Role::Leader, "a leader must not start a pre-vote");
         self.role = Role::PreCandidate;
         self.leader = None;
         self.votes = [self.me].into();
@@ -61,7 +61,7 @@ impl Core {
     /// This server's own vote counts only once it is durable. The kit then adds it to `votes` and calls `count_votes`.
     // region lab2a: start a new term, vote for yourself, reset the election timer, and send RequestVote to every other voter (§5.2)
     pub(super) fn become_candidate(&mut self, out: &mut Vec<Effect>) {
-        assert!(self.role == Role::PreCandidate, "an election begins after a pre-vote");
+        assert!(self.role == Role::PreCandidate, "an election must follow a pre-vote");
         self.role = Role::Candidate;
         self.term += 1;
         self.vote = Some(self.me);
@@ -75,7 +75,7 @@ impl Core {
     /// Becomes the leader of the current term after winning its election.
     // region lab2a: become leader and record yourself as the leader; stop the election timer, start the quorum timer, and send heartbeats at once (§5.2)
     pub(super) fn become_leader(&mut self, out: &mut Vec<Effect>) {
-        assert!(self.role == Role::Candidate, "only a candidate is elected");
+        assert!(self.role == Role::Candidate, "only a candidate can become leader");
         self.role = Role::Leader;
         self.leader = Some(self.me);
         self.votes.clear();
@@ -138,7 +138,7 @@ impl Core {
     // ---- Requests ------------------------------------------------------------------------------------
 
     /// Handles a pre-vote request. It changes no state (thesis §9.6).
-    // region lab2a: grant a pre-vote if its term is higher than yours and the candidate's log is at least as up to date, unless you know a live leader (thesis §9.6)
+    // region lab2a: grant a pre-vote if its term is higher than yours and the candidate's log is at least as up to date, unless you know of a live leader (thesis §9.6)
     pub(super) fn on_pre_vote(&mut self, args: VoteArgs) -> VoteReply {
         let granted = args.term > self.term
             && self.leader.is_none()
@@ -147,7 +147,7 @@ impl Core {
     }
 
     /// Handles RequestVote (Figure 2).
-    // region lab2a: reject an old term, and every request while you know a live leader; adopt a higher term; grant at most one vote per term, and only if the candidate's log is up to date (Figure 2, thesis §4.2.3)
+    // region lab2a: reject an old term, and every request while you know of a live leader; adopt a higher term; grant at most one vote per term, and only if the candidate's log is up to date (Figure 2, thesis §4.2.3)
     pub(super) fn on_vote(&mut self, args: VoteArgs, out: &mut Vec<Effect>) -> VoteReply {
         if args.term < self.term || self.leader.is_some() {
             return VoteReply { term: self.term, granted: false };
@@ -165,7 +165,7 @@ impl Core {
         VoteReply { term: self.term, granted }
     }
 
-    /// Handles the election part of AppendEntries (Figure 2).
+    /// Handles the election-related part of AppendEntries (Figure 2).
     // region lab2a: reject an old term; otherwise follow the leader and reset the election timer (Figure 2)
     pub(super) fn on_append(&mut self, args: &AppendArgs, out: &mut Vec<Effect>) -> AppendReply {
         if args.term < self.term {
@@ -214,7 +214,7 @@ impl Core {
         }
     }
 
-    /// Handles the election part of a reply to AppendEntries.
+    /// Handles the election-related part of an AppendEntries reply.
     // region lab2a: become a follower if the reply has a higher term; otherwise a leader records that this server replied in the current term (Figure 2, thesis §6.2)
     pub(super) fn on_append_reply(
         &mut self,

@@ -12,8 +12,9 @@
 //!
 //! # Decisions
 //!
-//! **One function places the writes of a step** (`persist`). The other handlers do not deal with the disk, and students
-//! write lab 2C in one place. Rejected: handlers that emit their own writes, because lab 2A would then depend on 2C.
+//! **One function emits all of a step's writes** (`persist`). The other handlers do not deal with the disk, and
+//! students write lab 2C in one place. Rejected: handlers that emit their own writes, because lab 2A would then depend
+//! on 2C.
 //!
 //! **Heartbeats and replication use separate messages.** The heartbeat timer sends AppendEntries without entries (2A).
 //! New entries and a new commit index are sent immediately (2B), with at most two unacknowledged messages per follower.
@@ -61,7 +62,7 @@ mod replication;
 #[path = "snapshot.rs"]
 mod snapshot;
 
-mod left_out;
+mod omitted_steps;
 mod settle;
 
 use membership::{Changing, Transfer};
@@ -335,7 +336,7 @@ impl Core {
     /// Handles the end of a sync: the state up to `durable` is on the disk. Only now do a candidate's own vote and a
     /// leader's own entries count.
     ///
-    /// No test fails if the own vote counts earlier, because the candidate's requests also wait for this sync.
+    /// No test fails if the candidate's own vote counts earlier, because its vote requests also wait for this sync.
     fn on_written(&mut self, durable: Durable, out: &mut Vec<Effect>) {
         self.durable = durable;
         let led = self.leads(self.term);
@@ -343,7 +344,7 @@ impl Core {
             self.votes.insert(self.me);
             self.count_votes(out);
         }
-        // A server that has only just become leader still has the `progress` of its previous leadership.
+        // A server that has only just become leader still has the `progress` from the last time it led.
         if led {
             self.advance_commit(out);
         }

@@ -1,14 +1,14 @@
 //! The log: consecutive entries, starting after those that a snapshot covers.
 //!
-//! Decision: one message contains at most 128 KiB of commands ([`Log::slice`]), far below the size that a connection
-//! rejects; a larger message would be rejected and sent again forever. A single entry is always sent, whatever its
-//! size. Rejected: limiting only the number of entries.
+//! Decision: a message carries at most 128 KiB of commands ([`Log::slice`]), far below a connection's size limit,
+//! because an oversized message would be rejected and resent forever. A single entry is always sent, whatever its size.
+//! Rejected: limiting only the number of entries.
 
 use super::{Index, Membership, Term, reserved};
 use serde::{Deserialize, Serialize};
 
-/// The maximum total size of the commands in a message with several entries. No test detects a smaller limit, because
-/// the same entries are then sent in more messages (§5.3).
+/// The maximum total size of the commands in a message with several entries. Lowering it fails no test, because the
+/// same entries are simply split across more messages (§5.3).
 pub const MESSAGE_BYTES: usize = 128 * 1024;
 
 /// A log entry.
@@ -31,9 +31,9 @@ pub struct Change {
 
 /// A server's log. Terms never decrease from one entry to the next.
 ///
-/// A snapshot covers everything up to `base`, an index and its term. The entries up to there have been removed; their
-/// last term is kept for the consistency check. Without a snapshot, `base` is (0, 0), where index 0 means "before the
-/// first entry".
+/// A snapshot covers everything up to `base`, which is an index and its term. Those entries have been removed; the term
+/// of the last one is kept for the consistency check. Without a snapshot, `base` is (0, 0), where index 0 means "before
+/// the first entry".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub struct Log {
@@ -78,12 +78,12 @@ impl Log {
         self.base
     }
 
-    /// Returns the index of the last entry, including one that the snapshot covers; 0 if there is none.
+    /// Returns the index of the last entry, even if the snapshot covers it, or 0 if there is none.
     pub fn last_index(&self) -> Index {
         self.base.0 + self.entries.len() as Index
     }
 
-    /// Returns the term of the last entry, including one that the snapshot covers; 0 if there is none.
+    /// Returns the term of the last entry, even if the snapshot covers it, or 0 if there is none.
     pub fn last_term(&self) -> Term {
         self.entries.last().map_or(self.base.1, |entry| entry.term)
     }
@@ -103,8 +103,8 @@ impl Log {
         &self.entries
     }
 
-    /// Returns the entries for one message: starting at `from`, at most `most` entries with at most [`MESSAGE_BYTES`]
-    /// of commands, but at least one entry if there is any.
+    /// Returns the entries for one message, starting at `from`. The result is limited to `most` entries and
+    /// [`MESSAGE_BYTES`] of commands, but always includes the first entry if there is one.
     pub fn slice(&self, from: Index, most: usize) -> &[Entry] {
         let entries = &self.entries[self.place(from).unwrap_or(0).min(self.entries.len())..];
         let mut bytes = 0;
@@ -126,7 +126,8 @@ impl Log {
         first
     }
 
-    /// Returns the last index with this term. No test detects whether index 0 is excluded, because no entry has term 0.
+    /// Returns the last index with this term. Excluding index 0 makes no difference to any test, because no entry has
+    /// term 0.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
         let after = self.entries.iter().rposition(|entry| entry.term == term);
         let base = (self.base.1 == term && self.base.0 > 0).then_some(self.base.0);
@@ -168,7 +169,7 @@ impl Log {
     }
 
     /// Applies a change that was made to another copy of the log. `take_changes` does not report it. A change that
-    /// would leave a gap or touch entries that the snapshot covers is moved to the nearest valid index.
+    /// would leave a gap or touch entries that the snapshot covers is clamped to the nearest valid index.
     pub fn rewrite(&mut self, change: &Change) {
         let from = change.from.clamp(self.base.0 + 1, self.last_index() + 1);
         self.entries.truncate((from - self.base.0 - 1) as usize);
@@ -191,7 +192,7 @@ impl Log {
     /// Updates the list of configurations after the log has changed from index `from` on.
     fn note_members(&mut self, from: Index) {
         self.members.retain(|(index, _)| *index < from);
-        // The index may come from a damaged disk, so it must not overflow.
+        // The index may come from a corrupt disk, so guard against overflow.
         let first = self.base.0.saturating_add(1);
         let new = self.entries.iter().enumerate().skip(from.saturating_sub(first) as usize);
         let told = |(place, entry): (usize, &Entry)| {

@@ -26,7 +26,7 @@ const ROUNDS: u32 = 10;
 /// A membership change that this leader is carrying out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Changing {
-    /// Identifies the request in its answer.
+    /// The request ID, which is returned with the answer.
     pub(super) id: u64,
     /// The requested configuration.
     pub(super) wanted: Membership,
@@ -47,9 +47,9 @@ pub(super) struct Changing {
 /// A leadership transfer that this leader is carrying out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Transfer {
-    /// Identifies the request in its answer.
+    /// The request ID, which is returned with the answer.
     pub(super) id: u64,
-    /// The server that is to become the leader.
+    /// The server that will become the leader.
     pub(super) to: Server,
     /// Whether TimeoutNow has been sent.
     pub(super) told: bool,
@@ -127,7 +127,7 @@ impl Core {
     }
 
     /// Takes the next step of a membership change, if it is possible now. Called after every step of a leader.
-    // region lab4a: once the last configuration is committed, end a joint configuration, or make new servers that have caught up voters with a joint one; when the change is complete, answer it, and step down if you are no longer a voter (§6)
+    // region lab4a: once the latest configuration is committed, either leave the joint configuration, or enter one to promote new servers that have caught up; when the change is complete, answer the request, and step down if you are no longer a voter (§6)
     pub(super) fn go_on_with_change(&mut self, out: &mut Vec<Effect>) {
         if !self.is_settled() {
             return;
@@ -270,8 +270,8 @@ impl Core {
         out.push(Effect::Send { to, req: Req::TimeoutNow(args), now: false });
     }
 
-    /// Handles TimeoutNow: the leader of this term transfers leadership to this server.
-    // region lab4a: a follower that is a voter starts an election immediately, without a pre-vote, and sends VoteNow, which voters accept although the leader is alive (thesis §3.10)
+    /// Handles TimeoutNow, which the leader of this term sends to transfer leadership to this server.
+    // region lab4a: a follower that is a voter starts an election immediately, without a pre-vote, and sends VoteNow, which voters accept even while the leader is alive (thesis §3.10)
     pub(super) fn on_timeout_now(&mut self, args: TimeoutArgs, out: &mut Vec<Effect>) {
         if args.term != self.term || self.role != Role::Follower || !self.membership.is_voter(self.me) {
             return;
@@ -289,7 +289,7 @@ impl Core {
         }
     }
 
-    /// Handles RequestVote from a server to which the leader transfers leadership.
+    /// Handles RequestVote from the target of a leadership transfer.
     // region lab4a: if the term is new, forget the leader, because it wants to be replaced; then handle the request like any other RequestVote (thesis §3.10)
     pub(super) fn on_vote_now(&mut self, args: VoteArgs, out: &mut Vec<Effect>) -> VoteReply {
         if args.term > self.term {
@@ -300,7 +300,7 @@ impl Core {
 
     // ---- Helpers -------------------------------------------------------------------------------------
 
-    /// Returns the servers that the change makes voters and that are not voters yet.
+    /// Returns the servers that this change still has to promote to voters.
     fn newcomers(&self, change: &Changing) -> impl Iterator<Item = Server> {
         change.wanted.voters().difference(self.membership.voters()).copied().collect::<Vec<_>>().into_iter()
     }

@@ -1,5 +1,5 @@
-//! The core's inputs and effects, and the RPC messages of Figure 2. All of them can be serialized, so that a core can
-//! run in another process than its driver.
+//! The core's inputs and effects, and the RPC messages of Figure 2. All of them are serializable, so that a core and
+//! its driver can run in separate processes.
 
 use super::{Change, Entry, Hard, Index, Log, Membership, Server, Term, Timer};
 use serde::{Deserialize, Serialize};
@@ -30,21 +30,21 @@ pub enum Input {
         req: Req,
         /// The reply. `None` means that the call failed or timed out; the server may still have handled the request.
         rep: Option<Rep>,
-        /// Whether this reply follows a `None` for the same call.
+        /// Whether this reply arrived after the call had already been reported as failed (`None`).
         late: bool,
     },
     /// A timer fired.
     Timer(Timer),
     /// The service proposes a command.
     Propose {
-        /// Identifies the proposal in its answer.
+        /// The proposal ID, which is returned with the answer.
         id: u64,
         /// The command.
         command: Vec<u8>,
     },
     /// The service requests a linearizable read.
     Read {
-        /// Identifies the read in its answer.
+        /// The read ID, which is returned with the answer.
         id: u64,
     },
     /// Another server has just started.
@@ -52,7 +52,7 @@ pub enum Input {
         /// The server that started.
         server: Server,
     },
-    /// The service provides a snapshot of its state as of `index`. The log up to there is no longer needed.
+    /// The service provides a snapshot of its state as of `index`. The log up to that index is no longer needed.
     Snapshot {
         /// The last index that the snapshot covers.
         index: Index,
@@ -63,14 +63,14 @@ pub enum Input {
     Written(Durable),
     /// An administrator requests a membership change (lab 4A).
     Change {
-        /// Identifies the request in its answer.
+        /// The request ID, which is returned with the answer.
         id: u64,
         /// The requested voters and learners.
         members: Membership,
     },
     /// An administrator requests a leadership transfer (lab 4A).
     Transfer {
-        /// Identifies the request in its answer.
+        /// The request ID, which is returned with the answer.
         id: u64,
         /// The next leader; `None` selects the voter with the most complete log.
         to: Option<Server>,
@@ -113,7 +113,7 @@ pub enum Effect {
     ReadAt {
         /// Identifies the read.
         id: u64,
-        /// The index, or an error if this server did not remain the leader.
+        /// The index, or an error if this server lost its leadership or never had it.
         result: Result<Index, NotLeader>,
     },
     /// Deliver a committed command to the service, in log order. No-ops are not delivered.
@@ -127,9 +127,9 @@ pub enum Effect {
     },
     /// Deliver a snapshot to the service. It replaces all state up to its index.
     Restore(Snap),
-    /// The log changed while durability is assumed, so there is no `Write` to show it. Used only for the trace.
+    /// Reports a log change when durability is assumed and therefore no `Write` is emitted. Used only for the trace.
     Changed(Change),
-    /// Answer a request for a membership change or a leadership transfer: it is complete, or it failed.
+    /// Answer a request for a membership change or leadership transfer with success or failure.
     Settled {
         /// Identifies the request.
         id: u64,
@@ -171,7 +171,7 @@ pub struct NotLeader {
     pub leader: Option<Server>,
 }
 
-/// The reason why a membership change or leadership transfer failed.
+/// The reason a membership change or leadership transfer failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum ChangeError {
     /// This server is not, or is no longer, the leader. The next leader may complete a change that this one started.
@@ -235,8 +235,7 @@ pub enum Req {
     Append(AppendArgs),
     /// InstallSnapshot (Figure 13).
     Install(InstallArgs),
-    /// TimeoutNow: tells the receiver to start an election immediately, because the leader transfers leadership to it
-    /// (thesis §3.10).
+    /// TimeoutNow: tells the target of a leadership transfer to start an election immediately (thesis §3.10).
     TimeoutNow(TimeoutArgs),
     /// RequestVote from a server that received TimeoutNow. Voters handle it even if the leader is alive.
     VoteNow(VoteArgs),
@@ -262,14 +261,14 @@ pub enum Rep {
 pub struct TimeoutArgs {
     /// The leader's term.
     pub term: Term,
-    /// The leader that transfers its leadership.
+    /// The leader that is transferring its leadership.
     pub leader: Server,
 }
 
 /// The reply to TimeoutNow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutReply {
-    /// The receiver's term, which may already be that of its election.
+    /// The receiver's term, which may already be the term of the election that it has just started.
     pub term: Term,
 }
 
@@ -278,7 +277,7 @@ pub struct TimeoutReply {
 pub struct VoteArgs {
     /// The candidate's term; in a pre-vote, the term in which it would start an election.
     pub term: Term,
-    /// The candidate that requests the vote.
+    /// The candidate requesting the vote.
     pub candidate: Server,
     /// The index of the candidate's last log entry.
     pub last_index: Index,
@@ -310,7 +309,7 @@ pub struct AppendArgs {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,
-    /// The number of the leader's latest round of heartbeats that confirms reads (lab 3A); 0 before the first round.
+    /// The number of the leader's latest heartbeat round for confirming reads (lab 3A); 0 before the first round.
     pub round: u64,
 }
 
@@ -321,11 +320,11 @@ pub struct AppendReply {
     pub term: Term,
     /// Whether the follower's log matches the leader's up to the last entry of the message.
     pub success: bool,
-    /// If the logs differ at `prev_index`: where they may agree (§5.3, end).
+    /// If the logs differ at `prev_index`, a hint about where they may match (§5.3, end).
     pub conflict: Option<Conflict>,
 }
 
-/// A follower's hint when it rejects AppendEntries, with which the leader can skip all entries of a term at once.
+/// The hint that a follower returns when it rejects AppendEntries. It lets the leader skip a whole term at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Conflict {
     /// The term of the follower's entry at `prev_index`; `None` if its log is shorter.
@@ -377,8 +376,8 @@ impl Req {
 
     /// Returns whether the request replicates log entries or a snapshot.
     ///
-    /// A leader limits the number of such requests in flight to each server, so the driver must report a missing reply
-    /// in time.
+    /// A leader limits the number of such requests in flight to each server, so the driver must report missing replies
+    /// promptly.
     pub fn replicates(&self) -> bool {
         match self {
             Req::Append(args) => !args.is_bare(),
@@ -417,10 +416,11 @@ impl AppendArgs {
         self.prev_index == 0 && self.entries.is_empty()
     }
 
-    /// Returns the message without the entries up to `base`, the end of a snapshot. They are committed, so the logs
-    /// agree there.
+    /// Returns the message without the entries up to `base`, the end of a snapshot. Those entries are committed, so the
+    /// logs are known to match up to that point.
     ///
-    /// No test detects whether a message that starts exactly at `base` is changed, because the result is the same.
+    /// A message that starts exactly at `base` gives the same result whether or not it is trimmed, so no test
+    /// distinguishes the two.
     pub(super) fn above(mut self, base: (Index, Term)) -> Self {
         if self.prev_index < base.0 {
             let covered = (base.0 - self.prev_index).min(self.entries.len() as Index);

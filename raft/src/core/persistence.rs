@@ -1,7 +1,7 @@
-//! Lab 2C: persistence. Determines which writes must be durable before which messages are sent (§5.6, Figure 2:
-//! "updated on stable storage before responding to RPCs").
+//! Lab 2C: persistence. Determines which writes must be durable before a message is sent (§5.6, Figure 2: "updated on
+//! stable storage before responding to RPCs").
 //!
-//! Owns the position of writes among the effects of a step, and the recovery of a restarted server from its disk.
+//! Owns the ordering of writes among a step's effects, and recovery from disk after a restart.
 
 use super::{Change, Core, Effect, Hard, Saved, Write};
 
@@ -36,7 +36,7 @@ impl Core {
 
     /// Returns the last index of this server's own log that is durable, which is its contribution to the commit quorum.
     ///
-    /// The last entry on the disk may have been replaced in the log since it was written. It then does not count.
+    /// The last entry on disk may have been replaced in the log since it was written, in which case it does not count.
     // region lab2c: return the last durable index if the log still contains the entry that was written there, otherwise 0 (thesis §10.2.1)
     pub(super) fn durable_index(&self) -> labrpc::schema::Index {
         let (index, term) = self.durable.last;

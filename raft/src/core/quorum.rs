@@ -1,4 +1,4 @@
-//! Cluster configurations and quorums. No other file of this crate counts servers.
+//! Cluster configurations and quorums. No other file in this crate counts servers.
 
 use super::{Index, Server};
 use serde::{Deserialize, Serialize};

@@ -1,11 +1,11 @@
 //! Lab 3A: linearizable reads without log entries (ReadIndex, thesis §6.4). Before a leader serves a read from its
 //! applied state, it confirms that it is still the leader.
 //!
-//! Owns `round` and `reads`. In a round, the leader sends every other server a heartbeat with the round's number. A
-//! server that replies was still following this leader after all reads of that round had arrived. Reads that arrive
-//! during a round wait for the next one, so many reads share a round.
+//! Owns `round` and `reads`. In each round, the leader sends every other server a heartbeat with the round number. A
+//! reply proves that its sender was still following this leader after all the reads in that round had arrived. Reads
+//! that arrive during a round wait for the next one, so many reads share a round.
 //!
-//! Never: reads data. The service does that, once it has applied the entries up to the index that it receives here.
+//! Never: reads data. The service does that, once it has applied all entries up to the read index.
 
 use super::{AppendArgs, AppendReply, Core, Effect, NotLeader};
 use super::{Role, Server};
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 pub(super) struct Reads {
     /// Reads that arrived before the current round started, in order.
     now: Vec<u64>,
-    /// Reads that arrived since, in order.
+    /// Reads that arrived after the current round started, in order.
     next: Vec<u64>,
     /// The servers that have replied in the current round.
     answered: BTreeSet<Server>,
@@ -42,7 +42,7 @@ impl Core {
         }
     }
 
-    /// Starts a round, which confirms this leader for all waiting reads.
+    /// Starts a round that confirms this server's leadership for all waiting reads.
     // region lab3a: start the next round with all waiting reads and no replies, and send its number in a heartbeat to every other server (thesis §6.4)
     pub(super) fn begin_round(&mut self, out: &mut Vec<Effect>) {
         self.round += 1;

@@ -1,15 +1,15 @@
 //! Lab 2B: log replication (§5.3, §5.4.2): the leader sends entries, followers check them for consistency, and the
 //! leader commits them.
 //!
-//! Owns `progress`, `commit` and `applied`, and every change to the log except compaction. Other modules write them in
-//! only three cases: `snapshot` and `persistence` advance them to the end of a snapshot, `membership` appends
-//! configurations and tracks new servers, and the kit has the leader resend its commit index after each quorum check.
+//! Owns `progress`, `commit` and `applied`, and every change to the log except compaction. There are only three
+//! exceptions: `snapshot` and `persistence` advance these fields to the end of a snapshot, `membership` appends
+//! configurations and tracks new servers, and the kit makes the leader resend its commit index after each quorum check.
 //!
 //! Deviations from Figure 2:
 //! - A new leader appends a no-op, so that entries of earlier terms are committed without waiting for a client (thesis
 //!   §6.4).
 //! - A follower that rejects entries hints at where the logs may agree (§5.3, end).
-//! - The leader sends further entries before the previous ones are acknowledged (thesis §10.2.1).
+//! - The leader pipelines entries: it sends more before the previous ones are acknowledged (thesis §10.2.1).
 
 use super::{AppendArgs, AppendReply, Conflict, Core, Effect, Entry, NotLeader, Req};
 use super::{Index, Role, Server};
@@ -25,14 +25,14 @@ pub(super) struct Progress {
     pub(super) matched: Index,
     /// The next index to send. Initially the index after the leader's last entry. (Figure 2: nextIndex)
     pub(super) next: Index,
-    /// The commit index that the server has received, limited to the last entry of the message that contained it.
+    /// The commit index that the server has received, capped at the last entry of the message that carried it.
     pub(super) told: Index,
-    /// The last index of a snapshot, and how many bytes of it the server has received.
+    /// The last index of the snapshot being sent, and how many of its bytes the server has received.
     pub(super) received: (Index, u64),
     /// The number of unacknowledged messages; at most [`IN_FLIGHT`], or 1 while `probing`.
     pub(super) in_flight: u8,
-    /// Whether the leader still has to find out where the logs agree. Until a message is accepted, it sends one at a
-    /// time.
+    /// Whether the leader is still looking for the point where the logs match. While probing, it sends one message at a
+    /// time until one is accepted.
     pub(super) probing: bool,
 }
 
@@ -102,7 +102,7 @@ impl Core {
 
     /// Handles a follower's reply to AppendEntries with entries or a commit index. Terms and the election state have
     /// already been updated.
-    // region lab2b: on success, raise matchIndex and nextIndex and try to advance the commit index; on rejection, move nextIndex back to where the hint says, or by one entry if there is no hint; then continue replicating (§5.3)
+    // region lab2b: on success, raise matchIndex and nextIndex and try to advance the commit index; on rejection, move nextIndex back according to the hint, or by one entry if there is no hint; then continue replicating (§5.3)
     pub(super) fn on_entries_reply(
         &mut self,
         from: Server,
@@ -123,7 +123,7 @@ impl Core {
             progress.probing = false;
             self.advance_commit(out);
         } else if end >= progress.matched {
-            // The follower accepted no entries of this message, even if it has received the missing ones since.
+            // The follower accepted none of this message's entries, even if it has since received the missing ones.
             let back = back.unwrap_or(args.prev_index).min(args.prev_index);
             progress.next = back.max(progress.matched + 1);
             progress.told = 0;
@@ -140,8 +140,8 @@ impl Core {
         own.map_or(hint.index, |index| index + 1)
     }
 
-    /// Handles a message that was lost or whose reply is overdue. The entries are sent again, at the latest with the
-    /// next heartbeat.
+    /// Handles a message that was lost or whose reply is overdue. The entries are resent no later than the next
+    /// heartbeat.
     // region lab2b: remove the message from the in-flight window; reset nextIndex to the entry after matchIndex, assume that the server has not received the commit index, and probe (§5.3: retry indefinitely)
     pub(super) fn on_entries_failed(&mut self, from: Server) {
         if let Some(progress) = self.progress.get_mut(&from) {

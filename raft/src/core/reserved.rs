@@ -1,19 +1,20 @@
 //! The encoding of configurations (lab 4A). They are stored as the command of a log entry and at the start of a
-//! snapshot's data, where otherwise only the service's data is. The core filters them out before it delivers anything
-//! to the service.
+//! snapshot's data, both of which otherwise hold only the service's data. The core filters them out before it delivers
+//! anything to the service.
 //!
-//! Decision: entries, snapshots and messages keep the format that they had before membership changes were supported, on
-//! every disk and in every solution. Rejected: a new kind of entry, which students' code for earlier kits would not
-//! support.
+//! Decision: entries, snapshots and messages keep the format that they had before membership changes were supported, so
+//! existing disks and solutions remain compatible. Rejected: a new kind of entry, which student code written for
+//! earlier kits would not support.
 
 use super::{Entry, Membership, Server, Term};
 use std::collections::BTreeSet;
 
-/// The prefix of Raft's own commands. No service's command starts with these bytes: they are neither valid text nor a
-/// number in postcard's encoding.
+/// The magic bytes that prefix Raft's internal commands. No service command starts with them, because they are neither
+/// valid text nor a valid postcard integer.
 const MARK: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffmembers";
 
-/// Returns whether a command is Raft's own. Such commands are never delivered, and a service must not propose one.
+/// Returns whether a command is internal to Raft. Such commands are never delivered, and a service must not propose
+/// one.
 pub fn is_reserved(command: &[u8]) -> bool {
     command.starts_with(MARK)
 }

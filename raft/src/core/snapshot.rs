@@ -10,7 +10,7 @@ use super::{Index, Role, Server, Term, Timer};
 /// A partially received snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Incoming {
-    /// Identifies the snapshot: the term of the leader that sends it, and its last index and term. The same snapshot
+    /// Identifies the snapshot by the sending leader's term and the snapshot's last index and term. The same snapshot
     /// from another leader may have different bytes.
     which: (Term, Index, Term),
     /// The bytes received so far.
@@ -28,8 +28,8 @@ impl Core {
         self.keep(Snap { index, term, data }, out);
     }
 
-    /// Replaces the log up to the snapshot's index with the snapshot. On the disk, the snapshot is written before the
-    /// log is compacted.
+    /// Replaces the log up to the snapshot's index with the snapshot. On disk, the snapshot is written before the log
+    /// is compacted.
     // region lab2d: compact the log in memory; emit the write of the snapshot, followed by the write that compacts the log on the disk (§7)
     pub(super) fn keep(&mut self, snap: Snap, out: &mut Vec<Effect>) {
         self.log.compact((snap.index, snap.term));
@@ -39,7 +39,7 @@ impl Core {
     }
 
     /// Sends the next chunk of the snapshot to a server that needs entries that the log no longer contains.
-    // region lab2d: send the chunk after those that the server has acknowledged, or the first one, and wait for the reply (Figure 13)
+    // region lab2d: send the first chunk that the server has not acknowledged, and wait for the reply (Figure 13)
     pub(super) fn send_snapshot(&mut self, to: Server, out: &mut Vec<Effect>) {
         let Some(progress) = self.progress.get_mut(&to) else { return };
         progress.in_flight += 1;
@@ -49,7 +49,7 @@ impl Core {
     }
 
     /// Sends one chunk of the snapshot.
-    // region lab2d: send at most max_chunk bytes starting at the offset, and set done if they are the last ones (Figure 13)
+    // region lab2d: send at most max_chunk bytes starting at the offset, and set done if this is the last chunk (Figure 13)
     pub(super) fn send_chunk(&mut self, to: Server, offset: u64, out: &mut Vec<Effect>) {
         let Some(snap) = &self.snap else { return };
         let begin = (offset as usize).min(snap.data.len());

@@ -15,13 +15,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The step that is left out of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum UnsafeMode {
-    /// The joint configuration: the new voters replace the old ones immediately (§6).
+    /// Skips the joint configuration: the new voters replace the old ones immediately (§6).
     NoJoint,
-    /// The leader's committed entry in its own term. Servers are added and removed one at a time, which needs no joint
-    /// configuration (thesis §4.1, without its erratum of 2015).
+    /// Skips waiting for the leader to commit an entry in its own term. Servers are added and removed one at a time,
+    /// which needs no joint configuration (thesis §4.1, without the 2015 erratum).
     NoNoopBarrier,
-    /// The catch-up phase of new servers: they count as voters in elections immediately. Commits do not wait for them,
-    /// as for any learner.
+    /// Skips the catch-up phase: new servers count as voters in elections immediately. As with any learner, commits do
+    /// not wait for them.
     EarlyVote,
 }
 
@@ -30,12 +30,12 @@ impl UnsafeMode {
     pub const ALL: [UnsafeMode; 3] = [UnsafeMode::NoJoint, UnsafeMode::NoNoopBarrier, UnsafeMode::EarlyVote];
 
     /// Marks this process as a teaching program, whose servers may run in an unsafe mode and lose committed entries.
-    pub fn teach() {
+    pub fn allow() {
         FOR_LESSONS.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether this process is a teaching program.
-    pub fn is_taught() -> bool {
+    pub fn is_allowed() -> bool {
         FOR_LESSONS.load(Ordering::Relaxed)
     }
 }

@@ -29,7 +29,8 @@ pub(super) fn ids(entries: &[Entry], first: Index) -> impl Iterator<Item = Entry
     entries.iter().zip(first..).map(|(entry, index)| EntryId(index, entry.term, operation(entry)))
 }
 
-/// Returns the digest of an entry's command. Equal commands have equal digests; Raft's own entries have 0.
+/// Returns the digest of an entry's command. Equal commands have equal digests; the digest of Raft's internal entries
+/// is 0.
 pub fn operation(entry: &Entry) -> u64 {
     entry.command.as_deref().filter(|command| !reserved::is_reserved(command)).map_or(0, xxh3_64)
 }

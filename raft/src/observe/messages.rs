@@ -48,8 +48,8 @@ impl fmt::Display for Input {
             Input::Read { .. } => out.write_str("a read"),
             Input::Joined { server } => write!(out, "the start of {server}"),
             Input::Snapshot { index, .. } => write!(out, "a snapshot of its service at index {index}"),
-            Input::Written(_) => out.write_str("the end of a write to its disk"),
-            Input::Change { .. } => out.write_str("a request to change the members"),
+            Input::Written(_) => out.write_str("the completion of a disk write"),
+            Input::Change { .. } => out.write_str("a membership change request"),
             Input::Transfer { .. } => out.write_str("a request to transfer leadership"),
         }
     }
@@ -61,7 +61,7 @@ pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Opt
     match (effect, answers) {
         (Effect::Send { to, req, .. }, _) => {
             let votes_for = matches!(req, Req::Vote(_) | Req::VoteNow(_)).then_some(me);
-            let (kind, term, says) = (req.kind(), req.term(), asks(req));
+            let (kind, term, says) = (req.kind(), req.term(), request_details(req));
             Some(Event::Send { kind, to: *to, term, votes_for, match_index: None, says })
         }
         (Effect::Reply { rep, .. }, Some((to, req))) => {
@@ -69,7 +69,7 @@ pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Opt
                 (Req::Vote(args) | Req::VoteNow(args), Rep::Vote(rep)) if rep.granted => Some(args.candidate),
                 _ => None,
             };
-            let says = tells(req, rep);
+            let says = reply_details(req, rep);
             let match_index = match says {
                 Some(Says::Agree(index)) => Some(index),
                 _ => None,
@@ -81,7 +81,7 @@ pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Opt
 }
 
 /// Returns the details that `Send` and `Recv` record about a request if no other event contains them.
-pub fn asks(req: &Req) -> Option<Says> {
+pub fn request_details(req: &Req) -> Option<Says> {
     match req {
         Req::Install(args) => {
             Some(Says::Chunk { upto: args.last_index, offset: args.offset, done: args.done })
@@ -92,7 +92,7 @@ pub fn asks(req: &Req) -> Option<Says> {
 }
 
 /// Returns the details that `Send` and `Recv` record about the reply to a request.
-pub(super) fn tells(req: &Req, rep: &Rep) -> Option<Says> {
+pub(super) fn reply_details(req: &Req, rep: &Rep) -> Option<Says> {
     Some(match (req, rep) {
         (_, Rep::TimeoutNow(_)) => return None,
         (_, Rep::PreVote(rep) | Rep::Vote(rep)) => Says::Granted(rep.granted),

@@ -1,4 +1,4 @@
-//! Common expectations about leaders and the messages for their failures, and the measurements of scenarios.
+//! Shared assertions about leaders, their failure messages, and scenario measurements.
 
 use crate::cluster::Cluster;
 use raft::core::{Role, Server, Term};
@@ -10,7 +10,7 @@ use tracecheck::Witness;
 /// The interval between checks of a condition, in virtual milliseconds.
 const POLL_MS: u64 = 10;
 
-/// The time in virtual milliseconds within which a leader without replies must step down.
+/// The time in virtual milliseconds within which a leader that receives no replies must step down.
 const STEP_DOWN_MS: u64 = 2_000;
 
 /// The minimum election timeout of the labs' configuration.
@@ -18,25 +18,25 @@ const MIN_TIMEOUT_MS: u64 = 300;
 
 thread_local! {
     /// The measurements of scenarios on this thread, for `cargo bench -p raft`: name, value and limit.
-    pub(crate) static FIGURES: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
+    pub(crate) static MEASUREMENTS: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Records a measured value and its limit.
-pub(crate) fn figure(what: &'static str, value: u64, bound: u64) {
-    FIGURES.with_borrow_mut(|figures| figures.push((what, value, bound)));
+pub(crate) fn record_measurement(what: &'static str, value: u64, bound: u64) {
+    MEASUREMENTS.with_borrow_mut(|figures| figures.push((what, value, bound)));
 }
 
 impl Cluster {
     /// Returns the last record of each of these servers, with the server's state, as evidence for a report.
-    pub(crate) fn last_of(&self, servers: &[Server]) -> Vec<Witness> {
+    pub(crate) fn last_records(&self, servers: &[Server]) -> Vec<Witness> {
         let last = |server: &Server| {
             let at = self.sim.recorder((*server).into())?.last()?;
-            Some(Witness { at, note: self.belief(*server) })
+            Some(Witness { at, note: self.describe_state(*server) })
         };
         servers.iter().filter_map(last).collect()
     }
 
-    fn belief(&self, server: Server) -> String {
+    fn describe_state(&self, server: Server) -> String {
         let Some(state) = self.state(server) else { return "is down".to_owned() };
         let role = match state.role {
             Role::Leader => "leads",
@@ -57,15 +57,15 @@ impl Cluster {
         within_ms: u64,
     ) -> Result<(Server, Term), Expectation> {
         for _ in 0..within_ms / POLL_MS {
-            if let Some(agreed) = self.agreed(among) {
+            if let Some(agreed) = self.agreed_leader(among) {
                 return Ok(agreed);
             }
             self.sleep_ms(POLL_MS).await;
         }
-        Err(self.no_agreement(among, within_ms))
+        Err(self.no_leader_failure(among, within_ms))
     }
 
-    fn no_agreement(&self, among: &[Server], within_ms: u64) -> Expectation {
+    fn no_leader_failure(&self, among: &[Server], within_ms: u64) -> Expectation {
         let leads = |server: &Server| {
             let state = self.state(*server).filter(|state| state.role == Role::Leader)?;
             Some((state.term, *server))
@@ -90,7 +90,7 @@ impl Cluster {
                     "{leader} should have sent a heartbeat to all other servers as soon as it was \
                     elected."
                 ),
-                self.last_of(&[leader, other]),
+                self.last_records(&[leader, other]),
             );
         }
         let what = match leader {
@@ -100,7 +100,10 @@ impl Cluster {
                 terms.max().unwrap_or(0)
             ),
             Some((_, leader)) => {
-                format!("{leader} is the leader, but after {seconds} s {}.", self.disagreement(among, leader))
+                format!(
+                    "{leader} is the leader, but after {seconds} s {}.",
+                    self.describe_disagreement(among, leader)
+                )
             }
         };
         let expected = format!(
@@ -108,11 +111,11 @@ impl Cluster {
              follow it.",
             list(among)
         );
-        unmet("§5.2", what, expected, self.last_of(among))
+        unmet("§5.2", what, expected, self.last_records(among))
     }
 
     /// Describes a server that does not follow `leader`.
-    fn disagreement(&self, among: &[Server], leader: Server) -> String {
+    fn describe_disagreement(&self, among: &[Server], leader: Server) -> String {
         let term = self.state(leader).map_or(0, |state| state.term);
         let states = among.iter().filter_map(|server| Some((*server, self.state(*server)?)));
         let mut disagreeing =
@@ -139,17 +142,18 @@ impl Cluster {
     ) -> Result<(), Expectation> {
         for _ in 0..for_ms / POLL_MS {
             self.sleep_ms(POLL_MS).await;
-            if self.agreed(among) != Some((leader, term)) {
-                return Err(self.deposed(among, leader, term));
+            if self.agreed_leader(among) != Some((leader, term)) {
+                return Err(self.deposed_failure(among, leader, term));
             }
         }
         Ok(())
     }
 
-    fn deposed(&self, among: &[Server], leader: Server, term: Term) -> Expectation {
+    fn deposed_failure(&self, among: &[Server], leader: Server, term: Term) -> Expectation {
         let left =
             |s: &&Server| self.state(**s).is_none_or(|now| now.term != term || now.leader_id != Some(leader));
-        // The server with the highest term was probably the first to leave, unless the leader stepped down by itself.
+        // The server with the highest term probably abandoned the leader first, unless the leader stepped down by
+        // itself.
         let departed: Vec<Server> = among.iter().filter(left).copied().collect();
         let first = departed
             .iter()
@@ -161,7 +165,7 @@ impl Cluster {
             self.seconds(),
             format!("{leader} should have remained the leader of {} in term {term}.", list(among)),
         );
-        if let Some(voter) = self.disloyal(first, leader) {
+        if let Some(voter) = self.improper_pre_voter(first, leader) {
             return unmet(
                 "thesis §9.6",
                 format!(
@@ -169,12 +173,12 @@ impl Cluster {
                      {term}, although it was alive."
                 ),
                 format!("{voter} should have refused, because it knew that {leader} was the leader."),
-                self.last_of(&[first]),
+                self.last_records(&[first]),
             );
         }
         let (sentence, expected) = match self.silence_ms(first, leader) {
             _ if first == leader => {
-                let why = match &self.answered(leader)[..] {
+                let why = match &self.recent_responders(leader)[..] {
                     [] => "none of its links was disconnected".to_owned(),
                     answered => format!("{} had replied to its heartbeats", list(answered)),
                 };
@@ -207,28 +211,28 @@ impl Cluster {
                 format!("{leader} should have sent a heartbeat every 50 ms while it was the leader."),
             ),
         };
-        unmet("§5.2", sentence, expected, self.last_of(&departed[..departed.len().min(2)]))
+        unmet("§5.2", sentence, expected, self.last_records(&departed[..departed.len().min(2)]))
     }
 
-    /// Waits until none of these servers believes that it is the leader. `event` is the reason why none of them can lead
-    /// any longer; it has just happened.
+    /// Waits until none of these servers believes that it is the leader. `event` describes what has just made it
+    /// impossible for them to lead.
     pub(crate) async fn await_no_leader(&self, among: &[Server], event: &str) -> Result<(), Expectation> {
-        self.no_leader(among, STEP_DOWN_MS, self.sim.now(), event).await
+        self.expect_no_leader(among, STEP_DOWN_MS, self.sim.now(), event).await
     }
 
     /// Like [`await_no_leader`](Cluster::await_no_leader), and checks for two more seconds that none of the servers
     /// becomes the leader.
     pub(crate) async fn stay_without_leader(&self, among: &[Server], event: &str) -> Result<(), Expectation> {
         let since = self.sim.now();
-        self.no_leader(among, STEP_DOWN_MS, since, event).await?;
+        self.expect_no_leader(among, STEP_DOWN_MS, since, event).await?;
         for _ in 0..10 {
             self.sleep_ms(200).await;
-            self.no_leader(among, POLL_MS, since, event).await?;
+            self.expect_no_leader(among, POLL_MS, since, event).await?;
         }
         Ok(())
     }
 
-    async fn no_leader(
+    async fn expect_no_leader(
         &self,
         among: &[Server],
         within_ms: u64,
@@ -250,7 +254,7 @@ impl Cluster {
             Some(leader) => Err(unmet(
                 "thesis §6.2",
                 format!(
-                    "{leader} believes that it is the leader, {:.1} s after {event}.",
+                    "{leader} still believes that it is the leader {:.1} s after {event}.",
                     (self.sim.now() - since).as_secs_f64()
                 ),
                 format!(
@@ -258,7 +262,7 @@ impl Cluster {
                      server should be elected without a quorum.",
                     STEP_DOWN_MS / 1000
                 ),
-                self.last_of(&[leader]),
+                self.last_records(&[leader]),
             )),
         }
     }

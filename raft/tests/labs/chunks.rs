@@ -1,11 +1,12 @@
-//! Detects followers that forget received parts of a snapshot, so that their leader sends them forever.
+//! Detects followers that forget snapshot chunks they have received, which makes the leader resend them forever.
 
 use labrpc::schema::{Event, Kind, Record, Says};
 use raft::core::{Index, Server};
 use std::collections::BTreeMap;
 
-/// How many times a server must report fewer bytes than before. A restart or a late message can cause this once.
-const MIN_REPETITIONS: u64 = 5;
+/// How many times a server's reported byte count must decrease before it is flagged. A restart or a late message can
+/// cause a single decrease.
+const MIN_REGRESSIONS: u64 = 5;
 
 /// The progress of snapshot transfers to all servers.
 #[derive(Default)]
@@ -18,12 +19,12 @@ struct Incoming {
     upto: Index,
     /// The number of bytes that the server last reported.
     received: u64,
-    /// How many times it reported fewer bytes than before.
-    forgot: u64,
+    /// How many times the reported byte count has decreased.
+    regressions: u64,
 }
 
 impl Chunks {
-    pub(crate) fn count(&mut self, server: Server, record: &Record) {
+    pub(crate) fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
             Event::Recv { kind: Kind::InstallRequest, says: Some(Says::Chunk { upto, .. }), .. } => {
                 let incoming = self.0.entry(server).or_default();
@@ -33,18 +34,18 @@ impl Chunks {
             }
             Event::Send { kind: Kind::InstallReply, says: Some(Says::Received(bytes)), .. } => {
                 let incoming = self.0.entry(server).or_default();
-                incoming.forgot += u64::from(bytes < incoming.received);
+                incoming.regressions += u64::from(bytes < incoming.received);
                 incoming.received = bytes;
             }
             _ => {}
         }
     }
 
-    /// Returns the last index of the snapshot whose parts this server repeatedly forgets, if there is one.
+    /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there is one.
     pub(crate) fn forgotten_by(&self, server: Server) -> Option<Index> {
         self.0
             .get(&server)
-            .filter(|incoming| incoming.forgot >= MIN_REPETITIONS)
+            .filter(|incoming| incoming.regressions >= MIN_REGRESSIONS)
             .map(|incoming| incoming.upto)
     }
 }

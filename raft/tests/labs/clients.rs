@@ -5,9 +5,9 @@ use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// How many times a client checks for the delivery of its command, every 10 virtual ms, before it continues with the
+/// How many times a client polls for the delivery of its command, at 10 virtual ms intervals, before it moves on to the
 /// next one.
-const CHECKS: u32 = 30;
+const MAX_POLLS: u32 = 30;
 /// The delay between a client's commands, in virtual milliseconds.
 const DELAY_MS: u64 = 30;
 
@@ -48,13 +48,14 @@ impl Clients {
     }
 }
 
-/// Proposes a command to every server. If a leader accepts it, waits for a while until it is delivered to a server.
+/// Proposes a command to every server. If a leader accepts it, waits a limited time for it to be delivered to any
+/// server.
 async fn propose(cluster: &Cluster, command: Vec<u8>) {
     let mut taken = false;
     for server in cluster.all() {
         taken |= cluster.propose(server, &command).await.is_some();
     }
-    for _ in 0..CHECKS {
+    for _ in 0..MAX_POLLS {
         cluster.sleep_ms(10).await;
         if !taken || cluster.deliveries.borrow().order().contains(&command) {
             return;

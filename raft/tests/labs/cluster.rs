@@ -34,7 +34,7 @@ impl Cluster {
     pub(crate) fn start(sim: Sim, setup: Setup, tally: Rc<Tally>) -> Self {
         let cluster =
             Cluster { sim, setup: Rc::new(setup), running: Rc::default(), tally, deliveries: Rc::default() };
-        for server in cluster.real() {
+        for server in cluster.real_servers() {
             cluster.start_server(server);
         }
         cluster
@@ -44,11 +44,14 @@ impl Cluster {
     pub(crate) fn start_server(&self, me: Server) {
         let host = self.sim.start(me.into());
         let recorder = host.recorder().clone();
-        let peers =
-            self.all().into_iter().filter(|to| *to != me).map(|to| (to, end(&self.sim, &recorder, to)));
+        let peers = self
+            .all()
+            .into_iter()
+            .filter(|to| *to != me)
+            .map(|to| (to, connect_to(&self.sim, &recorder, to)));
         let peers: Vec<_> = peers.collect();
         let config = self.setup.config();
-        self.deliveries.borrow_mut().started(me);
+        self.deliveries.borrow_mut().record_start(me);
         let (deliveries, every) = (self.deliveries.clone(), self.setup.snapshot_every);
         let itself: Rc<RefCell<Option<Raft>>> = Rc::default();
         let handle = itself.clone();
@@ -60,9 +63,9 @@ impl Cluster {
             }
         });
         let saved = (self.setup.durability == Durability::Assumed).then(|| self.setup.saved.clone());
-        let raft = self.sim.on_at_once(me.into(), || {
-            match (scenario::connect(self.sim.seed()).or_else(record::core), saved) {
-                (Some(core), saved) => Raft::start_apart(host, me, peers, config, saved, deliver, core),
+        let raft = self.sim.on_sync(me.into(), || {
+            match (scenario::connect(self.sim.seed()).or_else(record::recording_core), saved) {
+                (Some(core), saved) => Raft::start_isolated(host, me, peers, config, saved, deliver, core),
                 (None, Some(saved)) => Raft::start_with(host, me, peers, config, saved, deliver),
                 (None, None) => Raft::start(host, me, peers, config, deliver),
             }
@@ -95,13 +98,13 @@ impl Cluster {
     }
 
     /// Returns the servers that run the code under test.
-    pub(crate) fn real(&self) -> Vec<Server> {
+    pub(crate) fn real_servers(&self) -> Vec<Server> {
         self.all().into_iter().filter(|server| !self.setup.scripted.contains(server)).collect()
     }
 
-    /// Returns the real servers except these.
+    /// Returns the real servers other than those in `but`.
     pub(crate) fn others(&self, but: &[Server]) -> Vec<Server> {
-        self.real().into_iter().filter(|server| !but.contains(server)).collect()
+        self.real_servers().into_iter().filter(|server| !but.contains(server)).collect()
     }
 
     /// Returns a server's state, or `None` while it is down.
@@ -111,8 +114,8 @@ impl Cluster {
         self.running.borrow().get(&server).filter(|_| up).map(Raft::state)
     }
 
-    /// Returns the leader on which all these servers agree, and its term, if it is one of them and leads.
-    pub(crate) fn agreed(&self, among: &[Server]) -> Option<(Server, Term)> {
+    /// Returns the leader and its term if all these servers agree on one of them and that server is in fact leading.
+    pub(crate) fn agreed_leader(&self, among: &[Server]) -> Option<(Server, Term)> {
         let states: Vec<State> = among.iter().filter_map(|server| self.state(*server)).collect();
         let first = states.first()?;
         let leader = first.leader_id?;
@@ -135,20 +138,20 @@ impl Cluster {
         }
     }
 
-    /// Blocks all messages to a server, while others still receive its messages.
+    /// Blocks all messages to a server. Its outgoing messages are still delivered.
     pub(crate) fn deafen(&self, server: Server) {
         for other in self.all().into_iter().filter(|other| *other != server) {
             self.sim.cut(other, server);
         }
     }
 
-    /// Returns the server that sent the most requests for votes and pre-votes in one attempt, and their number.
+    /// Returns the server that sent the most vote and pre-vote requests in one attempt, and how many it sent.
     pub(crate) fn max_requests_per_attempt(&self) -> Option<(Server, u64)> {
         let tally = self.tally.requests.borrow();
         tally.iter().max_by_key(|(_, (_, most))| *most).map(|(server, (_, most))| (*server, *most))
     }
 
-    /// Returns the intervals between a server's election timeouts since then, in whole virtual milliseconds.
+    /// Returns the intervals between a server's election timeouts after `since`, in whole virtual milliseconds.
     pub(crate) fn timeouts(&self, server: Server, since: Duration) -> Vec<u64> {
         let tally = self.tally.timeouts.borrow();
         let times = tally.get(&server).map_or(&[][..], |times| times);
@@ -156,10 +159,10 @@ impl Cluster {
         times.windows(2).map(|pair| (pair[1] - pair[0]) / 1_000_000).collect()
     }
 
-    /// Returns the follower that rejected the most AppendEntries messages in one term, and their number. Only
-    /// rejections that its leader could have avoided count.
+    /// Returns the follower that rejected the most AppendEntries messages in one term, and how many it rejected. Only
+    /// rejections that the leader could have avoided are counted.
     pub(crate) fn max_rejections(&self) -> Option<(Server, u64)> {
-        self.tally.rejections.borrow().most()
+        self.tally.rejections.borrow().worst_follower()
     }
 
     /// Returns whether the leader has sent that server an AppendEntries message in this term.
@@ -168,17 +171,17 @@ impl Cluster {
     }
 
     /// Returns the server that granted the candidate a pre-vote although this leader was alive, if there is one.
-    pub(crate) fn disloyal(&self, candidate: Server, leader: Server) -> Option<Server> {
-        self.tally.heartbeats.borrow().disloyal(candidate, leader)
+    pub(crate) fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
+        self.tally.heartbeats.borrow().improper_pre_voter(candidate, leader)
     }
 
     /// Returns the servers that have replied to the leader within the quorum check interval.
-    pub(crate) fn answered(&self, leader: Server) -> Vec<Server> {
+    pub(crate) fn recent_responders(&self, leader: Server) -> Vec<Server> {
         let since = self.sim.now().saturating_sub(Duration::from_millis(self.setup.config().quorum_check));
-        self.tally.heartbeats.borrow().answered(leader, since.as_nanos() as u64)
+        self.tally.heartbeats.borrow().responders_since(leader, since.as_nanos() as u64)
     }
 
-    /// If the server's election timer has just fired, returns how many milliseconds before that it last heard from this
+    /// If the server's election timer has just fired, returns for how many milliseconds it had not heard from this
     /// leader.
     pub(crate) fn silence_ms(&self, server: Server, leader: Server) -> Option<u64> {
         let now = self.sim.now().as_nanos() as u64;
@@ -186,7 +189,7 @@ impl Cluster {
         self.tally.heartbeats.borrow().silence_ms(server, leader, now, shortest)
     }
 
-    /// Returns the number of AppendEntries messages with entries and without, excluding heartbeats.
+    /// Returns the numbers of AppendEntries messages with and without entries, excluding heartbeats.
     pub(crate) fn appends(&self) -> (u64, u64) {
         self.tally.appends.get()
     }
@@ -196,7 +199,7 @@ impl Cluster {
         self.tally.installs.get()
     }
 
-    /// Returns the last index of the snapshot whose parts this server repeatedly forgets, if there is one.
+    /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there is one.
     pub(crate) fn forgotten_snapshot(&self, server: Server) -> Option<Index> {
         self.tally.chunks.borrow().forgotten_by(server)
     }
@@ -214,15 +217,15 @@ impl Cluster {
 /// Statistics that a scenario collects during its run.
 #[derive(Default)]
 pub(crate) struct Tally {
-    /// For each server, the number of requests for votes and pre-votes in its current attempt, and the maximum in one
-    /// attempt.
+    /// For each server, the number of vote and pre-vote requests in its current attempt, and the maximum over all
+    /// attempts.
     requests: RefCell<BTreeMap<Server, (u64, u64)>>,
     /// The times at which each server's election timer fired, in virtual nanoseconds.
     timeouts: RefCell<BTreeMap<Server, Vec<u64>>>,
     rejections: RefCell<Rejections>,
     heartbeats: RefCell<Heartbeats>,
     chunks: RefCell<Chunks>,
-    /// The number of AppendEntries messages with entries, and without.
+    /// The numbers of AppendEntries messages with and without entries.
     appends: Cell<(u64, u64)>,
     installs: Cell<u64>,
     /// The lines that servers have printed since the last call of `take_printed`.
@@ -235,14 +238,14 @@ impl Tally {
         self.printed.take()
     }
 
-    pub(crate) fn count(&self, record: &Record) {
+    pub(crate) fn observe(&self, record: &Record) {
         if let Event::Printed { by: Node::Server(server), line } = &record.event {
             self.printed.borrow_mut().push((*server, line.clone()));
         }
         let Some(server) = record.server() else { return };
-        self.rejections.borrow_mut().count(server, record);
-        self.heartbeats.borrow_mut().count(server, record);
-        self.chunks.borrow_mut().count(server, record);
+        self.rejections.borrow_mut().observe(server, record);
+        self.heartbeats.borrow_mut().observe(server, record);
+        self.chunks.borrow_mut().observe(server, record);
         let mut requests = self.requests.borrow_mut();
         match record.event {
             // An attempt starts when the election timer fires.
@@ -270,7 +273,7 @@ impl Tally {
 }
 
 /// Creates a connection to a server from the node that `recorder` belongs to.
-pub(crate) fn end(sim: &Sim, recorder: &Recorder, to: Server) -> RaftEnd {
+pub(crate) fn connect_to(sim: &Sim, recorder: &Recorder, to: Server) -> RaftEnd {
     let from: Node = recorder.node();
     let recorder = recorder.clone();
     End::over_wire(from, Rc::new(move || recorder.last()), sim.wire(from, to.into(), SERVICE, describe))

@@ -1,7 +1,7 @@
 //! The service above Raft in these tests. It stores the delivered commands and checks that all servers receive the same
 //! ones in the same order, and only commands that were proposed.
 //!
-//! The judge checks the same on the trace and normally detects errors first. This check needs no trace.
+//! The judge performs the same checks on the trace and normally detects errors first. These checks need no trace.
 
 use labrpc::{decode, encode};
 use raft::Delivery;
@@ -19,7 +19,7 @@ pub(crate) struct Deliveries {
     order: Vec<Vec<u8>>,
     services: BTreeMap<Server, Service>,
     /// The first incorrect delivery.
-    wrong: Option<Expectation>,
+    first_error: Option<Expectation>,
 }
 
 /// The commands delivered to a server's service since its last start.
@@ -30,12 +30,12 @@ struct Service {
 
 impl Deliveries {
     /// Records a command before it is proposed.
-    pub(crate) fn proposed(&mut self, command: &[u8]) {
+    pub(crate) fn record_proposal(&mut self, command: &[u8]) {
         self.proposed.insert(command.to_vec());
     }
 
     /// Records the start of a server, whose service is empty.
-    pub(crate) fn started(&mut self, server: Server) {
+    pub(crate) fn record_start(&mut self, server: Server) {
         self.services.insert(server, Service::default());
     }
 
@@ -86,16 +86,16 @@ impl Deliveries {
         };
         let expected =
             "All servers should receive the same commands in the same order (State Machine Safety).";
-        self.wrong.get_or_insert(unmet("Figure 3", wrong, expected, Vec::new()).losing_data());
+        self.first_error.get_or_insert(unmet("Figure 3", wrong, expected, Vec::new()).losing_data());
     }
 
     /// Returns an error if a delivery was incorrect.
     pub(crate) fn check(&self) -> Result<(), Expectation> {
-        self.wrong.clone().map_or(Ok(()), Err)
+        self.first_error.clone().map_or(Ok(()), Err)
     }
 
     /// Checks that no command with the prefix `name` was delivered to any server.
-    pub(crate) fn never(&self, name: &str, why: &str) -> Result<(), Expectation> {
+    pub(crate) fn check_never_delivered(&self, name: &str, why: &str) -> Result<(), Expectation> {
         self.check()?;
         match self.order.iter().find(|command| command.starts_with(name.as_bytes())) {
             None => Ok(()),
@@ -114,7 +114,7 @@ impl Deliveries {
         self.services.get(&server).map_or(&[], |service| &service.history)
     }
 
-    /// Returns to how many of these servers the command was delivered.
+    /// Returns how many of these servers have received the command.
     pub(crate) fn count(&self, command: &[u8], among: &[Server]) -> usize {
         let has =
             |server: &&Server| self.history(**server).iter().rev().any(|delivered| delivered == command);

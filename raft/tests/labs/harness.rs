@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, Tally};
 use crate::setup::Setup;
 use labrpc_sim::Sim;
-use scenario::{Done, Run};
+use scenario::{Run, ScenarioResult};
 use std::future::Future;
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use std::rc::Rc;
 pub(crate) fn simulate<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Cluster) -> T + 'static,
-    T: Future<Output = Done>,
+    T: Future<Output = ScenarioResult>,
 {
     let for_cluster = setup.clone();
     judged(seed, setup, move |sim, tally| async move { main(Cluster::start(sim, for_cluster, tally)).await })
@@ -21,9 +21,9 @@ where
 pub(crate) fn judged<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Sim, Rc<Tally>) -> T + 'static,
-    T: Future<Output = Done>,
+    T: Future<Output = ScenarioResult>,
 {
     let tally: Rc<Tally> = Rc::default();
     let counting = tally.clone();
-    scenario::judged(setup.setting(seed), move |record| counting.count(record), move |sim| main(sim, tally))
+    scenario::judged(setup.setting(seed), move |record| counting.observe(record), move |sim| main(sim, tally))
 }

@@ -6,9 +6,9 @@ use raft::core::{Server, Term};
 use std::collections::BTreeMap;
 
 /// A message that takes longer than this is considered lost. Reliable links are many times faster.
-const LATE_NS: u64 = 100_000_000;
+const MAX_DELAY_NS: u64 = 100_000_000;
 
-/// The messages that leaders send and that arrive. Times are in virtual nanoseconds.
+/// The messages that leaders have sent and that servers have received. Times are in virtual nanoseconds.
 #[derive(Default)]
 pub(crate) struct Heartbeats {
     /// For each pair of servers, the term and time of the last AppendEntries message sent.
@@ -19,12 +19,12 @@ pub(crate) struct Heartbeats {
     answers: BTreeMap<Server, BTreeMap<Server, u64>>,
     /// The last election timeout of each server.
     timeouts: BTreeMap<Server, Timeout>,
-    /// For each server, the last one to grant it a pre-vote while its leader was alive, and that leader.
-    disloyal: BTreeMap<Server, (Server, Server)>,
+    /// For each server, the last peer that granted it a pre-vote despite having a live leader, and that leader.
+    improper_pre_votes: BTreeMap<Server, (Server, Server)>,
 }
 
-/// An election timeout: its time, the leader from which the server had last heard, the time of that message, and the
-/// time at which the leader had last sent it one.
+/// An election timeout: when it fired, which leader the server had last heard from and when, and when that leader had
+/// last sent it a message.
 struct Timeout {
     at: u64,
     leader: Server,
@@ -33,7 +33,7 @@ struct Timeout {
 }
 
 impl Heartbeats {
-    pub(crate) fn count(&mut self, server: Server, record: &Record) {
+    pub(crate) fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
                 self.sent.insert((server, to), (term, record.t_ns));
@@ -51,15 +51,15 @@ impl Heartbeats {
             }
             Event::PreVoteConfirm { candidate_server_id, .. } => {
                 let leader = record.state.and_then(|state| state.leader_id);
-                self.disloyal.extend(leader.map(|leader| (candidate_server_id, (server, leader))));
+                self.improper_pre_votes.extend(leader.map(|leader| (candidate_server_id, (server, leader))));
             }
             _ => {}
         }
     }
 
     /// Returns the server that granted the candidate a pre-vote although this leader was alive, if there is one.
-    pub(crate) fn disloyal(&self, candidate: Server, leader: Server) -> Option<Server> {
-        self.disloyal.get(&candidate).filter(|(_, to)| *to == leader).map(|(voter, _)| *voter)
+    pub(crate) fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
+        self.improper_pre_votes.get(&candidate).filter(|(_, to)| *to == leader).map(|(voter, _)| *voter)
     }
 
     /// Returns whether the leader has sent that server an AppendEntries message in this term.
@@ -67,14 +67,15 @@ impl Heartbeats {
         self.sent.get(&(leader, to)).is_some_and(|(last, _)| *last == term)
     }
 
-    /// Returns the servers that have replied to the leader since then.
-    pub(crate) fn answered(&self, leader: Server, since_ns: u64) -> Vec<Server> {
+    /// Returns the servers that have replied to the leader since `since_ns`.
+    pub(crate) fn responders_since(&self, leader: Server, since_ns: u64) -> Vec<Server> {
         let answers = self.answers.get(&leader).into_iter().flatten();
         answers.filter(|(_, at)| **at >= since_ns).map(|(from, _)| *from).collect()
     }
 
-    /// Returns how many milliseconds before its last election timeout the server last heard from this leader, if the
-    /// timeout is at most `within_ms` old. Returns `None` if the network lost the leader's messages.
+    /// Returns for how many milliseconds the server had not heard from this leader at its last election timeout,
+    /// provided that the timeout fired in the last `within_ms`. Returns `None` if the network lost the leader's
+    /// messages.
     pub(crate) fn silence_ms(
         &self,
         server: Server,
@@ -83,7 +84,7 @@ impl Heartbeats {
         within_ms: u64,
     ) -> Option<u64> {
         let timeout = self.timeouts.get(&server).filter(|timeout| timeout.leader == leader)?;
-        let lost = timeout.sent > timeout.heard + LATE_NS;
+        let lost = timeout.sent > timeout.heard + MAX_DELAY_NS;
         (now_ns - timeout.at <= within_ms * 1_000_000 && !lost)
             .then(|| (timeout.at - timeout.heard) / 1_000_000)
     }

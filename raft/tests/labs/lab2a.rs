@@ -1,6 +1,6 @@
 //! Lab 2A: elections, with pre-vote, check-quorum and heartbeats.
 
-use crate::check::figure;
+use crate::check::record_measurement;
 use crate::cluster::SERVICE;
 use crate::explore::explored;
 use crate::harness::simulate;
@@ -13,7 +13,7 @@ use scenario::{Run, Scenario, list, unmet};
 use std::collections::BTreeSet;
 
 /// The time in virtual milliseconds within which a connected quorum must elect a leader.
-const ELECTION_MS: u64 = 5_000;
+const MAX_ELECTION_MS: u64 = 5_000;
 /// The scenarios, ordered from easy to hard.
 pub(crate) fn scenarios() -> Vec<Scenario> {
     let mut scenarios = scripts();
@@ -26,7 +26,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 fn scripts() -> Vec<Scenario> {
     vec![
         script!("lab2a", "lab2a_02_votes_once", "votes_once", 1, "§5.2", &["E2", "E3", "E10", "T3"],
-            "A server votes for only one candidate per term, and may repeat that reply."),
+            "A server votes for only one candidate per term, but may grant that candidate's request again."),
         script!("lab2a", "lab2a_03_up_to_date", "up_to_date", 1, "§5.4.1", &["E2", "E7", "E10"],
             "A server votes only for candidates whose log is at least as up to date as its own."),
         script!("lab2a", "lab2a_04_new_term_new_vote", "new_term_new_vote", 1, "Figure 2", &["E3", "E8"],
@@ -45,10 +45,10 @@ fn scripts() -> Vec<Scenario> {
             "Two of four votes do not win an election, and a leader without replies from a quorum steps \
              down and restarts its election timer."),
         script!("lab2a", "lab2a_24_old_answers", "old_answers", 1, "thesis §6.2", &["E4", "E9"],
-            "Replies to a server's earlier leadership do not keep its current leadership alive."),
+            "Replies from a term in which a server led earlier do not count towards its current quorum check."),
         script!("lab2a", "lab2a_11_pre_votes", "pre_votes", 1, "thesis §9.6", &["S3", "E3"],
-            "Pre-votes count only for their own attempt, change no state, and are refused while the leader \
-             is alive."),
+            "Pre-votes count only towards the attempt that requested them, change no state, and are refused while \
+             the leader is alive."),
         explored!("lab2a", "lab2a_23_every_order", "elections", 0, "Figure 3",
             "With three servers and two elections, no term has two leaders, whatever the order of messages, \
              and even if some are lost or duplicated."),
@@ -64,33 +64,33 @@ fn simulations() -> Vec<Scenario> {
         scenario("lab2a_01_first_leader", 1, "§5.2", &["T1", "T2", "S1", "S2", "S3", "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8"],
             "Three servers elect a leader within 5 s, and keep the leader and its term for 2 more seconds.", first_leader),
         scenario("lab2a_12_leader_cut", 1, "§5.2", &["E4", "E6", "E8"],
-            "A disconnected leader is replaced and later rejoins without disrupting the cluster; there is a \
-             leader exactly while a quorum is connected.", leader_cut),
+            "A disconnected leader is replaced and later rejoins without disrupting the cluster; there is a leader \
+             when, and only when, a quorum is connected.", leader_cut),
         scenario("lab2a_13_many_cuts", 1, "§5.2", &["E4", "E6", "E8"],
-            "Seven servers have a leader in each of ten rounds in which three of them are disconnected.", many_cuts),
+            "A seven-server cluster has a leader in each of ten rounds, with three servers disconnected in each \
+             round.", many_cuts),
         scenario("lab2a_14_equal_timers", 1, "§5.2", &["E4", "E10"],
             "Five servers whose election timers all fire at the same time split the votes, but elect a \
              leader within 5 s.", equal_timers),
         scenario("lab2a_16_rpc_bound", 1, "§5.2", &["S3"],
-            "In a cluster of n servers, one attempt to be elected takes at most 4 (n - 1) requests for \
-             votes and pre-votes.", rpc_bound),
+            "In a cluster of n servers, one election attempt takes at most 4 (n - 1) vote and pre-vote requests.", rpc_bound),
         scenario("lab2a_17_deaf_leader", 1, "thesis §6.2", &["E4", "E6"],
             "A leader that can send but not receive messages steps down within 2 s, and the others elect a \
              new leader.", deaf_leader),
         scenario("lab2a_18_minority_leader", 1, "thesis §6.2", &["E4", "E6"],
-            "One of five servers leads but can reach only one other: it steps down within 2 s, and the \
-             other three elect a new leader.", minority_leader),
+            "The leader of five servers can reach only one follower: it steps down within 2 s, and the other three \
+             elect a new leader.", minority_leader),
         scenario("lab2a_15_timers", 1, "§5.2", &["S3"],
             "Each election timeout is chosen at random from the configured range, and heartbeats are sent \
              at the configured interval.", timers),
         scenario("lab2a_19_deaf_disruptor", 1, "thesis §9.6", &["S3"],
-            "A server that can send but not receive messages requests votes for 10 s without deposing the \
+            "A server that can send but not receive messages keeps requesting votes for 10 s without deposing the \
              leader.", deaf_disruptor),
         scenario("lab2a_20_half_cut", 1, "thesis §9.6", &["S3"],
-            "A follower that is disconnected only from the leader requests votes for 5 s and then rejoins, \
+            "A follower that is disconnected only from the leader keeps requesting votes for 5 s and then rejoins, \
              without deposing the leader.", half_cut),
         scenario("lab2a_21_raw_disruptor", 1, "thesis §4.2.3", &["E7", "E8", "E10"],
-            "The leader fails while a server with an outdated log requests votes in ever higher terms: a \
+            "The leader fails while a server with an outdated log keeps requesting votes in ever higher terms: a \
              new leader is elected within 5 s.", raw_disruptor),
         scenario("lab2a_25_returning", 1, "thesis §9.6", &["S3"],
             "In a cluster of three servers, followers are disconnected and rejoin twenty times, without \
@@ -112,7 +112,7 @@ fn simulations() -> Vec<Scenario> {
 fn first_leader(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_01_first_leader", 3), async |cluster| {
         let all = cluster.all();
-        let elected = cluster.await_leader(&all, ELECTION_MS).await?;
+        let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&all, elected, 2_000).await
     })
 }
@@ -121,7 +121,7 @@ fn far_apart(seed: u64) -> Run {
     let link = Link { delay_ns: 30_000_000..=40_000_000, ..Link::reliable() };
     simulate(seed, Setup { link, ..Setup::elections("lab2a_28_far_apart", 3) }, async |cluster| {
         let all = cluster.all();
-        let elected = cluster.await_leader(&all, ELECTION_MS).await?;
+        let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&all, elected, 5_000).await
     })
 }
@@ -129,7 +129,7 @@ fn far_apart(seed: u64) -> Run {
 fn alone(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_27_alone", 1), async |cluster| {
         let all = cluster.all();
-        let elected = cluster.await_leader(&all, ELECTION_MS).await?;
+        let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&all, elected, 2_000).await
     })
 }
@@ -137,9 +137,9 @@ fn alone(seed: u64) -> Run {
 fn leader_cut(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_12_leader_cut", 3), async |cluster| {
         let all = cluster.all();
-        let (first, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
-        let second = cluster.await_leader(&cluster.others(&[first]), ELECTION_MS).await?;
+        let second = cluster.await_leader(&cluster.others(&[first]), MAX_ELECTION_MS).await?;
 
         // The old leader rejoins, and the leader and its term do not change.
         cluster.rejoin(first);
@@ -154,9 +154,9 @@ fn leader_cut(seed: u64) -> Run {
 
         // A quorum is connected again and elects a leader.
         cluster.sim.partition(&all, &[&others]);
-        cluster.await_leader(&others, ELECTION_MS).await?;
+        cluster.await_leader(&others, MAX_ELECTION_MS).await?;
         cluster.sim.heal_all(&all);
-        cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         Ok(())
     })
 }
@@ -165,15 +165,15 @@ fn many_cuts(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_13_many_cuts", 7), async |cluster| {
         let all = cluster.all();
         let mut chance = cluster.sim.stream("cuts");
-        cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         for _ in 0..10 {
             let mut order = all.clone();
             chance.shuffle(&mut order);
             let (cut, rest) = order.split_at(3);
             cut.iter().for_each(|server| cluster.isolate(*server));
-            cluster.await_leader(rest, ELECTION_MS).await?;
+            cluster.await_leader(rest, MAX_ELECTION_MS).await?;
             cluster.sim.heal_all(&all);
-            cluster.await_leader(&all, ELECTION_MS).await?;
+            cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         }
         Ok(())
     })
@@ -181,12 +181,12 @@ fn many_cuts(seed: u64) -> Run {
 
 fn equal_timers(seed: u64) -> Run {
     let setup = Setup {
-        link: Link::reliable().exactly(1),
+        link: Link::reliable().with_fixed_delay(1),
         options: Options { equal_draws: 1, ..Options::default() },
         ..Setup::elections("lab2a_14_equal_timers", 5)
     };
     simulate(seed, setup, async |cluster| {
-        cluster.await_leader(&cluster.all(), ELECTION_MS).await?;
+        cluster.await_leader(&cluster.all(), MAX_ELECTION_MS).await?;
         Ok(())
     })
 }
@@ -194,31 +194,29 @@ fn equal_timers(seed: u64) -> Run {
 fn rpc_bound(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_16_rpc_bound", 5), async |cluster| {
         let all = cluster.all();
-        let (first, _) = cluster.await_leader(&all, ELECTION_MS).await?;
-        // A disconnected server tries again and again. The others elect a new leader.
+        let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+        // A disconnected server keeps retrying, while the others elect a new leader.
         let alone = cluster.others(&[first])[0];
         cluster.isolate(alone);
         cluster.isolate(first);
-        cluster.await_leader(&cluster.others(&[first, alone]), ELECTION_MS).await?;
+        cluster.await_leader(&cluster.others(&[first, alone]), MAX_ELECTION_MS).await?;
         cluster.sleep_ms(3_000).await;
         let bound = 4 * (all.len() as u64 - 1);
         // A leader was elected, so there were requests.
         let (server, requests) = cluster.max_requests_per_attempt().unwrap_or((first, 0));
-        figure("requests for votes and pre-votes per attempt", requests, bound);
+        record_measurement("vote and pre-vote requests per attempt", requests, bound);
         if requests <= bound {
             return Ok(());
         }
         Err(unmet(
             "§5.2",
-            format!(
-                "{server} sent {requests} requests for votes and pre-votes in one attempt to be elected."
-            ),
+            format!("{server} sent {requests} vote and pre-vote requests in one election attempt."),
             format!(
                 "With {} servers, one attempt should take at most 4 × {} = {bound}.",
                 all.len(),
                 all.len() - 1
             ),
-            cluster.last_of(&[server]),
+            cluster.last_records(&[server]),
         ))
     })
 }
@@ -226,12 +224,12 @@ fn rpc_bound(seed: u64) -> Run {
 fn deaf_leader(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_17_deaf_leader", 3), async |cluster| {
         let all = cluster.all();
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.deafen(leader);
         cluster.await_no_leader(&[leader], "it stopped receiving messages").await?;
-        cluster.await_leader(&cluster.others(&[leader]), ELECTION_MS).await?;
+        cluster.await_leader(&cluster.others(&[leader]), MAX_ELECTION_MS).await?;
         cluster.sim.heal_all(&all);
-        cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         Ok(())
     })
 }
@@ -239,13 +237,13 @@ fn deaf_leader(seed: u64) -> Run {
 fn minority_leader(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_18_minority_leader", 5), async |cluster| {
         let all = cluster.all();
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let others = cluster.others(&[leader]);
         cluster.sim.partition(&all, &[&[leader, others[0]], &others[1..]]);
         cluster
             .await_no_leader(&[leader], "it lost its connection to all but one of the four others")
             .await?;
-        cluster.await_leader(&others[1..], ELECTION_MS).await?;
+        cluster.await_leader(&others[1..], MAX_ELECTION_MS).await?;
         Ok(())
     })
 }
@@ -253,7 +251,7 @@ fn minority_leader(seed: u64) -> Run {
 fn timers(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_15_timers", 3), async |cluster| {
         let all = cluster.all();
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         // An idle second: with a heartbeat every 50 ms, each follower receives 20.
         let before = cluster.sim.sent_by(leader.into(), SERVICE).rpcs;
         cluster.sleep_ms(1_000).await;
@@ -263,10 +261,10 @@ fn timers(seed: u64) -> Run {
                 "§5.2",
                 format!("{leader} sent {sent} heartbeats to two followers in an idle second."),
                 "With one heartbeat every `config.heartbeat`, 50 ms, it should send 40.",
-                cluster.last_of(&[leader]),
+                cluster.last_records(&[leader]),
             ));
         }
-        // A disconnected server times out again and again.
+        // A disconnected server times out repeatedly.
         let alone = cluster.others(&[leader])[0];
         cluster.isolate(alone);
         let since = cluster.sim.now();
@@ -292,14 +290,14 @@ fn timers(seed: u64) -> Run {
         complaint.map_or(Ok(()), |sentence| {
             let expected = "Each timeout should be chosen at random from `config.election_timeout`, 300 to \
                 600 ms.";
-            Err(unmet("§5.2", sentence, expected, cluster.last_of(&[alone])))
+            Err(unmet("§5.2", sentence, expected, cluster.last_records(&[alone])))
         })
     })
 }
 
 fn deaf_disruptor(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_19_deaf_disruptor", 5), async |cluster| {
-        let elected = cluster.await_leader(&cluster.all(), ELECTION_MS).await?;
+        let elected = cluster.await_leader(&cluster.all(), MAX_ELECTION_MS).await?;
         let deaf = cluster.others(&[elected.0])[0];
         cluster.deafen(deaf);
         cluster.hold_leader(&cluster.others(&[deaf]), elected, 10_000).await
@@ -309,7 +307,7 @@ fn deaf_disruptor(seed: u64) -> Run {
 fn half_cut(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_20_half_cut", 5), async |cluster| {
         let all = cluster.all();
-        let elected = cluster.await_leader(&all, ELECTION_MS).await?;
+        let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let cut = cluster.others(&[elected.0])[0];
         cluster.sim.cut(elected.0, cut);
         cluster.sim.cut(cut, elected.0);
@@ -321,12 +319,12 @@ fn half_cut(seed: u64) -> Run {
     })
 }
 
-/// With three servers, the leader and one other are a quorum. A leader that granted pre-votes against itself could be
-/// deposed.
+/// With three servers, the leader and one other server form a quorum, so a leader that granted pre-votes to a
+/// challenger could be deposed.
 fn returning(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_25_returning", 3), async |cluster| {
         let all = cluster.all();
-        let elected = cluster.await_leader(&all, ELECTION_MS).await?;
+        let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let mut chance = cluster.sim.stream("returns");
         for _ in 0..20 {
             let away = cluster.others(&[elected.0])[chance.draw(0..=1) as usize];
@@ -344,13 +342,13 @@ fn halves(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_26_halves", 4), async |cluster| {
         let all = cluster.all();
         for _ in 0..5 {
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let others = cluster.others(&[leader]);
             cluster.sim.partition(&all, &[&[leader, others[0]], &others[1..]]);
             cluster.stay_without_leader(&all, "the network was split into two halves").await?;
             cluster.sim.heal_all(&all);
         }
-        cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         Ok(())
     })
 }
@@ -368,34 +366,34 @@ fn raw_disruptor(seed: u64) -> Run {
         ..Setup::elections("lab2a_21_raw_disruptor", 5)
     };
     simulate(seed, setup, async move |cluster| {
-        let (first, term) = cluster.await_leader(&cluster.real(), ELECTION_MS).await?;
+        let (first, term) = cluster.await_leader(&cluster.real_servers(), MAX_ELECTION_MS).await?;
         cluster.isolate(first);
         let rest = cluster.others(&[first]);
         let raw = RawPeer::start(&cluster, raw);
-        raw.hear_of(term);
-        for _ in 0..ELECTION_MS / 100 {
-            raw.ask_for_votes(&rest);
+        raw.observe_term(term);
+        for _ in 0..MAX_ELECTION_MS / 100 {
+            raw.request_votes(&rest);
             cluster.sleep_ms(100).await;
-            if cluster.agreed(&rest).is_some() {
+            if cluster.agreed_leader(&rest).is_some() {
                 break;
             }
         }
-        let elected = cluster.agreed(&rest).ok_or_else(|| {
+        let elected = cluster.agreed_leader(&rest).ok_or_else(|| {
             unmet(
                 "§5.4.1",
                 format!(
-                    "None of {} was elected within 5 s, while a server with an outdated log requested \
-                    votes every 100 ms.",
+                    "None of {} was elected within 5 s, while a server with an outdated log was requesting votes \
+                     every 100 ms.",
                     list(&rest)
                 ),
                 "Only granting a vote resets the election timer, so a server that refuses should time out \
                  and be elected.",
-                cluster.last_of(&rest),
+                cluster.last_records(&rest),
             )
         })?;
         // The requests must not depose the new leader either.
         for _ in 0..10 {
-            raw.ask_for_votes(&rest);
+            raw.request_votes(&rest);
             cluster.hold_leader(&rest, elected, 100).await?;
         }
         Ok(())
@@ -418,7 +416,7 @@ fn lossy_network(seed: u64) -> Run {
         // Once the network is reliable again, a leader is elected.
         cluster.sim.links(&Link::reliable());
         cluster.sleep_ms(100).await;
-        let elected = cluster.await_leader(&all, ELECTION_MS).await?;
+        let elected = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&all, elected, 1_000).await
     })
 }

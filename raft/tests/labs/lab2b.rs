@@ -2,7 +2,7 @@
 
 mod backup;
 
-use crate::check::figure;
+use crate::check::record_measurement;
 use crate::cluster::Cluster;
 use crate::explore::explored;
 use crate::harness::simulate;
@@ -11,10 +11,10 @@ use crate::setup::Setup;
 use backup::{backup, unknown_term};
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Done, Run, Scenario, list, unmet};
+use scenario::{Run, Scenario, ScenarioResult, list, unmet};
 use std::time::Duration;
 
-const ELECTION_MS: u64 = 5_000;
+const MAX_ELECTION_MS: u64 = 5_000;
 
 /// The scenarios, ordered from easy to hard.
 #[rustfmt::skip]
@@ -24,8 +24,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     let mut scenarios = vec![
         script!("lab2b", "lab2b_02_delayed_append", "delayed_append", 1, "Figure 2", &["L2", "L5", "L11"],
-            "A delayed or duplicate AppendEntries message deletes nothing; conflicting entries are deleted \
-             with all that follow."),
+            "A delayed or duplicate AppendEntries message deletes nothing; a conflicting entry is deleted along \
+             with all entries after it."),
         script!("lab2b", "lab2b_03_last_new_entry", "last_new_entry", 1, "Figure 2", &["L2", "L4"],
             "A follower commits only entries that are known to match its leader's."),
         script!("lab2b", "lab2b_04_own_append", "own_append", 1, "§5.3", &["L3"],
@@ -34,7 +34,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2b", "lab2b_05_figure8", "figure8", 1, "§5.4.2", &["L3", "L5"],
             "An entry of an earlier term is committed only together with an entry of the leader's own term."),
         script!("lab2b", "lab2b_20_old_acknowledgements", "old_acknowledgements", 1, "Figure 2", &["L2", "L11"],
-            "A leader ignores the acknowledgements that it received when it led an earlier term."),
+            "A leader ignores acknowledgements from an earlier term in which it was also the leader."),
         script!("lab2b", "lab2b_21_late_acknowledgement", "late_acknowledgement", 1, "Figure 2", &["L3"],
             "An entry that a follower has acknowledged stays acknowledged, even if an older reply arrives \
              later."),
@@ -47,11 +47,11 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "Ten commands of 5,000 bytes each, proposed one after another, use at most 200,000 bytes of \
              network traffic.", bytes),
         scenario("lab2b_07_followers_fail", 1, "§5.3", &["L3", "L4"],
-            "Followers are disconnected one after another: two of three servers deliver commands, a single \
-             one does not.", followers_fail),
+            "Followers are disconnected one after another: two of three servers can deliver commands, but one alone \
+             cannot.", followers_fail),
         scenario("lab2b_08_leaders_fail", 1, "§5.3", &["L1", "L6"],
-            "Leaders are disconnected one after another: two of three servers deliver commands, a single \
-             one does not.", leaders_fail),
+            "Leaders are disconnected one after another: two of three servers can deliver commands, but one alone \
+             cannot.", leaders_fail),
         scenario("lab2b_09_catch_up", 1, "§5.3", &["L2", "L4"],
             "A follower that missed four commands catches up after it reconnects.", catch_up),
         scenario("lab2b_10_no_quorum", 1, "§5.3", &["L3", "L5"],
@@ -62,25 +62,24 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_12_orphans", 2, "§5.3", &["L5", "L11"],
             "A disconnected leader has accepted three commands; after it rejoins, they are discarded.", orphans),
         scenario("lab2b_13_backup", 2, "§5.3", &["L5", "L6", "L11"],
-            "Five servers with long conflicting logs quickly agree again.", backup),
+            "Five servers with long conflicting logs converge quickly.", backup),
         scenario("lab2b_19_unknown_term", 1, "§5.3", &["L5", "L11"],
-            "A follower with fifty entries of a term that is missing from the leader's log catches up \
-             quickly.", unknown_term),
+            "A follower with fifty entries from a term that is missing from the leader's log catches up quickly.", unknown_term),
         scenario("lab2b_14_rpc_counts", 2, "§5.3", &["L3"],
-            "Ten concurrent commands, and an idle second, cause no unnecessary messages.", rpc_counts),
+            "Neither ten concurrent commands nor an idle second causes unnecessary messages.", rpc_counts),
         scenario("lab2b_15_latency", 1, "§5.3", &["L3"],
             "A hundred commands, proposed one after another, take at most 40 ms each on average.", latency),
         scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
             "On a network that reorders messages, every command is delivered to all servers, even if no \
              other command follows.", last_command),
         scenario("lab2b_23_halves", 1, "§5.3", &["L3", "L5"],
-            "When four servers are split into two halves, neither half commits a command; when the \
-             partition heals, they continue.", halves),
+            "When four servers are split into two halves, neither half commits a command; when the partition heals, \
+             commits resume.", halves),
         explored!("lab2b", "lab2b_17_every_order", "log", 0, "Figure 3",
             "With two servers and one command, logs match and committed entries are kept, whatever the \
              order of messages, and even if some are lost, delayed or duplicated."),
         explored!("lab2b", "lab2b_18_old_entries", "old-entries", 0, "§5.4.2",
-            "With three elections and one entry per message, no server without every committed entry can be \
+            "With three elections and one entry per message, a server that is missing a committed entry cannot be \
              elected, whatever the order of messages."),
     ];
     scenarios.sort_by_key(|scenario| scenario.name);
@@ -90,9 +89,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 fn agree(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_01_agree", 3), async |cluster| {
         let all = cluster.all();
-        cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.never_delivered("", "no command had been proposed yet")?;
-        cluster.agree_on("c", 10, &all).await
+        cluster.agree_many("c", 10, &all).await
     })
 }
 
@@ -107,13 +106,13 @@ fn bytes(seed: u64) -> Run {
         let spent = cluster.sim.counters().bytes - before;
         // Each of the three servers needs each command once.
         let bound = 3 * 10 * 5_000 + 50_000;
-        figure("bytes for ten commands of 5,000 bytes", spent, bound);
+        record_measurement("bytes for ten commands of 5,000 bytes", spent, bound);
         if spent > bound {
             return Err(unmet(
                 "§5.3",
                 format!("Ten commands of 5,000 bytes used {spent} bytes of network traffic."),
                 format!("Each command should be sent to each follower once: at most {bound} bytes."),
-                cluster.last_of(&all),
+                cluster.last_records(&all),
             ));
         }
         Ok(())
@@ -124,10 +123,10 @@ fn followers_fail(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_07_followers_fail", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let followers = cluster.others(&[leader]);
         cluster.isolate(followers[0]);
-        cluster.agree_on("two", 2, &[leader, followers[1]]).await?;
+        cluster.agree_many("two", 2, &[leader, followers[1]]).await?;
         cluster.isolate(followers[1]);
         let alone = cluster.leader_among(&all).unwrap_or(leader);
         cluster.propose_all(alone, "lonely", 1).await;
@@ -140,11 +139,11 @@ fn leaders_fail(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_08_leaders_fail", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
-        let (first, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
         cluster.propose_all(first, "orphan", 2).await;
-        cluster.agree_on("two", 2, &cluster.others(&[first])).await?;
-        let (second, _) = cluster.await_leader(&cluster.others(&[first]), ELECTION_MS).await?;
+        cluster.agree_many("two", 2, &cluster.others(&[first])).await?;
+        let (second, _) = cluster.await_leader(&cluster.others(&[first]), MAX_ELECTION_MS).await?;
         cluster.isolate(second);
         for server in &all {
             cluster.propose_all(*server, "lonely", 1).await;
@@ -159,19 +158,19 @@ fn catch_up(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_09_catch_up", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let away = cluster.others(&[leader])[0];
         cluster.isolate(away);
-        cluster.agree_on("missed", 4, &cluster.others(&[away])).await?;
+        cluster.agree_many("missed", 4, &cluster.others(&[away])).await?;
         // By then, every call to the follower has failed.
         cluster.sleep_ms(1_000).await;
         cluster.rejoin(away);
         // The follower must catch up without a further command.
-        cluster.await_same(&all, 1_000).await?;
-        cluster.agree_on("after", 2, &all).await?;
+        cluster.await_convergence(&all, 1_000).await?;
+        cluster.agree_many("after", 2, &all).await?;
 
         // The other follower misses only the message with the new commit index.
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let away = cluster.others(&[leader])[0];
         let before = cluster.state(leader).map_or(0, |state| state.commit_index);
         cluster.propose(leader, b"news").await;
@@ -184,8 +183,8 @@ fn catch_up(seed: u64) -> Run {
         cluster.isolate(away);
         cluster.sleep_ms(200).await;
         cluster.rejoin(away);
-        // The leader must resend it soon, and not only after its next quorum check.
-        cluster.await_same(&all, 300).await
+        // The leader must resend it promptly, without waiting for its next quorum check.
+        cluster.await_convergence(&all, 300).await
     })
 }
 
@@ -193,7 +192,7 @@ fn no_quorum(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_10_no_quorum", 5), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let cut = &cluster.others(&[leader])[..3];
         cut.iter().for_each(|server| cluster.isolate(*server));
         cluster.propose_all(leader, "unsure", 1).await;
@@ -209,7 +208,7 @@ fn halves(seed: u64) -> Run {
         let all = cluster.all();
         for round in 0..5 {
             cluster.agree(format!("all {round}").as_bytes(), &all).await?;
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let others = cluster.others(&[leader]);
             cluster.sim.partition(&all, &[&[leader, others[0]], &others[1..]]);
             cluster.propose_all(leader, &format!("half {round} "), 2).await;
@@ -218,11 +217,11 @@ fn halves(seed: u64) -> Run {
                 cluster.propose_all(*server, &format!("half {round} later "), 1).await;
             }
             cluster.never_delivered(&format!("half {round}"), "only two of four servers could have it")?;
-            // Commands that half of the servers have may or may not be committed now.
+            // Commands that reached only half of the servers may or may not be committed now.
             cluster.sim.heal_all(&all);
             cluster.agree(format!("healed {round}").as_bytes(), &all).await?;
         }
-        cluster.await_same(&all, 1_000).await
+        cluster.await_convergence(&all, 1_000).await
     })
 }
 
@@ -230,7 +229,7 @@ fn concurrent(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_11_concurrent", 3), async |cluster| {
         let all = cluster.all();
         for attempt in 0..5 {
-            let (leader, term) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, term) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let names: Vec<String> = (0..5).map(|n| format!("at once {attempt} {n}")).collect();
             let mut terms = Vec::new();
             for name in &names {
@@ -243,7 +242,7 @@ fn concurrent(seed: u64) -> Run {
             cluster.agree(format!("then {attempt}").as_bytes(), &all).await?;
             let missing =
                 |name: &&String| cluster.deliveries.borrow().count(name.as_bytes(), &all) < all.len();
-            if cluster.agreed(&all).is_some_and(|(_, now)| now == term)
+            if cluster.agreed_leader(&all).is_some_and(|(_, now)| now == term)
                 && let Some(name) = names.iter().find(missing)
             {
                 return Err(unmet(
@@ -254,7 +253,7 @@ fn concurrent(seed: u64) -> Run {
                     ),
                     "Commands of one term should be delivered in the order in which its leader accepted \
                      them.",
-                    cluster.last_of(&all),
+                    cluster.last_records(&all),
                 )
                 .losing_data());
             }
@@ -264,7 +263,7 @@ fn concurrent(seed: u64) -> Run {
             "§5.2",
             "In five attempts, no leader accepted five concurrent commands in a single term.",
             "On a reliable network, a leader should remain the leader and accept every proposal.",
-            cluster.last_of(&all),
+            cluster.last_records(&all),
         ))
     })
 }
@@ -273,19 +272,19 @@ fn orphans(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_12_orphans", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
-        let (first, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
         cluster.propose_all(first, "orphan", 3).await;
         let rest = cluster.others(&[first]);
         cluster.agree(b"2", &rest).await?;
-        let (second, _) = cluster.await_leader(&rest, ELECTION_MS).await?;
+        let (second, _) = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
         cluster.isolate(second);
         cluster.rejoin(first);
         cluster.isolate(second);
         cluster.agree(b"3", &cluster.others(&[second])).await?;
         cluster.rejoin(second);
         cluster.agree(b"4", &all).await?;
-        cluster.await_same(&all, 1_000).await?;
+        cluster.await_convergence(&all, 1_000).await?;
         cluster.never_delivered("orphan", "the leader that accepted it was disconnected")
     })
 }
@@ -294,7 +293,7 @@ fn rpc_counts(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_14_rpc_counts", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.sleep_ms(300).await;
         let before = cluster.appends();
         for n in 1..=10 {
@@ -303,7 +302,7 @@ fn rpc_counts(seed: u64) -> Run {
         cluster.agree(b"c11", &all).await?;
         cluster.sleep_ms(100).await;
         let (with, without) = (cluster.appends().0 - before.0, cluster.appends().1 - before.1);
-        at_most(
+        check_message_count(
             &cluster,
             leader,
             with,
@@ -311,7 +310,7 @@ fn rpc_counts(seed: u64) -> Run {
             "AppendEntries messages with entries for ten concurrent \
             commands",
         )?;
-        at_most(
+        check_message_count(
             &cluster,
             leader,
             without,
@@ -320,17 +319,29 @@ fn rpc_counts(seed: u64) -> Run {
         )?;
         let before = cluster.sim.counters().rpcs;
         cluster.sleep_ms(1_000).await;
-        at_most(&cluster, leader, cluster.sim.counters().rpcs - before, 60, "messages in an idle second")
+        check_message_count(
+            &cluster,
+            leader,
+            cluster.sim.counters().rpcs - before,
+            60,
+            "messages in an idle second",
+        )
     })
 }
 
-fn at_most(cluster: &Cluster, leader: Server, count: u64, bound: u64, what: &'static str) -> Done {
-    figure(what, count, bound);
+fn check_message_count(
+    cluster: &Cluster,
+    leader: Server,
+    count: u64,
+    bound: u64,
+    what: &'static str,
+) -> ScenarioResult {
+    record_measurement(what, count, bound);
     if count <= bound {
         return Ok(());
     }
     let expected = format!("At most {bound} are necessary.");
-    Err(unmet("§5.3", format!("{leader} sent {count} {what}."), expected, cluster.last_of(&[leader])))
+    Err(unmet("§5.3", format!("{leader} sent {count} {what}."), expected, cluster.last_records(&[leader])))
 }
 
 fn latency(seed: u64) -> Run {
@@ -338,15 +349,15 @@ fn latency(seed: u64) -> Run {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
         let begin = cluster.sim.now();
-        cluster.agree_on("c", 100, &all).await?;
+        cluster.agree_many("c", 100, &all).await?;
         let mean = (cluster.sim.now() - begin).as_millis() / 100;
-        figure("milliseconds per command, one after another", mean as u64, 40);
+        record_measurement("milliseconds per sequential command", mean as u64, 40);
         if mean > 40 {
             return Err(unmet(
                 "§5.3",
-                format!("A command took {mean} ms on average until {} received it.", list(&all)),
+                format!("On average, a command took {mean} ms to reach {}.", list(&all)),
                 "Entries and the new commit index should not wait for a heartbeat: at most 40 ms.",
-                cluster.last_of(&all),
+                cluster.last_records(&all),
             ));
         }
         Ok(())
@@ -359,7 +370,7 @@ fn last_command(seed: u64) -> Run {
         let all = cluster.all();
         let mut pauses = cluster.sim.stream("pauses");
         for round in 1..=30 {
-            let agreed = cluster.await_leader(&all, ELECTION_MS).await?;
+            let agreed = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let names: Vec<String> = (1..=4).map(|n| format!("{round}.{n}")).collect();
             for name in &names {
                 cluster.propose(agreed.0, name.as_bytes()).await;
@@ -367,8 +378,8 @@ fn last_command(seed: u64) -> Run {
             }
             cluster.sleep_ms(500).await;
             // If the leader was deposed in the meantime, commands may have been lost.
-            if cluster.agreed(&all) == Some(agreed) {
-                delivered(&cluster, agreed.0, &names)?;
+            if cluster.agreed_leader(&all) == Some(agreed) {
+                check_delivered(&cluster, agreed.0, &names)?;
             }
         }
         Ok(())
@@ -376,7 +387,7 @@ fn last_command(seed: u64) -> Run {
 }
 
 /// Checks that these commands were delivered to all servers.
-fn delivered(cluster: &Cluster, leader: Server, names: &[String]) -> Done {
+fn check_delivered(cluster: &Cluster, leader: Server, names: &[String]) -> ScenarioResult {
     let lacks =
         |name: &String, server: &Server| cluster.deliveries.borrow().count(name.as_bytes(), &[*server]) == 0;
     for name in names {
@@ -390,11 +401,11 @@ fn delivered(cluster: &Cluster, leader: Server, names: &[String]) -> Done {
                 ),
                 cluster.next_step(&behind, &cluster.all()).unwrap_or_else(|| {
                     format!(
-                        "No message was lost, and {leader} was the leader all the time: it should \
-                        replicate every command to all servers."
+                        "No message was lost, and {leader} was the leader throughout, so it should replicate every \
+                         command to all servers."
                     )
                 }),
-                cluster.last_of(&behind),
+                cluster.last_records(&behind),
             ));
         }
     }

@@ -4,14 +4,14 @@ use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::explore::explored;
 use crate::harness::simulate;
-use crate::log::AGREE_MS;
+use crate::log::AGREE_TIMEOUT_MS;
 use crate::script::script;
 use crate::setup::Setup;
 use labrpc_sim::{Link, Stream};
 use raft::core::{Durability, Server};
-use scenario::{Done, Ending, Run, Scenario};
+use scenario::{Ending, Run, Scenario, ScenarioResult};
 
-const ELECTION_MS: u64 = 5_000;
+const MAX_ELECTION_MS: u64 = 5_000;
 
 /// The scenarios, ordered from easy to hard.
 #[rustfmt::skip]
@@ -21,26 +21,25 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         script!("lab2c", "lab2c_01_durable_vote", "durable_vote", 2, "Figure 2", &["D1", "E3"],
-            "A vote is on the disk before the reply is sent, and survives a crash."),
+            "A vote is on disk before the reply is sent, and survives a crash."),
         script!("lab2c", "lab2c_02_durable_append", "durable_append", 2, "Figure 2", &["D1", "L2", "L9"],
-            "Entries are on the disk before they are acknowledged, and survive a crash."),
+            "Entries are on disk before they are acknowledged, and survive a crash."),
         script!("lab2c", "lab2c_03_leaders_disk", "leaders_disk", 2, "thesis §10.2.1", &["D1", "L3"],
             "A leader counts its own entries only once they are on its disk."),
         scenario("lab2c_04_crash_all", 2, "§5.6", &["D1", "L9", "E1"],
-            "All servers crash and restart, then leaders and followers one at a time: no delivered command \
-             is lost.", true, crash_all),
+            "All servers crash and restart together, and then leaders and followers do so one at a time: no \
+             delivered command is lost.", true, crash_all),
         scenario("lab2c_05_rotating", 2, "§5.6", &["D1", "L6", "L9"],
-            "Three of five servers are running at any time, each time a different three: no delivered \
-             command is lost.", true, rotating),
+            "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rotating),
         scenario("lab2c_06_laggard", 2, "§5.6", &["D1", "L9"],
-            "The leader and a follower crash while the third server lags behind: that server and the \
-             restarted follower continue.", true, laggard),
+            "The leader and a follower crash while the third server lags behind: that server and the restarted \
+             follower keep the cluster running.", true, laggard),
         scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
             "Leaders crash right after they accept a command, a thousand times: delivered commands never \
              change.", true, figure8),
         scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
-            "Leaders are disconnected soon after they accept a command, again and again, on a network that \
-             loses and reorders messages: delivered commands never change.", true, figure8_unreliable),
+            "Leaders are repeatedly disconnected soon after they accept a command, on a network that loses and \
+             reorders messages: delivered commands never change.", true, figure8_unreliable),
         scenario("lab2c_09_churn", 2, "§5.6", &["D1", "L9"],
             "Clients propose commands while servers crash, restart and are disconnected: every command that \
              a client saw delivered is in all logs.", true, churn),
@@ -59,38 +58,38 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn durable(name: &'static str, servers: u8) -> Setup {
+fn durable_setup(name: &'static str, servers: u8) -> Setup {
     Setup { durability: Durability::Real, ..Setup::new(name, servers) }
 }
 
 fn crash_all(seed: u64) -> Run {
-    simulate(seed, durable("lab2c_04_crash_all", 3), async |cluster| {
+    simulate(seed, durable_setup("lab2c_04_crash_all", 3), async |cluster| {
         let all = cluster.all();
-        cluster.agree_on("a", 2, &all).await?;
+        cluster.agree_many("a", 2, &all).await?;
         all.iter().for_each(|server| cluster.crash(*server));
         all.iter().for_each(|server| cluster.start_server(*server));
-        cluster.agree_on("b", 2, &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.agree_many("b", 2, &all).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.crash(leader);
-        cluster.agree_on("c", 2, &cluster.others(&[leader])).await?;
+        cluster.agree_many("c", 2, &cluster.others(&[leader])).await?;
         cluster.start_server(leader);
-        cluster.agree_on("d", 2, &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        cluster.agree_many("d", 2, &all).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let follower = cluster.others(&[leader])[0];
         cluster.crash(follower);
-        cluster.agree_on("e", 2, &cluster.others(&[follower])).await?;
+        cluster.agree_many("e", 2, &cluster.others(&[follower])).await?;
         cluster.start_server(follower);
-        cluster.agree_on("f", 2, &all).await?;
-        cluster.await_same(&all, 2_000).await
+        cluster.agree_many("f", 2, &all).await?;
+        cluster.await_convergence(&all, 2_000).await
     })
 }
 
 fn rotating(seed: u64) -> Run {
-    simulate(seed, durable("lab2c_05_rotating", 5), async |cluster| {
+    simulate(seed, durable_setup("lab2c_05_rotating", 5), async |cluster| {
         let all = cluster.all();
         for round in 0..5usize {
             cluster.agree(format!("all {round}").as_bytes(), &all).await?;
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let at = all.iter().position(|server| *server == leader).unwrap_or(0);
             let turn = |n: usize| all[(at + n) % 5];
             cluster.crash(turn(1));
@@ -106,15 +105,15 @@ fn rotating(seed: u64) -> Run {
             cluster.start_server(turn(0));
         }
         cluster.agree(b"last", &all).await?;
-        cluster.await_same(&all, 2_000).await
+        cluster.await_convergence(&all, 2_000).await
     })
 }
 
 fn laggard(seed: u64) -> Run {
-    simulate(seed, durable("lab2c_06_laggard", 3), async |cluster| {
+    simulate(seed, durable_setup("lab2c_06_laggard", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"1", &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let (laggard, other) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
         cluster.isolate(laggard);
         cluster.agree(b"2", &[leader, other]).await?;
@@ -125,14 +124,14 @@ fn laggard(seed: u64) -> Run {
         cluster.agree(b"3", &[leader, laggard]).await?;
         cluster.start_server(other);
         cluster.agree(b"4", &all).await?;
-        cluster.await_same(&all, 2_000).await
+        cluster.await_convergence(&all, 2_000).await
     })
 }
 
 /// Proposes a command to the leader and crashes it soon after, a thousand times. Three of the five servers are always
 /// running.
 fn figure8(seed: u64) -> Run {
-    simulate(seed, durable("lab2c_07_figure8", 5), async |cluster| {
+    simulate(seed, durable_setup("lab2c_07_figure8", 5), async |cluster| {
         let all = cluster.all();
         let mut chance = cluster.sim.stream("figure 8");
         cluster.agree(b"first", &all).await?;
@@ -159,19 +158,19 @@ fn figure8(seed: u64) -> Run {
 }
 
 /// Ends all faults, restarts all servers, and checks that they agree.
-async fn finish(cluster: &Cluster, all: &[Server]) -> Done {
+async fn finish(cluster: &Cluster, all: &[Server]) -> ScenarioResult {
     for server in all.iter().filter(|server| cluster.state(**server).is_none()) {
         cluster.start_server(*server);
     }
     cluster.sim.links(&Link::reliable());
     cluster.sim.heal_all(all);
     cluster.agree(b"last", all).await?;
-    cluster.await_same(all, AGREE_MS).await
+    cluster.await_convergence(all, AGREE_TIMEOUT_MS).await
 }
 
 fn figure8_unreliable(seed: u64) -> Run {
     let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
-    let setup = Setup { link, ..durable("lab2c_08_figure8_unreliable", 5) };
+    let setup = Setup { link, ..durable_setup("lab2c_08_figure8_unreliable", 5) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         let mut chance = cluster.sim.stream("figure 8");
@@ -201,16 +200,16 @@ fn figure8_unreliable(seed: u64) -> Run {
 }
 
 fn churn(seed: u64) -> Run {
-    simulate(seed, durable("lab2c_09_churn", 5), churning)
+    simulate(seed, durable_setup("lab2c_09_churn", 5), run_churn)
 }
 
 fn churn_unreliable(seed: u64) -> Run {
     let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
-    simulate(seed, Setup { link, ..durable("lab2c_10_churn_unreliable", 5) }, churning)
+    simulate(seed, Setup { link, ..durable_setup("lab2c_10_churn_unreliable", 5) }, run_churn)
 }
 
 /// Three clients propose commands while servers crash, restart and are disconnected.
-async fn churning(cluster: Cluster) -> Done {
+async fn run_churn(cluster: Cluster) -> ScenarioResult {
     let all = cluster.all();
     let clients = Clients::start(&cluster, 3);
     let mut chance = cluster.sim.stream("churn");
@@ -244,13 +243,13 @@ fn pick(chance: &mut Stream, all: &[Server]) -> Server {
     all[chance.draw(0..=all.len() as u64 - 1) as usize]
 }
 
-/// Repeats the same short run, each time with a crash of another server or at a later crash point.
+/// Repeats the same short run, each time crashing a different server or using a later crash point.
 fn crash_points(_: u64) -> Run {
     let mut point = 1;
     loop {
         let mut reached = false;
         for victim in (1..=3).map(Server) {
-            let (run, was_reached) = crashed_at(victim, point);
+            let (run, was_reached) = run_with_crash(victim, point);
             reached |= was_reached;
             if !matches!(run.ending, Ending::Completed) {
                 return run;
@@ -258,7 +257,7 @@ fn crash_points(_: u64) -> Run {
         }
         if !reached {
             // All runs passed. Return one that crashed in the middle.
-            return crashed_at(Server(1), point.div_ceil(2)).0;
+            return run_with_crash(Server(1), point.div_ceil(2)).0;
         }
         point += 1;
     }
@@ -266,10 +265,10 @@ fn crash_points(_: u64) -> Run {
 
 /// Plays the short run with a crash of `victim` at its `point`-th crash point. Also returns whether the server reached
 /// that point.
-fn crashed_at(victim: Server, point: u64) -> (Run, bool) {
+fn run_with_crash(victim: Server, point: u64) -> (Run, bool) {
     let reached = std::rc::Rc::new(std::cell::Cell::new(false));
     let was_reached = reached.clone();
-    let run = simulate(1, durable("lab2c_11_crash_points", 3), async move |cluster: Cluster| {
+    let run = simulate(1, durable_setup("lab2c_11_crash_points", 3), async move |cluster: Cluster| {
         let all = cluster.all();
         cluster.sim.crash_at_point(victim.into(), point);
         for n in 1..=4u8 {
@@ -286,7 +285,7 @@ fn crashed_at(victim: Server, point: u64) -> (Run, bool) {
             }
         }
         cluster.agree(b"last", &all).await?;
-        cluster.await_same(&all, 2_000).await
+        cluster.await_convergence(&all, 2_000).await
     });
     (run, reached.get())
 }

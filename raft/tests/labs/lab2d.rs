@@ -1,6 +1,6 @@
 //! Lab 2D: snapshots.
 
-use crate::check::figure;
+use crate::check::record_measurement;
 use crate::cluster::Cluster;
 use crate::explore::explored;
 use crate::harness::simulate;
@@ -8,14 +8,14 @@ use crate::script::script;
 use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::{Durability, Server};
-use scenario::{Done, Expectation, Run, Scenario, unmet};
+use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
 
-const ELECTION_MS: u64 = 5_000;
+const MAX_ELECTION_MS: u64 = 5_000;
 /// The maximum size of the log, term and vote on the disk in bytes, excluding the snapshot.
-const LIVE_BYTES: u64 = 2_000;
-/// The maximum number of InstallSnapshot messages for ten servers that were absent, one after another. This is four
-/// times the number needed with chunks of 512 bytes, which allows for smaller chunks and a few unnecessary messages.
-const INSTALLS: u64 = 120;
+const MAX_LIVE_BYTES: u64 = 2_000;
+/// The maximum number of InstallSnapshot messages for ten successive server outages. This is four times the number
+/// needed with 512-byte chunks, which allows for smaller chunks and a few unnecessary messages.
+const MAX_INSTALLS: u64 = 120;
 
 /// The scenarios, ordered from easy to hard.
 #[rustfmt::skip]
@@ -25,8 +25,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         script!("lab2d", "lab2d_01_snapshot_suffix", "snapshot_suffix", 3, "Figure 13", &["L10", "D1"],
-            "A received snapshot keeps the log entries after it; a duplicate or late snapshot changes \
-             nothing."),
+            "Installing a snapshot preserves the log entries after it; a duplicate or late snapshot changes nothing."),
         script!("lab2d", "lab2d_02_snapshot_chunks", "snapshot_chunks", 2, "Figure 13", &["L10"],
             "A snapshot is received in chunks, some of them twice and some out of order."),
         scenario("lab2d_03_trimmed", 2, "§7", &["L10", "L12"],
@@ -44,7 +43,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "On a network that loses and duplicates messages, a crashed follower that needs deleted log \
              entries receives the snapshot after its restart.", install_crash_unreliable),
         scenario("lab2d_08_crash_all", 3, "§7", &["L9", "L10", "L12"],
-            "All servers crash and restart five times: the state delivered to a service never goes back.", crash_all),
+            "All servers crash and restart five times: the state delivered to a service never regresses.", crash_all),
         explored!("lab2d", "lab2d_09_every_order", "snapshots", 0, "Figure 13",
             "A leader has a snapshot, and a follower has entries beyond it: the snapshot removes none of \
              them, whatever the order of messages."),
@@ -67,16 +66,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn snapshots(name: &'static str) -> Setup {
+fn snapshot_setup(name: &'static str) -> Setup {
     Setup { durability: Durability::Real, snapshot_every: 10, ..Setup::new(name, 3) }
 }
 
 fn trimmed(seed: u64) -> Run {
-    simulate(seed, snapshots("lab2d_03_trimmed"), async |cluster| {
+    simulate(seed, snapshot_setup("lab2d_03_trimmed"), async |cluster| {
         let all = cluster.all();
         for round in 0..10 {
             burst(&cluster, &format!("r{round} "), 15, &all).await?;
-            trimmed_now(&cluster, &all)?;
+            check_log_size(&cluster, &all)?;
         }
         Ok(())
     })
@@ -84,7 +83,7 @@ fn trimmed(seed: u64) -> Run {
 
 /// Proposes commands concurrently, and waits until they are delivered to all servers.
 async fn burst(cluster: &Cluster, name: &str, count: u32, among: &[Server]) -> Result<(), Expectation> {
-    let (leader, _) = cluster.await_leader(among, ELECTION_MS).await?;
+    let (leader, _) = cluster.await_leader(among, MAX_ELECTION_MS).await?;
     for n in 1..count {
         cluster.propose(leader, format!("{name}{n}").as_bytes()).await;
     }
@@ -94,11 +93,15 @@ async fn burst(cluster: &Cluster, name: &str, count: u32, among: &[Server]) -> R
     Ok(())
 }
 
-fn trimmed_now(cluster: &Cluster, among: &[Server]) -> Done {
+fn check_log_size(cluster: &Cluster, among: &[Server]) -> ScenarioResult {
     for server in among {
         let bytes = cluster.raft(*server).map_or(0, |raft| raft.live_bytes());
-        figure("bytes of log, term and vote with a snapshot every ten commands", bytes, LIVE_BYTES);
-        if bytes >= LIVE_BYTES {
+        record_measurement(
+            "bytes of log, term and vote with a snapshot every ten commands",
+            bytes,
+            MAX_LIVE_BYTES,
+        );
+        if bytes >= MAX_LIVE_BYTES {
             return Err(unmet(
                 "§7",
                 format!(
@@ -107,9 +110,9 @@ fn trimmed_now(cluster: &Cluster, among: &[Server]) -> Done {
                 ),
                 format!(
                     "Entries that a snapshot covers should be removed from the log: less than \
-                    {LIVE_BYTES} bytes."
+                    {MAX_LIVE_BYTES} bytes."
                 ),
-                cluster.last_of(&[*server]),
+                cluster.last_records(&[*server]),
             ));
         }
     }
@@ -117,22 +120,21 @@ fn trimmed_now(cluster: &Cluster, among: &[Server]) -> Done {
 }
 
 fn install(seed: u64) -> Run {
-    simulate(seed, snapshots("lab2d_04_install"), async |cluster| {
-        installing(cluster.clone(), false).await?;
+    simulate(seed, snapshot_setup("lab2d_04_install"), async |cluster| {
+        run_outages(cluster.clone(), false).await?;
         let installs = cluster.installs();
-        figure("InstallSnapshot messages for ten followers that were absent", installs, INSTALLS);
-        if installs > INSTALLS {
+        record_measurement("InstallSnapshot messages for ten follower outages", installs, MAX_INSTALLS);
+        if installs > MAX_INSTALLS {
             return Err(unmet(
                 "§7",
                 format!(
-                    "Servers were absent ten times, and {installs} InstallSnapshot messages were sent \
-                    to them."
+                    "Servers were offline ten times, and {installs} InstallSnapshot messages were sent to them."
                 ),
                 format!(
                     "A follower should receive the snapshot only if the log no longer contains the entries \
-                     that it needs, and only once: at most {INSTALLS} messages."
+                     that it needs, and only once: at most {MAX_INSTALLS} messages."
                 ),
-                cluster.last_of(&cluster.all()),
+                cluster.last_records(&cluster.all()),
             ));
         }
         Ok(())
@@ -140,19 +142,19 @@ fn install(seed: u64) -> Run {
 }
 
 fn install_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: lossy(), ..snapshots("lab2d_05_install_unreliable") };
-    simulate(seed, setup, async |cluster| installing(cluster, false).await)
+    let setup = Setup { link: lossy(), ..snapshot_setup("lab2d_05_install_unreliable") };
+    simulate(seed, setup, async |cluster| run_outages(cluster, false).await)
 }
 
-/// The time in seconds by which a long snapshot has arrived, even in small chunks and on a network that loses many of
+/// The maximum time in seconds for a large snapshot to arrive, even in small chunks and on a network that loses many of
 /// them.
-const LONG_SNAPSHOT_S: u64 = 60;
+const MAX_SNAPSHOT_TRANSFER_S: u64 = 60;
 
 fn long_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..snapshots("lab2d_15_long_unreliable") };
+    let setup = Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_long_unreliable") };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let away = cluster.others(&[leader])[0];
         cluster.isolate(away);
         cluster.propose_all(leader, &"a".repeat(1_000), 30).await;
@@ -160,7 +162,7 @@ fn long_unreliable(seed: u64) -> Run {
         burst(&cluster, "more ", 15, &cluster.others(&[away])).await?;
         cluster.rejoin(away);
         // Solutions may use chunks of any size, and small ones need more time.
-        for _ in 0..LONG_SNAPSHOT_S {
+        for _ in 0..MAX_SNAPSHOT_TRANSFER_S {
             if cluster.state(away).is_some_and(|state| state.commit_index >= 30) {
                 break;
             }
@@ -171,27 +173,27 @@ fn long_unreliable(seed: u64) -> Run {
 }
 
 fn install_crash(seed: u64) -> Run {
-    simulate(seed, snapshots("lab2d_06_install_crash"), async |cluster| installing(cluster, true).await)
+    simulate(seed, snapshot_setup("lab2d_06_install_crash"), async |cluster| run_outages(cluster, true).await)
 }
 
 fn install_crash_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: lossy(), ..snapshots("lab2d_07_install_crash_unreliable") };
-    simulate(seed, setup, async |cluster| installing(cluster, true).await)
+    let setup = Setup { link: lossy(), ..snapshot_setup("lab2d_07_install_crash_unreliable") };
+    simulate(seed, setup, async |cluster| run_outages(cluster, true).await)
 }
 
 fn lossy() -> Link {
     Link::unreliable().duplicating(100)
 }
 
-/// Disconnects or crashes a server, ten times, for so long that only a snapshot still contains the entries that it
-/// missed.
-async fn installing(cluster: Cluster, crash: bool) -> Done {
+/// Disconnects or crashes a server ten times, each time for long enough that the entries it missed survive only in a
+/// snapshot.
+async fn run_outages(cluster: Cluster, crash: bool) -> ScenarioResult {
     let all = cluster.all();
     let mut chance = cluster.sim.stream("victims");
     cluster.agree(b"first", &all).await?;
     for round in 0..10 {
-        let (leader, _) = cluster.await_leader(&all, 4 * ELECTION_MS).await?;
-        // Every third time it is the leader.
+        let (leader, _) = cluster.await_leader(&all, 4 * MAX_ELECTION_MS).await?;
+        // In every third round, the victim is the leader.
         let victim =
             if round % 3 == 1 { leader } else { cluster.others(&[leader])[chance.draw(0..=1) as usize] };
         if crash {
@@ -215,17 +217,16 @@ async fn installing(cluster: Cluster, crash: bool) -> Done {
         cluster.agree(format!("r{round} all").as_bytes(), &all).await?;
         cluster.deliveries.borrow().check()?;
     }
-    cluster.await_same(&all, 2 * ELECTION_MS).await
+    cluster.await_convergence(&all, 2 * MAX_ELECTION_MS).await
 }
 
 fn crash_all(seed: u64) -> Run {
-    simulate(seed, snapshots("lab2d_08_crash_all"), async |cluster| {
+    simulate(seed, snapshot_setup("lab2d_08_crash_all"), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
         for round in 0..5 {
-            // One server misses entries that only snapshots contain afterwards, and receives a snapshot from a
-            // restarted leader.
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            // One server misses entries that are then compacted, and receives a snapshot from a restarted leader.
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let away = cluster.others(&[leader])[round % 2];
             cluster.isolate(away);
             burst(&cluster, &format!("r{round} "), 25, &cluster.others(&[away])).await?;
@@ -250,18 +251,18 @@ fn conflicts(seed: u64) -> Run {
         // After this, every log starts with a snapshot.
         burst(&cluster, "first ", 20, &all).await?;
         for round in 0..10 {
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let mut rest = cluster.others(&[leader]);
             let friend = rest.remove(chance.draw(0..=3) as usize);
             cluster.sim.partition(&all, &[&[leader, friend]]);
             cluster.propose_all(leader, &format!("orphan {round} "), chance.draw(1..=6)).await;
             cluster.sleep_ms(50).await;
             cluster.sim.partition(&all, &[&rest]);
-            cluster.agree_on(&format!("r{round} "), chance.draw(1..=3), &rest).await?;
+            cluster.agree_many(&format!("r{round} "), chance.draw(1..=3), &rest).await?;
             cluster.sim.heal_all(&all);
             cluster.agree(format!("r{round} all").as_bytes(), &all).await?;
         }
-        cluster.await_same(&all, 2_000).await?;
+        cluster.await_convergence(&all, 2_000).await?;
         cluster.never_delivered("orphan", "it could not reach a quorum")
     })
 }

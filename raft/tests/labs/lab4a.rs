@@ -3,21 +3,21 @@
 mod joining;
 mod requests;
 
-use crate::check::figure;
+use crate::check::record_measurement;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
-use crate::members::{only, voters};
+use crate::members::{voters, voters_only};
 use crate::script::script;
 use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Role, Server};
-use scenario::{Done, Run, Scenario, list, unmet};
+use scenario::{Run, Scenario, ScenarioResult, list, unmet};
 use std::time::Duration;
 
-const ELECTION_MS: u64 = 5_000;
-/// The maximum time in virtual milliseconds without a command for the service during a leadership transfer: the minimum
-/// election timeout, plus time for one command.
+const MAX_ELECTION_MS: u64 = 5_000;
+/// The maximum time in virtual milliseconds for which a leadership transfer may stall deliveries: the minimum election
+/// timeout, plus time for one command.
 const MAX_TRANSFER_MS: u64 = 350;
 
 /// The scenarios, ordered from easy to hard.
@@ -37,8 +37,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The leader removes itself: it leads until the change is committed, and another server becomes \
              leader soon after.", leader_leaves),
         scenario("lab4a_05_never_catches_up", 4, "thesis §4.2.1", &[],
-            "The leader gives up on a new server that is down: the members remain unchanged, and the \
-             cluster is always available.", never_catches_up),
+            "The leader gives up on a new server that is down: the membership is unchanged, and the cluster stays \
+             available throughout.", never_catches_up),
         scenario("lab4a_06_two_administrators", 3, "thesis §4.1", &["M1", "M2"],
             "Two membership changes are requested at the same time: they are made one after another, or one \
              of them is refused.", two_administrators),
@@ -52,8 +52,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The leader is disconnected at each step of a membership change: the next leader completes or \
              reverts the change.", leader_cut),
         scenario("lab4a_10_crash", 4, "§6", &["M1", "M3", "L9"],
-            "All servers crash during a membership change, with snapshots in place of log entries: the \
-             disks contain the members.", crash),
+            "All servers crash during a membership change, after snapshots have replaced log entries: they recover \
+             the membership from disk.", crash),
         scenario("lab4a_11_even_sets", 3, "§6", &["M1", "M2"],
             "A cluster shrinks from four servers to two and grows to four again: half of the servers are \
              never a majority.", even_sets),
@@ -64,17 +64,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A follower immediately refuses a membership change, and a leader immediately refuses to \
              transfer leadership to a server that is not a voter.", requests::refused),
         scenario("lab4a_14_to_anybody", 3, "thesis §3.10", &["E4"],
-            "A leader chooses the successor for a leadership transfer while one follower is down: it \
-             selects the other one.", requests::to_anybody),
+            "A leader chooses the successor for a leadership transfer while one follower is down: it selects the \
+             follower that is running.", requests::to_anybody),
         scenario("lab4a_15_repeated", 3, "thesis §3.10", &["E4"],
-            "Every message arrives twice, the second time late: after each leadership transfer there is one \
-             leader, which does not change.", requests::repeated),
+            "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
+             stable leader.", requests::repeated),
         scenario("lab4a_16_one_of_two", 2, "thesis §4.2.1", &["M1"],
-            "Two servers are to join, but one of them is down: the leader gives up on it, although the \
-             other one is running and clients propose commands.", requests::one_of_two),
+            "Two servers are added while clients propose commands, but one of them is down: the leader gives up on \
+             it, even though the other is running.", requests::one_of_two),
         scenario("lab4a_17_far_away", 3, "thesis §4.2.1", &["M1", "M3", "M4"],
-            "Two of three servers are replaced by two with a slow connection, while clients propose \
-             commands.", requests::far_away),
+            "Two of three servers are replaced by two servers on slow links, while clients propose commands.", requests::far_away),
         scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
             "A learner receives the log but has no vote, even while other servers join and leave.", requests::learner),
         scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
@@ -86,18 +85,18 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The members of a three-server cluster are replaced, and leadership is transferred to each of \
              the new ones.", joining::new_leaders),
         scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
-            "A new server needs a snapshot in 180 chunks: the leader gives up on it if it goes down during \
-             the transfer, but not because the transfer takes long.", joining::long_snapshot),
+            "A new server needs a snapshot of 180 chunks: the leader gives up on it if it goes down during the \
+             transfer, but not merely because the transfer is slow.", joining::long_snapshot),
         scenario("lab4a_23_cut_off_changing", 1, "§6", &["M1"],
-            "A leader is disconnected during a membership change, with entries that no other server has: it \
-             is elected again.", joining::cut_off_changing),
+            "A leader with entries that no other server has is disconnected during a membership change: it is later \
+             re-elected.", joining::cut_off_changing),
         scenario("lab4a_24_leaves_unheard", 1, "§6, thesis §4.2.2", &["M1", "M3"],
             "Leaders remove themselves on a network that loses messages: none of them remains leader.", joining::leaves_unheard),
         scenario("lab4a_25_never_quick", 1, "thesis §4.2.1", &["M1"],
-            "The replies of a new server take longer than an election timeout: it joins or the leader gives \
-             up on it, and the leader reports the outcome.", joining::never_quick),
+            "A new server's replies take longer than an election timeout: either it joins or the leader gives up on \
+             it, and the leader reports the outcome.", joining::never_quick),
         script!("lab4a", "lab4a_26_old_handover", "old_handover", 1, "thesis §3.10", &["E1"],
-            "A TimeoutNow message from an old term, or a duplicate of one, does not start another election."),
+            "A stale or duplicate TimeoutNow message does not start another election."),
         scenario("lab4a_27_both_at_once", 0, "§6, thesis §3.10", &["M1"],
             "A server joins while the leader is asked to transfer leadership to a server that is down: the \
              cluster remains available.", joining::both_at_once),
@@ -108,15 +107,15 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-fn members(name: &'static str, voters: u8, servers: u8) -> Setup {
-    Setup { voters, members: true, ..Setup::new(name, servers) }
+fn membership_setup(name: &'static str, voters: u8, servers: u8) -> Setup {
+    Setup { voters, membership_can_change: true, ..Setup::new(name, servers) }
 }
 
 fn join(seed: u64) -> Run {
-    simulate(seed, members("lab4a_01_join", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_01_join", 3, 4), async |cluster| {
         let three = voters(1..=3);
-        cluster.agree_on("before ", 20, &three).await?;
-        cluster.change(&three, only(1..=4)).await?;
+        cluster.agree_many("before ", 20, &three).await?;
+        cluster.change(&three, voters_only(1..=4)).await?;
         let all = cluster.all();
         cluster.agree(b"after", &all).await?;
         // Two of four voters are not a majority, so the new server's vote is needed.
@@ -126,52 +125,52 @@ fn join(seed: u64) -> Run {
 }
 
 fn remove(seed: u64) -> Run {
-    simulate(seed, members("lab4a_02_remove", 4, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_02_remove", 4, 4), async |cluster| {
         let all = cluster.all();
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let gone = cluster.others(&[leader])[0];
         let rest = cluster.others(&[gone]);
-        cluster.change(&all, only(rest.iter().copied())).await?;
-        let led = cluster.await_leader(&rest, ELECTION_MS).await?;
+        cluster.change(&all, voters_only(rest.iter().copied())).await?;
+        let led = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&rest, led, 10_000).await?;
         cluster.agree(b"without it", &rest).await
     })
 }
 
 fn replace(seed: u64) -> Run {
-    simulate(seed, members("lab4a_03_replace", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_03_replace", 3, 5), async |cluster| {
         let clients = Clients::start(&cluster, 3);
         cluster.agree(b"before", &voters(1..=3)).await?;
-        cluster.change(&voters(1..=3), only(3..=5)).await?;
+        cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
         clients.stop();
         let new = voters(3..=5);
         cluster.crash(Server(1));
         cluster.crash(Server(2));
         cluster.agree(b"after", &new).await?;
-        cluster.await_same(&new, 5_000).await
+        cluster.await_convergence(&new, 5_000).await
     })
 }
 
 fn leader_leaves(seed: u64) -> Run {
-    simulate(seed, members("lab4a_04_leader_leaves", 3, 3), async |cluster| {
+    simulate(seed, membership_setup("lab4a_04_leader_leaves", 3, 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
-        let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let rest = cluster.others(&[leader]);
-        cluster.change(&all, only(rest.iter().copied())).await?;
-        cluster.await_leader(&rest, ELECTION_MS).await?;
+        cluster.change(&all, voters_only(rest.iter().copied())).await?;
+        cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
         cluster.agree(b"after", &rest).await
     })
 }
 
 fn never_catches_up(seed: u64) -> Run {
-    simulate(seed, members("lab4a_05_never_catches_up", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_05_never_catches_up", 3, 4), async |cluster| {
         let three = voters(1..=3);
-        cluster.agree_on("before ", 5, &three).await?;
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        cluster.agree_many("before ", 5, &three).await?;
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         cluster.crash(Server(4));
-        let asked = cluster.change_at(leader, only(1..=4));
-        let during = cluster.agree_on("during ", 20, &three);
+        let asked = cluster.change_at(leader, voters_only(1..=4));
+        let during = cluster.agree_many("during ", 20, &three);
         let (outcome, during) = tokio::join!(asked, during);
         during?;
         match outcome? {
@@ -179,36 +178,36 @@ fn never_catches_up(seed: u64) -> Run {
             other => {
                 return Err(unmet(
                     "thesis §4.2.1",
-                    format!("s4 was down, but the result of the change that makes it a voter was {other:?}."),
-                    "The leader should have given up on s4 and reported that.",
-                    cluster.last_of(&[leader]),
+                    format!("s4 was down, but the request to make it a voter returned {other:?}."),
+                    "The leader should have given up on s4 and reported the failure.",
+                    cluster.last_records(&[leader]),
                 ));
             }
         }
-        cluster.await_members(&three, only(1..=3)).await?;
+        cluster.await_members(&three, voters_only(1..=3)).await?;
         cluster.agree(b"after", &three).await
     })
 }
 
 fn two_administrators(seed: u64) -> Run {
-    simulate(seed, members("lab4a_06_two_administrators", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_06_two_administrators", 3, 5), async |cluster| {
         let three = voters(1..=3);
         cluster.agree(b"before", &three).await?;
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
-        // The second request arrives while the first one waits for a server that is down. Both must be answered.
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
+        // The second request arrives while the first is waiting for a server that is down. Both must be answered.
         cluster.crash(Server(5));
-        let first = cluster.change_at(leader, only([1, 2, 3, 5]));
+        let first = cluster.change_at(leader, voters_only([1, 2, 3, 5]));
         let second = async {
             cluster.sleep_ms(1_000).await;
-            cluster.change_at(leader, only(1..=4)).await
+            cluster.change_at(leader, voters_only(1..=4)).await
         };
         let (first, second) = tokio::join!(first, second);
         let (_, _) = (first?, second?);
         cluster.start_server(Server(5));
-        cluster.change(&three, only(1..=3)).await?;
+        cluster.change(&three, voters_only(1..=3)).await?;
 
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
-        let (one, other) = (only(1..=4), only([1, 2, 3, 5]));
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
+        let (one, other) = (voters_only(1..=4), voters_only([1, 2, 3, 5]));
         let (first, second) =
             tokio::join!(cluster.change_at(leader, one.clone()), cluster.change_at(leader, other.clone()));
         let wanted = match (first?, second?) {
@@ -219,7 +218,7 @@ fn two_administrators(seed: u64) -> Run {
                     "thesis §4.1",
                     format!("Two changes were requested at the same time, but neither was made: {why}."),
                     "The first change should have been made.",
-                    cluster.last_of(&[leader]),
+                    cluster.last_records(&[leader]),
                 ));
             }
         };
@@ -230,12 +229,12 @@ fn two_administrators(seed: u64) -> Run {
 }
 
 fn transfer(seed: u64) -> Run {
-    simulate(seed, members("lab4a_07_transfer", 3, 3), async |cluster| {
+    simulate(seed, membership_setup("lab4a_07_transfer", 3, 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
         let mut longest = 0;
         for round in 0..9u8 {
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let to = Server(1 + (leader.0 + round % 2) % 3);
             let began = cluster.sim.now();
             // The successor does not have these commands yet when the transfer is requested.
@@ -251,7 +250,7 @@ fn transfer(seed: u64) -> Run {
                          result was {handed:?}, and {now} is the leader."
                     ),
                     format!("{leader} should have sent {to} a TimeoutNow message."),
-                    cluster.last_of(&[leader, to]),
+                    cluster.last_records(&[leader, to]),
                 ));
             }
             cluster.agree(format!("after {round}").as_bytes(), &all).await?;
@@ -263,12 +262,12 @@ fn transfer(seed: u64) -> Run {
                          commands were never delivered."
                     ),
                     format!("{leader} should have sent {to} its whole log before TimeoutNow."),
-                    cluster.last_of(&[leader, to]),
+                    cluster.last_records(&[leader, to]),
                 ));
             }
             longest = longest.max((cluster.sim.now() - began).as_millis() as u64);
         }
-        figure(
+        record_measurement(
             "virtual ms until a command is delivered during a leadership transfer",
             longest,
             MAX_TRANSFER_MS,
@@ -278,10 +277,10 @@ fn transfer(seed: u64) -> Run {
 }
 
 fn transfer_to_laggard(seed: u64) -> Run {
-    simulate(seed, members("lab4a_08_transfer_to_laggard", 3, 3), async |cluster| {
+    simulate(seed, membership_setup("lab4a_08_transfer_to_laggard", 3, 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
-        let (leader, term) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (leader, term) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let laggard = cluster.others(&[leader])[0];
         cluster.isolate(laggard);
         let rest = cluster.others(&[laggard]);
@@ -303,14 +302,14 @@ fn transfer_to_laggard(seed: u64) -> Run {
                     "{leader} should have given up after one election timeout, and should have remained \
                     the leader."
                 ),
-                cluster.last_of(&[leader]),
+                cluster.last_records(&[leader]),
             ));
         }
         cluster.hold_leader(&rest, (leader, term), 1_000).await?;
         cluster.rejoin(laggard);
         // The server is reachable again, but is missing an entry.
         let handed = cluster.transfer_at(leader, laggard).await?;
-        let (now, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (now, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         if handed.is_ok() && now != laggard {
             return Err(unmet(
                 "thesis §3.10",
@@ -319,22 +318,22 @@ fn transfer_to_laggard(seed: u64) -> Run {
                     {now} is the leader."
                 ),
                 format!("{leader} should have sent {laggard} the missing entry before TimeoutNow."),
-                cluster.last_of(&[leader, laggard]),
+                cluster.last_records(&[leader, laggard]),
             ));
         }
-        cluster.await_same(&all, ELECTION_MS).await
+        cluster.await_convergence(&all, MAX_ELECTION_MS).await
     })
 }
 
 fn leader_cut(seed: u64) -> Run {
-    simulate(seed, members("lab4a_09_leader_cut", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_09_leader_cut", 3, 5), async |cluster| {
         let mut now: Vec<Server> = voters(1..=3);
         // Each step of a change takes a few milliseconds.
         for after_ms in [1, 3, 5, 7, 9, 12, 16, 20] {
-            let (leader, _) = cluster.await_leader(&now, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&now, MAX_ELECTION_MS).await?;
             cluster.agree(format!("before the cut after {after_ms} ms").as_bytes(), &now).await?;
             let wanted = if now.len() == 3 { voters(1..=5) } else { voters(1..=3) };
-            let asked = cluster.change_at(leader, only(wanted.iter().copied()));
+            let asked = cluster.change_at(leader, voters_only(wanted.iter().copied()));
             let cut = async {
                 cluster.sleep_ms(after_ms).await;
                 cluster.isolate(leader);
@@ -344,7 +343,7 @@ fn leader_cut(seed: u64) -> Run {
             let (asked, ()) = tokio::join!(asked, cut);
             let _ = asked?;
             cluster.await_completion().await?;
-            cluster.change(&cluster.all(), only(wanted.iter().copied())).await?;
+            cluster.change(&cluster.all(), voters_only(wanted.iter().copied())).await?;
             now = wanted;
         }
         cluster.agree(b"after", &now).await
@@ -352,15 +351,19 @@ fn leader_cut(seed: u64) -> Run {
 }
 
 fn crash(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, snapshot_every: 10, ..members("lab4a_10_crash", 3, 5) };
+    let setup = Setup {
+        durability: Durability::Real,
+        snapshot_every: 10,
+        ..membership_setup("lab4a_10_crash", 3, 5)
+    };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         for round in 0..6u64 {
             let wanted = if round % 2 == 0 { voters(1..=5) } else { voters(1..=3) };
             let old = if round % 2 == 0 { voters(1..=3) } else { voters(1..=5) };
-            cluster.agree_on(&format!("round {round} "), 15, &old).await?;
-            let (leader, _) = cluster.await_leader(&old, ELECTION_MS).await?;
-            let asked = cluster.change_at(leader, only(wanted.iter().copied()));
+            cluster.agree_many(&format!("round {round} "), 15, &old).await?;
+            let (leader, _) = cluster.await_leader(&old, MAX_ELECTION_MS).await?;
+            let asked = cluster.change_at(leader, voters_only(wanted.iter().copied()));
             let crash = async {
                 cluster.sleep_ms(3 * (round + 1)).await;
                 all.iter().for_each(|server| cluster.crash(*server));
@@ -369,12 +372,12 @@ fn crash(seed: u64) -> Run {
             };
             let (asked, ()) = tokio::join!(asked, crash);
             let _ = asked?;
-            cluster.change(&all, only(wanted.iter().copied())).await?;
-            // Now only the disks contain the members.
+            cluster.change(&all, voters_only(wanted.iter().copied())).await?;
+            // Now the membership exists only on disk.
             all.iter().for_each(|server| cluster.crash(*server));
             wanted.iter().for_each(|server| cluster.start_server(*server));
             cluster.agree(format!("restarted {round}").as_bytes(), &wanted).await?;
-            cluster.await_members(&wanted, only(wanted.iter().copied())).await?;
+            cluster.await_members(&wanted, voters_only(wanted.iter().copied())).await?;
             all.iter()
                 .filter(|server| !wanted.contains(server))
                 .for_each(|server| cluster.start_server(*server));
@@ -384,15 +387,15 @@ fn crash(seed: u64) -> Run {
 }
 
 fn even_sets(seed: u64) -> Run {
-    simulate(seed, members("lab4a_11_even_sets", 4, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_11_even_sets", 4, 4), async |cluster| {
         let (all, two) = (cluster.all(), voters(1..=2));
         cluster.agree(b"before", &all).await?;
-        cluster.change(&all, only(1..=2)).await?;
+        cluster.change(&all, voters_only(1..=2)).await?;
         cluster.agree(b"of two", &two).await?;
         cluster.isolate(Server(2));
         cluster.await_no_leader(&two, "one of the two voters was disconnected").await?;
         cluster.rejoin(Server(2));
-        cluster.change(&two, only(1..=4)).await?;
+        cluster.change(&two, voters_only(1..=4)).await?;
         cluster.isolate(Server(3));
         cluster.isolate(Server(4));
         cluster.await_no_leader(&all, "two of the four voters were disconnected").await?;
@@ -402,31 +405,34 @@ fn even_sets(seed: u64) -> Run {
 }
 
 fn under_load(seed: u64) -> Run {
-    let setup =
-        Setup { link: Link::unreliable(), snapshot_every: 50, ..members("lab4a_12_under_load", 3, 5) };
+    let setup = Setup {
+        link: Link::unreliable(),
+        snapshot_every: 50,
+        ..membership_setup("lab4a_12_under_load", 3, 5)
+    };
     let setup = Setup { durability: Durability::Real, ..setup };
     simulate(seed, setup, async |cluster| {
         let clients = Clients::start(&cluster, 3);
         let all = cluster.all();
         for _ in 0..10 {
-            cluster.change(&all, only(1..=5)).await?;
+            cluster.change(&all, voters_only(1..=5)).await?;
             let leader = cluster.leader_among(&all).unwrap_or(Server(1));
             // The leader may be among the servers that stay or among those that are removed.
             let stay = [leader.0, 1 + leader.0 % 5, 1 + (leader.0 + 1) % 5];
-            cluster.change(&all, only(stay)).await?;
-            cluster.change(&all, only(1..=5)).await?;
-            cluster.change(&all, only(1..=3)).await?;
+            cluster.change(&all, voters_only(stay)).await?;
+            cluster.change(&all, voters_only(1..=5)).await?;
+            cluster.change(&all, voters_only(1..=3)).await?;
         }
         clients.stop();
         let three = voters(1..=3);
         cluster.agree(b"after", &three).await?;
-        cluster.await_same(&three, ELECTION_MS).await?;
-        none_leads(&cluster, voters(4..=5))
+        cluster.await_convergence(&three, MAX_ELECTION_MS).await?;
+        check_no_leader_among(&cluster, voters(4..=5))
     })
 }
 
 /// Checks that none of these servers, which are not voters, is a leader.
-fn none_leads(cluster: &Cluster, without: Vec<Server>) -> Done {
+fn check_no_leader_among(cluster: &Cluster, without: Vec<Server>) -> ScenarioResult {
     let leads = |server: &Server| cluster.state(*server).is_some_and(|state| state.role == Role::Leader);
     let without: Vec<Server> = without.into_iter().filter(leads).collect();
     if without.is_empty() {
@@ -436,6 +442,6 @@ fn none_leads(cluster: &Cluster, without: Vec<Server>) -> Done {
         "§6",
         format!("{} is a leader, but not a voter.", list(&without)),
         "A leader that was removed should have stepped down once the change was committed.",
-        cluster.last_of(&without),
+        cluster.last_records(&without),
     ))
 }

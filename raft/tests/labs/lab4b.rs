@@ -2,11 +2,11 @@
 //! but none in the safe mode.
 //!
 //! The safety properties are those of Figure 3: a script must lose a committed entry or produce two leaders in one
-//! term. The rule that a mode breaks by leaving out its step is not judged, because every change breaks it. If another
-//! rule is broken first, or if the safe mode breaks one, the student's own code is at fault. An incorrect solution of
-//! lab 4A can therefore neither help a script nor count against it.
+//! term. The rule that requires the omitted step is not checked, because every change in that mode breaks it. If
+//! another rule is broken first, or if a rule is broken in the safe mode, the student's own code is at fault. An
+//! incorrect lab 4A solution can therefore neither help a script nor count against it.
 
-use crate::attacked::{cluster, students_script};
+use crate::attack_scripts::{cluster, students_script};
 use crate::harness::judged;
 use crate::script::{self, Script};
 use crate::setup::Setup;
@@ -16,18 +16,18 @@ use scenario::{Ending, Run, Scenario, unmet};
 
 const HANDOUT: &str = "the handout of lab 4B";
 
-const OWN_FAULT: &str = "Your own Raft breaks this rule, not the unsafe mode. Make sure that the tests of labs 2 and 4A pass \
-     first.";
+const OWN_BUG_HINT: &str = "This violation is caused by your Raft code, not by the unsafe mode. Make sure that the \
+    tests of labs 2 and 4A pass first.";
 
 /// The rules that correspond to Figure 3.
-const FIGURE_3: [&str; 4] = ["E6", "L5", "L6", "L7"];
+const FIGURE_3_RULES: [&str; 4] = ["E6", "L5", "L6", "L7"];
 
 /// Limits on students' scripts, which are untrusted input.
 const MAX_LINES: usize = 100;
 const MAX_BYTES: usize = 10_000;
 
-/// The steps that these scripts may use. They must not play a server or define the contents of a disk.
-const STEPS: [&str; 14] = [
+/// The steps that these scripts may use. They must not impersonate a server or set the contents of a disk.
+const ALLOWED_STEPS: [&str; 14] = [
     "elect", "settle", "propose", "change", "transfer", "expect", "crash", "restart", "timeout", "deliver",
     "repeat", "drop", "fail", "joined",
 ];
@@ -40,12 +40,12 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         scenario("lab4b_01_no_joint", 10, "§6",
-            "Your script violates a safety property if membership changes use no joint configuration, but \
-             not if they do.",
+            "Your script violates a safety property when membership changes skip the joint configuration, but not \
+             when they use it.",
             |_| attack("lab4b_01_no_joint", UnsafeMode::NoJoint)),
         scenario("lab4b_02_no_noop_barrier", 10, "thesis §4.1, erratum of 2015",
-            "Your script violates a safety property if leaders change the members before they have \
-             committed an entry of their own term, but not if they wait.",
+            "Your script violates a safety property if leaders change the membership before they have committed an \
+             entry of their own term, but not if they wait.",
             |_| attack("lab4b_02_no_noop_barrier", UnsafeMode::NoNoopBarrier)),
         scenario("lab4b_03_early_vote", 10, "thesis §4.2.1",
             "Your script violates a safety property if new servers vote before they have caught up, but not \
@@ -64,17 +64,19 @@ fn attack(name: &'static str, mode: UnsafeMode) -> Run {
 
 /// Plays a script in an unsafe mode, and then in the safe one. If it passes, returns the run in the unsafe mode.
 pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
-    let script = match read(text, mode) {
+    let script = match parse_script(text, mode) {
         Ok(script) => script,
-        Err(why) => return refused(name, why),
+        Err(why) => return invalid_script_run(name, why),
     };
-    let safe = Script { mode: None, skips: true, ..script.clone() };
+    let safe = Script { mode: None, skip_impossible: true, ..script.clone() };
     let attacked = script::run(name, HANDOUT, None, script);
     match &attacked.ending {
-        Ending::Violation(broken) if FIGURE_3.contains(&broken.rule.id) && was_elected(mode, &attacked) => {
+        Ending::Violation(broken)
+            if FIGURE_3_RULES.contains(&broken.rule.id) && was_elected(mode, &attacked) =>
+        {
             let unharmed = script::run(name, HANDOUT, None, safe);
             if !matches!(unharmed.ending, Ending::Completed) {
-                return to_blame(unharmed, "Even with a safe membership change: ");
+                return blame_student_code(unharmed, "Even with a safe membership change: ");
             }
             Run { ending: Ending::Wanted(broken.clone()), ..attacked }
         }
@@ -88,21 +90,21 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
             let unmet = unmet("Figure 3", sentence, should, Vec::new());
             Run { ending: Ending::Expectation(unmet), ..attacked }
         }
-        _ => to_blame(attacked, "The unsafe mode does not cause this: "),
+        _ => blame_student_code(attacked, "The unsafe mode does not cause this: "),
     }
 }
 
 /// Adds an explanation to a run that breaks a rule because of the student's own Raft.
-fn to_blame(mut run: Run, when: &str) -> Run {
+fn blame_student_code(mut run: Run, when: &str) -> Run {
     if let Ending::Violation(broken) = &mut run.ending {
         broken.sentence.insert_str(0, when);
-        broken.expected = Some(OWN_FAULT.to_owned());
+        broken.expected = Some(OWN_BUG_HINT.to_owned());
     }
     run
 }
 
-/// Returns whether the last leader was elected by a majority of all members. Where learners vote, the judge does not
-/// check this with rule E4.
+/// Returns whether the last leader was elected by a majority of all members. When learners vote, the judge does not
+/// enforce this through rule E4.
 fn was_elected(mode: UnsafeMode, run: &Run) -> bool {
     let elected = run.records.iter().rev().find_map(|record| match record.event {
         Event::CoordElected { server_id, term } => Some((server_id, term)),
@@ -126,7 +128,7 @@ fn was_elected(mode: UnsafeMode, run: &Run) -> bool {
 }
 
 /// Parses a student's script. The error completes the sentence "The script cannot be played: …".
-fn read(text: &str, mode: UnsafeMode) -> Result<Script, String> {
+fn parse_script(text: &str, mode: UnsafeMode) -> Result<Script, String> {
     // The text may start on the line after the opening quotation mark.
     let text = text.strip_prefix('\n').unwrap_or(text);
     let lines = text.lines().count();
@@ -138,19 +140,19 @@ fn read(text: &str, mode: UnsafeMode) -> Result<Script, String> {
     }
     for (number, line) in (1..).zip(text.lines()) {
         let verb = line.split('#').next().unwrap_or("").split_whitespace().next();
-        if let Some(verb) = verb.filter(|verb| !STEPS.contains(verb)) {
+        if let Some(verb) = verb.filter(|verb| !ALLOWED_STEPS.contains(verb)) {
             return Err(format!(
                 "line {number} starts with `{verb}`; the known steps are {}",
-                STEPS.join(", ")
+                ALLOWED_STEPS.join(", ")
             ));
         }
     }
-    // Appended, so that the lines keep their numbers.
+    // Append the cluster definition so that line numbers are preserved.
     Script::parse(&format!("{text}\n{}", cluster(mode)))
 }
 
-/// Returns the run of a script that cannot be played.
-fn refused(name: &'static str, why: String) -> Run {
+/// Returns the failed run for a script that cannot be played.
+fn invalid_script_run(name: &'static str, why: String) -> Run {
     judged(0, Setup::new(name, 1), async move |_, _| {
         let should = "The comment at the top of raft/src/attacks.rs describes the steps.";
         Err(unmet("the handout", format!("The script cannot be played: {why}."), should, Vec::new()))

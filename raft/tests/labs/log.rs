@@ -1,4 +1,4 @@
-//! Common operations of scenarios on logs: proposing commands and waiting for their delivery.
+//! Log helpers for scenarios: proposing commands and waiting for their delivery.
 
 use crate::cluster::Cluster;
 use crate::deliveries::show;
@@ -8,15 +8,15 @@ use scenario::{Expectation, list, unmet};
 /// The interval between checks of a condition, in virtual milliseconds.
 const POLL_MS: u64 = 5;
 /// The time in virtual milliseconds within which a command must be delivered after any faults.
-pub(crate) const AGREE_MS: u64 = 10_000;
+pub(crate) const AGREE_TIMEOUT_MS: u64 = 10_000;
 /// The time in virtual milliseconds after which a command that has not reached all servers is proposed again.
-const RETRY_MS: u64 = 2_000;
+const RETRY_INTERVAL_MS: u64 = 2_000;
 
 impl Cluster {
     /// Proposes a command to a server. Returns the index and term of its entry if the server is the leader.
     pub(crate) async fn propose(&self, server: Server, command: &[u8]) -> Option<(Index, Term)> {
         let raft = self.raft(server)?;
-        self.deliveries.borrow_mut().proposed(command);
+        self.deliveries.borrow_mut().record_proposal(command);
         raft.propose(command.to_vec()).await.ok()
     }
 
@@ -43,12 +43,12 @@ impl Cluster {
         among: &[Server],
     ) -> Result<(), Expectation> {
         let mut waited = 0;
-        while waited < AGREE_MS {
+        while waited < AGREE_TIMEOUT_MS {
             let proposed = match self.leader_among(via) {
                 Some(leader) => self.propose(leader, command).await.is_some(),
                 None => false,
             };
-            let until = waited + if proposed { RETRY_MS } else { POLL_MS };
+            let until = waited + if proposed { RETRY_INTERVAL_MS } else { POLL_MS };
             while waited < until {
                 self.deliveries.borrow().check()?;
                 if self.deliveries.borrow().count(command, among) == among.len() {
@@ -64,7 +64,7 @@ impl Cluster {
             "§5.3",
             format!(
                 "{} s after {} was first proposed to the leader, it had not been delivered to {}.",
-                AGREE_MS / 1000,
+                AGREE_TIMEOUT_MS / 1000,
                 show(command),
                 list(&lacking)
             ),
@@ -74,20 +74,25 @@ impl Cluster {
                     list(among)
                 )
             }),
-            self.last_of(&lacking),
+            self.last_records(&lacking),
         ))
     }
 
     /// Like [`agree`](Cluster::agree) for `count` commands, one after another, whose names start with `name`.
-    pub(crate) async fn agree_on(&self, name: &str, count: u64, among: &[Server]) -> Result<(), Expectation> {
+    pub(crate) async fn agree_many(
+        &self,
+        name: &str,
+        count: u64,
+        among: &[Server],
+    ) -> Result<(), Expectation> {
         for n in 1..=count {
             self.agree(format!("{name}{n}").as_bytes(), among).await?;
         }
         Ok(())
     }
 
-    /// Returns the step that is missing until the first of these servers receives the command: its leader must send,
-    /// commit or announce the entry, or the server must apply it. Returns `None` without a leader.
+    /// Describes what must happen next for the first of these servers to receive the command: the leader must send,
+    /// commit or announce the entry, or the server must apply it. Returns `None` if there is no leader.
     pub(crate) fn next_step(&self, lacking: &[Server], among: &[Server]) -> Option<String> {
         let leader = self.leader_among(among)?;
         let (server, own) = (*lacking.first()?, self.state(leader)?);
@@ -99,8 +104,8 @@ impl Cluster {
         Some(if let Some(other) = others.iter().copied().find(shorter) {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
-                    "{other} should keep the received parts of the snapshot up to {upto} until it has all \
-                     of them, but it repeatedly reports fewer bytes than before."
+                    "{other} should keep the chunks that it has received of the snapshot up to {upto} until it has \
+                     all of them, but it repeatedly reports fewer bytes than before."
                 ));
             }
             format!("{leader} should send {other} the missing entries up to index {last}.")
@@ -128,11 +133,15 @@ impl Cluster {
 
     /// Checks that no command with the prefix `name` was delivered to any server.
     pub(crate) fn never_delivered(&self, name: &str, why: &str) -> Result<(), Expectation> {
-        self.deliveries.borrow().never(name, why)
+        self.deliveries.borrow().check_never_delivered(name, why)
     }
 
     /// Waits until these servers have received every command that was delivered to any server.
-    pub(crate) async fn await_same(&self, among: &[Server], within_ms: u64) -> Result<(), Expectation> {
+    pub(crate) async fn await_convergence(
+        &self,
+        among: &[Server],
+        within_ms: u64,
+    ) -> Result<(), Expectation> {
         let lengths = || -> Vec<usize> {
             among.iter().map(|server| self.deliveries.borrow().history(*server).len()).collect()
         };
@@ -163,7 +172,7 @@ impl Cluster {
             ),
             self.next_step(&behind, among)
                 .unwrap_or_else(|| "Followers that are reachable should receive all entries.".to_owned()),
-            self.last_of(&behind),
+            self.last_records(&behind),
         ))
     }
 }

@@ -1,7 +1,7 @@
 //! The graded tests of labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests of one part.
 
 // The benchmarks include this program as a module.
-pub(crate) mod attacked;
+pub(crate) mod attack_scripts;
 pub(crate) mod check;
 pub(crate) mod chunks;
 pub(crate) mod clients;
@@ -36,7 +36,9 @@ fn main() -> ExitCode {
         explore: explore::explore,
         answer: explore::answer,
         // The runs of lab 4B are scripts already.
-        retell: |name, seed| attacked::told(name).unwrap_or_else(|| record::retell(name, seed)),
+        to_script: |name, seed| {
+            attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed))
+        },
     };
     scenario::main_with(&scenarios(), kit::tests().into_iter().chain(mine::tests()).collect(), Some(&tools))
 }

@@ -1,20 +1,20 @@
-//! Common operations of scenarios on a cluster's members: changing them, and waiting until the change is complete.
+//! Membership helpers for scenarios: requesting a change and waiting for it to complete.
 
 use crate::cluster::Cluster;
 use raft::Raft;
 use raft::core::{ChangeError, Index, Membership, Server};
-use scenario::{Done, Expectation, list, unmet};
+use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
 /// The time in virtual milliseconds within which a change must be complete after any faults.
-const CHANGE_MS: u64 = 20_000;
+const CHANGE_TIMEOUT_MS: u64 = 20_000;
 /// The time in virtual milliseconds within which a server must answer. A new server may first need a long snapshot, in
 /// chunks of any size.
-const ANSWER_MS: u64 = 60_000;
+const ANSWER_TIMEOUT_MS: u64 = 60_000;
 /// The interval between two attempts, in virtual milliseconds.
-const RETRY_MS: u64 = 20;
+const RETRY_INTERVAL_MS: u64 = 20;
 
 /// A server's answer to a request, or an error if it did not answer.
 pub(crate) type Answer = Result<Result<(), ChangeError>, Expectation>;
@@ -25,58 +25,57 @@ pub(crate) fn voters(numbers: impl IntoIterator<Item = u8>) -> Vec<Server> {
 }
 
 /// Returns a simple configuration with these voters and no learners.
-pub(crate) fn only<T: Into<Number>>(numbers: impl IntoIterator<Item = T>) -> Membership {
+pub(crate) fn voters_only<T: Into<ServerNumber>>(numbers: impl IntoIterator<Item = T>) -> Membership {
     Membership::of(numbers.into_iter().map(|number| Server(number.into().0)))
 }
 
 /// The number of a server.
-pub(crate) struct Number(u8);
+pub(crate) struct ServerNumber(u8);
 
-impl From<u8> for Number {
-    fn from(number: u8) -> Number {
-        Number(number)
+impl From<u8> for ServerNumber {
+    fn from(number: u8) -> ServerNumber {
+        ServerNumber(number)
     }
 }
 
-impl From<Server> for Number {
-    fn from(server: Server) -> Number {
-        Number(server.0)
+impl From<Server> for ServerNumber {
+    fn from(server: Server) -> ServerNumber {
+        ServerNumber(server.0)
     }
 }
 
 impl Cluster {
-    /// Requests a membership change from one server, which must answer whatever the outcome is.
+    /// Requests a membership change from one server, which must answer regardless of the outcome.
     pub(crate) async fn change_at(&self, server: Server, members: Membership) -> Answer {
         let wanted: Vec<Server> = members.voters().iter().copied().collect();
         let what = format!("to make {} the voters", list(&wanted));
-        self.answer(server, &what, async |raft| raft.change(members).await).await
+        self.await_answer(server, &what, async |raft| raft.change(members).await).await
     }
 
-    /// Requests a leadership transfer from one server to another. The server must answer whatever the outcome is.
+    /// Asks one server to transfer leadership to another. It must answer regardless of the outcome.
     pub(crate) async fn transfer_at(&self, server: Server, to: Server) -> Answer {
-        self.answer(server, &format!("to transfer leadership to {to}"), async |raft| {
+        self.await_answer(server, &format!("to transfer leadership to {to}"), async |raft| {
             raft.transfer(Some(to)).await
         })
         .await
     }
 
-    /// Requests a leadership transfer from one server to a successor of its choice. The server must answer whatever the
-    /// outcome is.
+    /// Asks one server to transfer leadership to a successor of its choice. It must answer regardless of the outcome.
     pub(crate) async fn transfer_to_any(&self, server: Server) -> Answer {
-        self.answer(server, "to transfer leadership to any other voter", async |raft| {
+        self.await_answer(server, "to transfer leadership to any other voter", async |raft| {
             raft.transfer(None).await
         })
         .await
     }
 
-    async fn answer(
+    async fn await_answer(
         &self,
         server: Server,
         what: &str,
         ask: impl AsyncFnOnce(Raft) -> Result<(), ChangeError>,
     ) -> Answer {
         let Some(raft) = self.raft(server) else { return Ok(Err(ChangeError::Busy)) };
-        let (mut answer, mut late) = (pin!(ask(raft)), pin!(self.sleep_ms(ANSWER_MS)));
+        let (mut answer, mut late) = (pin!(ask(raft)), pin!(self.sleep_ms(ANSWER_TIMEOUT_MS)));
         let first = poll_fn(|cx| match answer.as_mut().poll(cx) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
             Poll::Pending => late.as_mut().poll(cx).map(|()| None),
@@ -84,16 +83,19 @@ impl Cluster {
         first.await.ok_or_else(|| {
             unmet(
                 "§6",
-                format!("{server} was asked {what}, but did not answer within {} s.", ANSWER_MS / 1000),
+                format!(
+                    "{server} was asked {what}, but did not answer within {} s.",
+                    ANSWER_TIMEOUT_MS / 1000
+                ),
                 "It should have answered with `Effect::Settled`, to report success or an error.",
-                self.last_of(&[server]),
+                self.last_records(&[server]),
             )
         })
     }
 
-    /// Requests a membership change from the current leader among `via`, repeatedly, until it is complete.
-    pub(crate) async fn change(&self, via: &[Server], members: Membership) -> Done {
-        let end = self.sim.now().as_millis() as u64 + CHANGE_MS;
+    /// Requests a membership change from the current leader among `via`, retrying until the change is complete.
+    pub(crate) async fn change(&self, via: &[Server], members: Membership) -> ScenarioResult {
+        let end = self.sim.now().as_millis() as u64 + CHANGE_TIMEOUT_MS;
         let (mut last, mut seen) = ("there was no leader".to_owned(), None);
         while (self.sim.now().as_millis() as u64) < end {
             if let Some(leader) = self.leader_among(via) {
@@ -104,7 +106,7 @@ impl Cluster {
             } else if self.was_completed(&members, &mut seen) {
                 return Ok(());
             }
-            self.sleep_ms(RETRY_MS).await;
+            self.sleep_ms(RETRY_INTERVAL_MS).await;
         }
         let wanted: Vec<Server> = members.voters().iter().copied().collect();
         Err(unmet(
@@ -112,17 +114,18 @@ impl Cluster {
             format!(
                 "{} s after the first request to make {} the voters, the change was not complete; most \
                  recently, {last}.",
-                CHANGE_MS / 1000,
+                CHANGE_TIMEOUT_MS / 1000,
                 list(&wanted)
             ),
-            "Quorums of the old and of the new voters were reachable all the time, so the change should \
-             have been made.",
-            self.last_of(via),
+            "Quorums of both the old and the new voters were reachable throughout, so the change should have \
+             completed.",
+            self.last_records(via),
         ))
     }
 
-    /// Returns whether a new member is the leader and has completed the change, because a removed leader may transfer
-    /// leadership to it. `seen` is the end of its log when it first used the new configuration.
+    /// Returns whether a new member has become the leader and completed the change, which can happen when a removed
+    /// leader transfers leadership to it. `seen` is that member's last log index when it first used the new
+    /// configuration.
     fn was_completed(&self, members: &Membership, seen: &mut Option<Index>) -> bool {
         let new: Vec<Server> = members.voters().iter().copied().collect();
         let counts = |leader: &Server| self.raft(*leader).is_some_and(|raft| raft.members() == *members);
@@ -133,7 +136,7 @@ impl Cluster {
     }
 
     /// Waits until there is a leader whose configuration is not joint, without requesting anything.
-    pub(crate) async fn await_completion(&self) -> Done {
+    pub(crate) async fn await_completion(&self) -> ScenarioResult {
         let all = self.all();
         let joint = |leader| self.raft(leader).is_none_or(|raft| raft.members().is_joint());
         for _ in 0..500 {
@@ -149,13 +152,13 @@ impl Cluster {
         Err(unmet(
             "§6",
             format!("5 s after the old leader was disconnected during a change, {found}."),
-            "The next leader should have completed the change of its predecessor.",
-            self.last_of(&all),
+            "The next leader should have completed the change that its predecessor started.",
+            self.last_records(&all),
         ))
     }
 
     /// Waits until each of these servers uses this configuration.
-    pub(crate) async fn await_members(&self, among: &[Server], members: Membership) -> Done {
+    pub(crate) async fn await_members(&self, among: &[Server], members: Membership) -> ScenarioResult {
         let counts = |server: &Server| self.raft(*server).is_some_and(|raft| raft.members() == members);
         for _ in 0..500 {
             if among.iter().all(counts) {
@@ -168,13 +171,13 @@ impl Cluster {
         Err(unmet(
             "§6",
             format!(
-                "5 s after the change, {} did not use the new configuration with the voters {}.",
+                "5 s after the change, {} had not adopted the new configuration with voters {}.",
                 list(&other),
                 list(&wanted)
             ),
             "The configuration is a log entry. It should have reached every member, which should use it \
              immediately.",
-            self.last_of(&other),
+            self.last_records(&other),
         ))
     }
 }

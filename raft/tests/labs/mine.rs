@@ -4,12 +4,12 @@
 //! A script passes if every step is possible and no rule is broken.
 
 use crate::explore::play;
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Returns a test for each script.
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/labs/mine");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
     let mut files: Vec<PathBuf> =
@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<Other> {
     files.into_iter().map(test).collect()
 }
 
-fn test(file: PathBuf) -> Other {
+fn test(file: PathBuf) -> ExtraTest {
     let name = file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let played = move || {
         let text = fs::read_to_string(&file).map_err(|why| format!("{}: {why}", file.display()))?;

@@ -1,6 +1,6 @@
-//! A scripted server that breaks Raft's rules by requesting votes again and again.
+//! A scripted server that breaks Raft's rules by repeatedly requesting votes.
 
-use crate::cluster::{Cluster, end};
+use crate::cluster::{Cluster, connect_to};
 use labrpc::schema::{Event, Kind, State};
 use labrpc::{Host, context};
 use raft::RaftRpcClient;
@@ -26,7 +26,7 @@ impl RawPeer {
     }
 
     /// Requests votes in a new term from these servers, with an empty log, without waiting for the replies.
-    pub(crate) fn ask_for_votes(&self, servers: &[Server]) {
+    pub(crate) fn request_votes(&self, servers: &[Server]) {
         let term = self.term.get() + 1;
         self.term.set(term);
         let state = Some(candidate_state(self.me, term));
@@ -44,10 +44,10 @@ impl RawPeer {
                 says: None,
             };
             recorder.record(sent, None, None);
-            let client = RaftRpcClient::from(end(&self.cluster.sim, recorder, *to));
+            let client = RaftRpcClient::from(connect_to(&self.cluster.sim, recorder, *to));
             let args = VoteArgs { term, candidate: self.me, last_index: 0, last_term: 0 };
             let heard = self.term.clone();
-            // A call is sent when it is first polled, so each one is a separate task of this server.
+            // A call is not sent until it is polled, so spawn each one as a task on this server.
             self.host.spawn(Box::pin(async move {
                 if let Ok(reply) = client.request_vote(context(), args).await {
                     heard.set(heard.get().max(reply.term));
@@ -57,7 +57,7 @@ impl RawPeer {
     }
 
     /// Updates the highest known term. Later requests use a higher one.
-    pub(crate) fn hear_of(&self, term: Term) {
+    pub(crate) fn observe_term(&self, term: Term) {
         self.term.set(self.term.get().max(term));
     }
 }

@@ -1,39 +1,39 @@
-//! Records the inputs of a scenario's cores, so that a script can reproduce the run: `cargo labs step TEST SEED`.
+//! Records the inputs to a scenario's cores, so that a script can reproduce the run: `cargo labs step TEST SEED`.
 
 use crate::script::from_run;
 use labrpc::decode;
-use raft::apart::{Answerer, Ask};
 use raft::core::{Config, Effect, Input, Log, Membership, Saved, Server, State};
+use raft::isolated_core::{CoreServer, CoreTransport};
 use std::cell::RefCell;
 
 /// A core's response to a request.
-type Answer = (Vec<Effect>, State, Option<Membership>, Option<Log>);
+type CoreResponse = (Vec<Effect>, State, Option<Membership>, Option<Log>);
 
-/// An input of a core and the resulting effects.
-pub(crate) type Recorded = (Given, Vec<Effect>);
+/// An input to a core, and the resulting effects.
+pub(crate) type RecordedStep = (RecordedInput, Vec<Effect>);
 
-/// An input of a core.
+/// An input to a core.
 #[derive(Clone, Debug)]
-pub(crate) enum Given {
-    /// The core was started with this content on its disk.
+pub(crate) enum RecordedInput {
+    /// The core was started with these disk contents.
     Start(Server, Box<Saved>),
     Input(Server, Input),
 }
 
 thread_local! {
     /// The configuration and the inputs recorded so far; `None` while nothing is being recorded.
-    static GIVEN: RefCell<Option<(Option<Config>, Vec<Recorded>)>> = const { RefCell::new(None) };
+    static RECORDING: RefCell<Option<(Option<Config>, Vec<RecordedStep>)>> = const { RefCell::new(None) };
 }
 
 /// Returns a core whose inputs are recorded, if recording is enabled.
-pub(crate) fn core() -> Option<Ask> {
-    if GIVEN.with_borrow(Option::is_none) {
+pub(crate) fn recording_core() -> Option<CoreTransport> {
+    if RECORDING.with_borrow(Option::is_none) {
         return None;
     }
-    let (mut answerer, mut me) = (Answerer::default(), None);
+    let (mut answerer, mut me) = (CoreServer::default(), None);
     Some(Box::new(move |question| {
         let answer = answerer.answer(question);
-        GIVEN.with_borrow_mut(|recorded| {
+        RECORDING.with_borrow_mut(|recorded| {
             let Some((config, all)) = recorded else { return };
             let given = match me {
                 None => {
@@ -44,27 +44,29 @@ pub(crate) fn core() -> Option<Ask> {
                     );
                     me = Some(server);
                     config.get_or_insert(with);
-                    Given::Start(server, Box::new(saved))
+                    RecordedInput::Start(server, Box::new(saved))
                 }
-                Some(me) => Given::Input(me, decode(question).expect("the driver sends a valid input")),
+                Some(me) => {
+                    RecordedInput::Input(me, decode(question).expect("the driver sends a valid input"))
+                }
             };
-            let did: Answer = decode(&answer).expect("the core's response is valid");
+            let did: CoreResponse = decode(&answer).expect("the core's response is valid");
             all.push((given, did.0));
         });
         answer
     }))
 }
 
-/// Runs a scenario and returns the inputs of its cores as a script.
+/// Runs a scenario and returns the inputs to its cores as a script.
 ///
 /// # Errors
-/// Returns an explanation if the run cannot be expressed as a script.
-pub(crate) fn retell(name: &str, seed: u64) -> Result<String, String> {
+/// Returns an error message if the run cannot be expressed as a script.
+pub(crate) fn record_as_script(name: &str, seed: u64) -> Result<String, String> {
     let scenario = crate::scenarios().into_iter().find(|scenario| scenario.name == name);
     let scenario = scenario.ok_or_else(|| format!("unknown scenario `{name}`"))?;
-    GIVEN.set(Some((None, Vec::new())));
+    RECORDING.set(Some((None, Vec::new())));
     let run = (scenario.run)(seed);
-    let Some((Some(config), given)) = GIVEN.take() else {
+    let Some((Some(config), given)) = RECORDING.take() else {
         return Err(format!(
             "{name} does not run a simulated cluster, but plays a script or explores a state space; `cargo \
              labs replay {name} {seed}` shows the result"

@@ -1,11 +1,12 @@
 //! Counts the rejected AppendEntries messages that a leader could have avoided (§5.3, end).
 //!
-//! A rejection counts if the leader had never sent the follower the entry before the new ones in this term. The leader
-//! was then guessing where the logs agree, and the follower's hints should have given it a better guess. If it had sent
-//! that entry before, an earlier message was rejected, lost or delayed, which the leader could not know yet.
+//! A rejection counts if, in this term, the leader had never sent the follower the entry that precedes the new ones. In
+//! that case the leader was guessing where the logs match, and the follower's hints should have given it a better
+//! guess. If it had already sent that entry, an earlier message was rejected, lost or delayed, which the leader could
+//! not have known yet.
 //!
-//! A server records AppendEntry in the step that creates the message, and Send when the message is sent. Both are in
-//! the same order.
+//! A server records AppendEntry in the step that creates the message, and Send when the message is sent. The two kinds
+//! of record appear in the same order.
 
 use labrpc::schema::{EntryId, Event, Kind, Record, Stamp};
 use raft::core::{Index, Server, Term};
@@ -25,7 +26,7 @@ pub(crate) struct Rejections {
 #[derive(Default)]
 struct Link {
     /// The leader's incarnation and term.
-    of: (u32, Term),
+    epoch: (u32, Term),
     /// The indexes of the entries sent in that term.
     sent: BTreeSet<Index>,
     /// For each message that has not been sent yet, whether it is a guess.
@@ -35,7 +36,7 @@ struct Link {
 }
 
 impl Rejections {
-    pub(crate) fn count(&mut self, server: Server, record: &Record) {
+    pub(crate) fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
@@ -53,7 +54,7 @@ impl Rejections {
                 let guess = link.zip(record.cause).is_some_and(|(link, cause)| link.guesses.contains(&cause));
                 self.handling.insert(server, guess);
             }
-            // A rejection because of an old term is unrelated to the logs.
+            // A rejection caused by a stale term says nothing about the logs.
             Event::AppendReject { term, .. } if record.state.is_some_and(|state| state.term == term) => {
                 let guess = self.handling.get(&server).is_some_and(|guess| *guess);
                 *self.counts.entry((server, term)).or_default() += u64::from(guess);
@@ -62,18 +63,18 @@ impl Rejections {
         }
     }
 
-    /// Returns the link of a leader in this incarnation and term. Unsent messages of earlier ones are discarded,
-    /// because they will never be sent.
+    /// Returns a leader's link for this incarnation and term. Unsent messages from earlier incarnations or terms are
+    /// discarded, because they will never be sent.
     fn link(&mut self, leader: Server, to: Server, of: (u32, Term)) -> &mut Link {
         let link = self.links.entry((leader, to)).or_default();
-        if link.of < of {
-            *link = Link { of, guesses: std::mem::take(&mut link.guesses), ..Link::default() };
+        if link.epoch < of {
+            *link = Link { epoch: of, guesses: std::mem::take(&mut link.guesses), ..Link::default() };
         }
         link
     }
 
-    /// Returns the follower that rejected the most guesses in one term, and their number.
-    pub(crate) fn most(&self) -> Option<(Server, u64)> {
+    /// Returns the follower that rejected the most guesses in one term, and how many it rejected.
+    pub(crate) fn worst_follower(&self) -> Option<(Server, u64)> {
         self.counts.iter().max_by_key(|(_, count)| **count).map(|((server, _), count)| (*server, *count))
     }
 }

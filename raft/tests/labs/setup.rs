@@ -12,19 +12,19 @@ pub(crate) struct Setup {
     pub(crate) name: &'static str,
     /// The number of servers: s1, s2, ….
     pub(crate) servers: u8,
-    /// The number of initial voters, which are the first servers.
+    /// The number of initial voters. They are the lowest-numbered servers.
     pub(crate) voters: u8,
     /// Whether the membership can change.
-    pub(crate) members: bool,
-    /// The step that membership changes leave out.
+    pub(crate) membership_can_change: bool,
+    /// The step omitted from membership changes.
     pub(crate) mode: Option<UnsafeMode>,
-    /// The servers that the test plays.
+    /// The servers that the test controls directly.
     pub(crate) scripted: Vec<Server>,
     /// The initial behaviour of all links.
     pub(crate) link: Link,
     pub(crate) options: Options,
     pub(crate) durability: Durability,
-    /// The initial content of every server's disk. Only used where durability is assumed.
+    /// The initial contents of every server's disk. Used only when durability is assumed.
     pub(crate) saved: Saved,
     /// Whether the servers replicate a log.
     pub(crate) replicate: bool,
@@ -49,7 +49,7 @@ impl Setup {
             name,
             servers,
             voters: servers,
-            members: false,
+            membership_can_change: false,
             mode: None,
             scripted: Vec::new(),
             link: Link::reliable(),
@@ -72,7 +72,7 @@ impl Setup {
             replicate: self.replicate,
             max_entries: self.max_entries,
             max_chunk: self.max_chunk,
-            members: self.members,
+            members: self.membership_can_change,
             unsafe_mode: self.mode,
             ..Config::new(self.voters(), self.durability)
         }
@@ -92,12 +92,17 @@ impl Setup {
             scripted: self.scripted.clone(),
             durability: self.durability,
         };
-        Setting { header, link: self.link.clone(), options: self.options.clone(), without: self.without() }
+        Setting {
+            header,
+            link: self.link.clone(),
+            options: self.options.clone(),
+            without: self.disabled_rules(),
+        }
     }
 
-    /// Returns the rules that an unsafe mode breaks by leaving out its step. They are not judged, because only the
-    /// consequences matter.
-    fn without(&self) -> &'static [&'static str] {
+    /// Returns the rules that an unsafe mode necessarily breaks by omitting its step. They are not checked, because
+    /// only the consequences matter.
+    fn disabled_rules(&self) -> &'static [&'static str] {
         match self.mode {
             None => &[],
             Some(UnsafeMode::NoJoint) => &["M1"],

@@ -1,6 +1,6 @@
-//! Measures the speed of the log on this machine's disk: `cargo bench -p raft-wal`.
+//! Measures the log's performance on this machine's disk: `cargo bench -p raft-wal`.
 //!
-//! The files are in a temporary directory below `target`, because the system's temporary directory may be in memory.
+//! The files go in a temporary directory under `target`, because the system's temporary directory may be in memory.
 //! Plain write loops provide the baseline.
 
 use raft::core::{Change, Entry, Server, Write};
@@ -11,21 +11,24 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The number of rounds per measurement. The best one counts, because other programs use the disk as well.
+/// The number of rounds per measurement. Only the best is reported, because other programs share the disk.
 const ROUNDS: u32 = 10;
 /// The duration of a round.
-const TIME: Duration = Duration::from_millis(500);
+const ROUND_DURATION: Duration = Duration::from_millis(500);
 
 fn main() -> io::Result<()> {
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target");
     let folder = tempfile::tempdir_in(target)?;
-    println!("{:>9.0} fdatasyncs/s, each after appending 200 bytes to a plain file", plain(folder.path())?);
+    println!(
+        "{:>9.0} fdatasyncs/s, each after appending 200 bytes to a plain file",
+        measure_baseline(folder.path())?
+    );
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     for (entries, bytes) in [(1, 200), (18, 200), (1000, 170)] {
         let mut wal = open(&folder.path().join(format!("log{entries}")));
         wal.load();
         let mut next = 1;
-        let syncs = best(|| {
+        let syncs = best_rate(|| {
             append(&mut wal, &mut next, entries, bytes);
             runtime.block_on(wal.sync())
         })?;
@@ -35,15 +38,15 @@ fn main() -> io::Result<()> {
              per sync"
         );
     }
-    million(&folder.path().join("million"))
+    measure_open_time(&folder.path().join("million"))
 }
 
 /// Returns how many times `work` can run per second.
-fn best(mut work: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
+fn best_rate(mut work: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
     let mut best = 0.0_f64;
     for _ in 0..ROUNDS {
         let (begin, mut done) = (Instant::now(), 0);
-        while begin.elapsed() < TIME {
+        while begin.elapsed() < ROUND_DURATION {
             work()?;
             done += 1;
         }
@@ -66,16 +69,16 @@ fn append(wal: &mut Wal, next: &mut u64, entries: u64, bytes: usize) {
 }
 
 /// Measures the baseline: a loop that appends to a plain file and syncs it.
-fn plain(folder: &Path) -> io::Result<f64> {
+fn measure_baseline(folder: &Path) -> io::Result<f64> {
     let mut file = File::create(folder.join("plain"))?;
-    best(|| {
+    best_rate(|| {
         file.write_all(&[7; 200])?;
         file.sync_data()
     })
 }
 
 /// Measures how long it takes to open a log with a million entries.
-fn million(folder: &Path) -> io::Result<()> {
+fn measure_open_time(folder: &Path) -> io::Result<()> {
     let mut wal = open(folder);
     wal.load();
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;

@@ -1,5 +1,5 @@
-//! Prints the contents of a server's data directory: `cargo run -p raft-wal --example inspect -- FOLDER`. Changes
-//! nothing.
+//! Prints the contents of a server's data directory without modifying it: `cargo run -p raft-wal --example inspect --
+//! FOLDER`.
 
 fn main() -> Result<(), String> {
     let folder = std::env::args_os().nth(1).ok_or("missing argument: the data directory of a server")?;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 0 | `raft-snp`, version, disk ID, length of the descriptor, CRC-32 of these fields and the descriptor: 8 bytes each |
 //! | 40 | the descriptor, padded with zeros |
-//! | 4096 | chunks of [`CHUNK`] bytes, of which the last may be shorter; each is followed by its CRC-32 in 4 bytes |
+//! | 4096 | chunks of [`CHUNK_BYTES`] bytes, of which the last may be shorter; each is followed by its CRC-32 in 4 bytes |
 //!
 //! Numbers are little-endian.
 //!
@@ -16,9 +16,9 @@ use crate::Descriptor;
 use crate::files::Blob;
 use std::io;
 
-/// The number of bytes of the state per chunk.
-pub(crate) const CHUNK: u64 = 64 * 1024;
-const HEAD: u64 = 4096;
+/// The number of bytes of state in each chunk.
+pub(crate) const CHUNK_BYTES: u64 = 64 * 1024;
+const HEADER_BYTES: u64 = 4096;
 const VERSION: u64 = 1;
 const MAGIC: u64 = u64::from_le_bytes(*b"raft-snp");
 
@@ -28,48 +28,48 @@ pub(crate) fn damaged(what: impl Into<String>) -> io::Error {
 }
 
 /// Returns the offset of a chunk in the file.
-fn place(chunk: u64) -> u64 {
-    HEAD + chunk * (CHUNK + 4)
+fn chunk_offset(chunk: u64) -> u64 {
+    HEADER_BYTES + chunk * (CHUNK_BYTES + 4)
 }
 
 /// Writes a state to a file, chunk by chunk.
-pub(crate) struct Chunks {
+pub(crate) struct ChunkedFile {
     file: Box<dyn Blob>,
-    /// The number of chunks in the file.
+    /// The number of chunks written so far.
     written: u64,
-    /// The bytes that do not fill a chunk yet.
-    rest: Vec<u8>,
+    /// Buffered bytes that do not fill a chunk yet.
+    buffer: Vec<u8>,
     /// The checksum of all bytes so far.
     hasher: crc32fast::Hasher,
 }
 
-impl Chunks {
-    pub(crate) fn begin(file: Box<dyn Blob>) -> Chunks {
-        Chunks { file, written: 0, rest: Vec::new(), hasher: crc32fast::Hasher::new() }
+impl ChunkedFile {
+    pub(crate) fn begin(file: Box<dyn Blob>) -> ChunkedFile {
+        ChunkedFile { file, written: 0, buffer: Vec::new(), hasher: crc32fast::Hasher::new() }
     }
 
     /// Resumes an unfinished file after its last valid chunk.
-    pub(crate) fn resume(file: Box<dyn Blob>) -> io::Result<Chunks> {
-        let mut chunks = Chunks::begin(file);
-        while let Ok(chunk) = read_chunk(&*chunks.file, chunks.written, CHUNK) {
+    pub(crate) fn resume(file: Box<dyn Blob>) -> io::Result<ChunkedFile> {
+        let mut chunks = ChunkedFile::begin(file);
+        while let Ok(chunk) = read_chunk(&*chunks.file, chunks.written, CHUNK_BYTES) {
             chunks.hasher.update(&chunk);
             chunks.written += 1;
         }
         Ok(chunks)
     }
 
-    /// Returns the number of bytes of the state so far.
+    /// Returns the number of bytes of state added so far.
     pub(crate) fn length(&self) -> u64 {
-        self.written * CHUNK + self.rest.len() as u64
+        self.written * CHUNK_BYTES + self.buffer.len() as u64
     }
 
     pub(crate) fn push(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         self.hasher.update(bytes);
         while !bytes.is_empty() {
-            let (now, later) = bytes.split_at(bytes.len().min(CHUNK as usize - self.rest.len()));
-            self.rest.extend_from_slice(now);
+            let (now, later) = bytes.split_at(bytes.len().min(CHUNK_BYTES as usize - self.buffer.len()));
+            self.buffer.extend_from_slice(now);
             bytes = later;
-            if self.rest.len() as u64 == CHUNK {
+            if self.buffer.len() as u64 == CHUNK_BYTES {
                 self.flush()?;
                 self.written += 1;
             }
@@ -79,10 +79,10 @@ impl Chunks {
 
     /// Writes the remaining bytes as a chunk.
     fn flush(&mut self) -> io::Result<()> {
-        let sum = crc32fast::hash(&self.rest);
-        self.rest.extend_from_slice(&sum.to_le_bytes());
-        self.file.write_at(place(self.written), &self.rest)?;
-        self.rest.clear();
+        let sum = crc32fast::hash(&self.buffer);
+        self.buffer.extend_from_slice(&sum.to_le_bytes());
+        self.file.write_at(chunk_offset(self.written), &self.buffer)?;
+        self.buffer.clear();
         Ok(())
     }
 
@@ -92,16 +92,16 @@ impl Chunks {
 
     /// Writes the remaining bytes and the header, and syncs the file.
     pub(crate) fn finish(mut self, disk: u64, descriptor: &Descriptor) -> io::Result<()> {
-        if !self.rest.is_empty() {
+        if !self.buffer.is_empty() {
             self.flush()?;
         }
-        self.file.write_at(0, &head(disk, descriptor))?;
+        self.file.write_at(0, &encode_header(disk, descriptor))?;
         self.file.sync()
     }
 }
 
-fn head(disk: u64, descriptor: &Descriptor) -> Vec<u8> {
-    let descriptor = descriptor.numbers();
+fn encode_header(disk: u64, descriptor: &Descriptor) -> Vec<u8> {
+    let descriptor = descriptor.encode_fields();
     let numbers = [MAGIC, VERSION, disk, descriptor.len() as u64];
     let mut bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
     let mut hasher = crc32fast::Hasher::new();
@@ -113,18 +113,15 @@ fn head(disk: u64, descriptor: &Descriptor) -> Vec<u8> {
 }
 
 /// Checks that a file contains this snapshot and belongs to this disk.
-pub(crate) fn check_head(file: &dyn Blob, disk: u64, descriptor: &Descriptor) -> io::Result<()> {
-    let expected = head(disk, descriptor);
-    let found = file.read_at(0, HEAD)?;
+pub(crate) fn check_header(file: &dyn Blob, disk: u64, descriptor: &Descriptor) -> io::Result<()> {
+    let expected = encode_header(disk, descriptor);
+    let found = file.read_at(0, HEADER_BYTES)?;
     if found.strip_prefix(&*expected).is_some_and(|rest| rest.iter().all(|byte| *byte == 0)) {
         return Ok(());
     }
     Err(damaged(match (found.get(..8) == expected.get(..8), found.get(8..16), found.get(16..24)) {
         (false, ..) => "the snapshot file is incomplete or has an invalid format",
-        (_, version, _) if version != expected.get(8..16) => {
-            "this program does not support the format \
-            version"
-        }
+        (_, version, _) if version != expected.get(8..16) => "unsupported format version",
         (_, _, disk) if disk != expected.get(16..24) => "it belongs to another disk",
         _ => "the header is damaged",
     }))
@@ -132,13 +129,16 @@ pub(crate) fn check_head(file: &dyn Blob, disk: u64, descriptor: &Descriptor) ->
 
 /// Reads a chunk of `length` bytes and checks it.
 pub(crate) fn read_chunk(file: &dyn Blob, chunk: u64, length: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = file.read_at(place(chunk), length + 4)?;
+    let mut bytes = file.read_at(chunk_offset(chunk), length + 4)?;
     if bytes.len() as u64 != length + 4 {
-        return Err(damaged(format!("the file is truncated at byte {}", place(chunk) + bytes.len() as u64)));
+        return Err(damaged(format!(
+            "the file is truncated at byte {}",
+            chunk_offset(chunk) + bytes.len() as u64
+        )));
     }
     let sum = bytes.split_off(length as usize);
     if sum != crc32fast::hash(&bytes).to_le_bytes() {
-        return Err(damaged(format!("the chunk at byte {} is damaged", place(chunk))));
+        return Err(damaged(format!("the chunk at byte {} is damaged", chunk_offset(chunk))));
     }
     Ok(bytes)
 }

@@ -23,20 +23,20 @@ pub struct Descriptor {
 
 /// The numeric fields of a descriptor. The first byte of the encoding identifies the variant.
 #[derive(Serialize, Deserialize)]
-enum Form {
+enum EncodedDescriptor {
     Plain { index: Index, term: Term, length: u64, checksum: u32 },
 }
 
 impl Descriptor {
     /// Encodes the descriptor as the content of [`Snap::data`]. The configuration comes first, where Raft expects it.
     pub fn encode(&self) -> Vec<u8> {
-        with_members(self.members.as_deref(), self.numbers())
+        with_members(self.members.as_deref(), self.encode_fields())
     }
 
     /// Encodes the descriptor without the configuration, which is not known yet when the snapshot's file is written.
-    pub(crate) fn numbers(&self) -> Vec<u8> {
+    pub(crate) fn encode_fields(&self) -> Vec<u8> {
         let Descriptor { index, term, length, checksum, .. } = *self;
-        labrpc::encode(&Form::Plain { index, term, length, checksum })
+        labrpc::encode(&EncodedDescriptor::Plain { index, term, length, checksum })
     }
 
     /// Decodes a descriptor.
@@ -49,7 +49,7 @@ impl Descriptor {
             return Err(Fault::Newer);
         }
         let form = labrpc::decode(numbers).map_err(|why| format!("invalid snapshot descriptor: {why}"));
-        let Form::Plain { index, term, length, checksum } = form?;
+        let EncodedDescriptor::Plain { index, term, length, checksum } = form?;
         Ok(Descriptor { index, term, length, checksum, members: members.map(Box::new) })
     }
 
@@ -57,7 +57,7 @@ impl Descriptor {
     ///
     /// # Errors
     /// Returns an error if the data is not a descriptor or belongs to another snapshot.
-    pub fn of(snap: &Snap) -> Result<Descriptor, Fault> {
+    pub fn from_snap(snap: &Snap) -> Result<Descriptor, Fault> {
         let descriptor = Descriptor::decode(&snap.data)?;
         if (descriptor.index, descriptor.term) != (snap.index, snap.term) {
             return Err(format!(
@@ -74,9 +74,9 @@ impl Descriptor {
         Snap { index: self.index, term: self.term, data: self.encode() }
     }
 
-    /// Returns the name of the snapshot's file. It contains the checksum, because two snapshots at the same index may
-    /// have different bytes.
-    pub(crate) fn file(&self) -> String {
+    /// Returns the name of the snapshot's file. The name includes the checksum, because two snapshots at the same index
+    /// may have different bytes.
+    pub(crate) fn file_name(&self) -> String {
         format!("{:020}-{}-{:08x}.snapshot", self.index, self.term, self.checksum)
     }
 }

@@ -4,7 +4,7 @@ use raft::core::Server;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The reason why data cannot be read.
+/// The reason data cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// A newer version of this crate wrote the data.
@@ -27,7 +27,7 @@ impl From<&str> for Fault {
     }
 }
 
-/// The reason why a data directory cannot be opened. The directory is unchanged.
+/// The reason a data directory cannot be opened. The directory is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process is using the directory.
@@ -70,11 +70,11 @@ pub enum OpenError {
     /// A newer version wrote the file.
     #[error("{} was written by a newer version; use that version or a later one", .0.display())]
     Newer(PathBuf),
-    /// A file is missing, damaged or from another disk, and a crash cannot explain it.
+    /// A file is missing, damaged or from another disk, in a way that a crash cannot explain.
     #[error(
         "{}: {what}; without this data, the server could break promises that it made to the cluster. \
          Restore the whole directory from a backup of its latest state, or remove the server from its \
-         cluster and add a new one with an empty directory", place(file, *byte)
+         cluster and add a new one with an empty directory", format_location(file, *byte)
     )]
     Damaged {
         /// The file, or the directory if a file is missing.
@@ -100,7 +100,7 @@ pub enum OpenError {
     },
 }
 
-fn place(file: &Path, byte: Option<u64>) -> String {
+fn format_location(file: &Path, byte: Option<u64>) -> String {
     let byte = byte.map_or(String::new(), |byte| format!(", byte {byte}"));
     format!("{}{byte}", file.display())
 }

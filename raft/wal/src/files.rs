@@ -1,5 +1,5 @@
 //! The file system operations that this crate needs, and their implementation on the real file system. Tests substitute
-//! a disk that crashes.
+//! a simulated disk that can crash.
 //!
 //! Invariants
 //! - A file's bytes are durable after [`Blob::sync`], and its name after [`Folder::sync`].
@@ -7,7 +7,11 @@
 //!
 //! Never: retries after an error.
 
-#![allow(clippy::disallowed_methods, reason = "starters warn about files and threads in students' code")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the starter's lints against files and threads apply only to student \
+    code"
+)]
 
 use rand::TryRng;
 use rand::rngs::SysRng;
@@ -17,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 /// A directory that contains only files.
 pub(crate) trait Folder: Send + Sync {
-    /// Returns the names of the files, in order.
+    /// Returns the file names, sorted.
     fn names(&self) -> io::Result<Vec<String>>;
     /// Opens an existing file.
     fn open(&self, name: &str) -> io::Result<Box<dyn Blob>>;
@@ -27,12 +31,12 @@ pub(crate) trait Folder: Send + Sync {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Deletes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Makes all file names durable.
+    /// Syncs the directory, making all file names durable.
     fn sync(&self) -> io::Result<()>;
-    /// Returns the number of bytes that this user can still store on the disk.
+    /// Returns the disk space available to this user, in bytes.
     fn free_bytes(&self) -> io::Result<u64>;
     /// Returns a random number, used as a disk ID or as the salt of a segment.
-    fn draw(&self) -> io::Result<u64>;
+    fn random_u64(&self) -> io::Result<u64>;
     /// Returns the full path of a file for use in messages, or that of the directory if `name` is empty.
     fn path(&self, name: &str) -> PathBuf;
 }
@@ -41,7 +45,7 @@ pub(crate) trait Folder: Send + Sync {
 pub(crate) trait Blob: Send {
     /// Returns the length in bytes.
     fn length(&self) -> io::Result<u64>;
-    /// Reads `most` bytes at `offset`, or fewer at the end of the file.
+    /// Reads `most` bytes at `offset`, or fewer if the file ends first.
     fn read_at(&self, offset: u64, most: u64) -> io::Result<Vec<u8>>;
     /// Writes all bytes at `offset`.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
@@ -70,7 +74,7 @@ impl Folder for RealFolder {
     fn names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
-            // This crate creates no file whose name is not valid UTF-8.
+            // This crate only creates files with valid UTF-8 names.
             names.extend(entry?.file_name().into_string());
         }
         names.sort();
@@ -96,14 +100,14 @@ impl Folder for RealFolder {
     }
 
     fn sync(&self) -> io::Result<()> {
-        sync_names(&self.path)
+        sync_directory(&self.path)
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
         fs4::available_space(&self.path)
     }
 
-    fn draw(&self) -> io::Result<u64> {
+    fn random_u64(&self) -> io::Result<u64> {
         SysRng.try_next_u64().map_err(io::Error::other)
     }
 
@@ -142,8 +146,8 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Makes the names in a directory durable, on systems that support it.
-pub(crate) fn sync_names(folder: &Path) -> io::Result<()> {
+/// Syncs a directory to make its entries durable, on systems that support this.
+pub(crate) fn sync_directory(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 
@@ -151,9 +155,9 @@ pub(crate) fn sync_names(folder: &Path) -> io::Result<()> {
 pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if path.is_dir() {
-        // The directory may have been created just before a crash. Ignore the error: a parent without read permission
-        // was not created by this program.
-        let _ = sync_names(parent);
+        // The directory may have been created just before a crash. Ignore errors, because this program cannot have
+        // created a parent that it has no permission to read.
+        let _ = sync_directory(parent);
         return Ok(());
     }
     create_folder(parent)?;
@@ -162,8 +166,8 @@ pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
         made => made?,
     }
-    sync_names(path)?;
-    sync_names(parent)
+    sync_directory(path)?;
+    sync_directory(parent)
 }
 
 /// Atomically creates or replaces a file with these contents, and makes it durable.

@@ -1,10 +1,11 @@
-//! The file `identity`, which records the cluster and server that a data directory belongs to. It is readable text.
+//! The `identity` file, which records the cluster and server that a data directory belongs to. It is human-readable
+//! text.
 //!
 //! Invariants
-//! - It is replaced atomically, and durable before the server does anything.
-//! - Incarnation 0 means that the initialization of the directory has not finished, so no server has run with it.
+//! - It is replaced atomically, and is durable before the server does anything.
+//! - Incarnation 0 means that the directory is not fully initialized, so no server has ever run on it.
 //!
-//! Never: is repaired. A checksum protects it.
+//! Never: attempts to repair the file. A checksum detects corruption.
 
 use crate::error::{OpenError, while_trying_to};
 use crate::files::{Folder, replace};
@@ -26,7 +27,7 @@ pub struct Identity {
 
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Owner {
+pub(crate) struct IdentityFile {
     pub(crate) identity: Identity,
     /// A random disk ID, generated when the directory was created. Every other file contains it, so files copied from
     /// another directory are detected.
@@ -35,9 +36,9 @@ pub(crate) struct Owner {
     pub(crate) incarnation: u32,
 }
 
-impl Owner {
+impl IdentityFile {
     fn encode(&self) -> String {
-        let Owner { identity: Identity { cluster, server }, disk, incarnation } = self;
+        let IdentityFile { identity: Identity { cluster, server }, disk, incarnation } = self;
         let text = format!(
             "format 1\ncluster {cluster}\nserver {server}\ndisk {disk:016x}\nincarnation {incarnation}\n"
         );
@@ -45,20 +46,20 @@ impl Owner {
         format!("{text}checksum {sum:08x}\n")
     }
 
-    fn decode(text: &str) -> Option<Owner> {
+    fn decode(text: &str) -> Option<IdentityFile> {
         let mut lines = text.lines().skip(1);
         let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
         let cluster = field("cluster")?.to_owned();
         let server = field("server")?.parse().ok()?;
         let disk = u64::from_str_radix(field("disk")?, 16).ok()?;
         let incarnation = field("incarnation")?.parse().ok()?;
-        let owner = Owner { identity: Identity { cluster, server }, disk, incarnation };
-        // This also checks the checksum.
+        let owner = IdentityFile { identity: Identity { cluster, server }, disk, incarnation };
+        // This also verifies the checksum.
         (owner.encode() == text).then_some(owner)
     }
 
     /// Reads the file. Returns `None` if it does not exist.
-    pub(crate) fn read(folder: &dyn Folder) -> Result<Option<Owner>, OpenError> {
+    pub(crate) fn read(folder: &dyn Folder) -> Result<Option<IdentityFile>, OpenError> {
         let path = folder.path(FILE);
         let bytes = match folder.open(FILE).and_then(|file| file.read_at(0, 1 << 16)) {
             Ok(bytes) => bytes,
@@ -71,7 +72,7 @@ impl Owner {
             return Err(OpenError::Newer(path));
         }
         let what = "the file does not contain a valid identity".to_owned();
-        Owner::decode(&text).map(Some).ok_or(OpenError::Damaged { file: path, byte: None, what })
+        IdentityFile::decode(&text).map(Some).ok_or(OpenError::Damaged { file: path, byte: None, what })
     }
 
     /// Writes the file and makes it durable.
@@ -99,8 +100,8 @@ impl Identity {
         let name = &self.cluster;
         if name.is_empty() || name.len() > 1000 || name.chars().any(char::is_control) || self.server.0 == 0 {
             return Err(OpenError::Settings(format!(
-                "invalid identity: cluster {name:?}, server {}; a cluster name must have 1 to 1000 bytes \
-                 without control characters, and server IDs start with s1",
+                "invalid identity: cluster {name:?}, server {}; a cluster name must be 1 to 1000 bytes long and \
+                 contain no control characters, and server IDs start at s1",
                 self.server
             )));
         }

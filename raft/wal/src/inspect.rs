@@ -1,4 +1,4 @@
-//! Inspects a data directory for diagnosis, without changing or locking anything.
+//! Inspects a data directory for diagnostics, without changing or locking anything.
 //!
 //! Invariant: damage is reported as part of the result. Only a directory without a valid identity is an error.
 //!
@@ -6,8 +6,8 @@
 
 use crate::error::while_trying_to;
 use crate::files::{Folder, RealFolder};
-use crate::identity::{self, Owner};
-use crate::open::{read, read_segment};
+use crate::identity::{self, IdentityFile};
+use crate::open::{read_segment, scan_log};
 use crate::record::{KeptSnapshots, Record, Records};
 use crate::segment::{HEAD, Segment};
 use crate::{Identity, OpenError, Snapshots, pool};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub struct Inspection {
     /// The server that the directory belongs to.
     pub identity: Identity,
-    /// The disk ID, which all files of the directory contain.
+    /// The disk ID, which is stored in every file in the directory.
     pub disk: u64,
     /// The number of times the directory was opened.
     pub incarnation: u32,
@@ -33,7 +33,7 @@ pub struct Inspection {
     pub segments: Vec<SegmentInfo>,
     /// The snapshots, in order.
     pub snapshots: Vec<SnapshotInfo>,
-    /// The reason why a server cannot start from this directory; `None` if all checksums are correct.
+    /// The reason a server cannot start from this directory; `None` if all checksums are correct.
     pub damage: Option<String>,
 }
 
@@ -55,8 +55,8 @@ pub struct SegmentInfo {
 pub struct SnapshotInfo {
     /// The name of the file.
     pub file: String,
-    /// Whether the log refers to the snapshot. Other snapshots were never used, or are not deleted yet.
-    pub counts: bool,
+    /// Whether the log refers to the snapshot. Unreferenced snapshots were never used or have not been deleted yet.
+    pub referenced: bool,
     /// The damage, if there is any.
     pub damage: Option<String>,
 }
@@ -69,7 +69,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     let path = folder.as_ref();
     let folder: Arc<dyn Folder> = Arc::new(RealFolder::read_only(path));
     let names = folder.names().map_err(while_trying_to("read", path))?;
-    let Some(Owner { identity, disk, incarnation }) = Owner::read(&*folder)? else {
+    let Some(IdentityFile { identity, disk, incarnation }) = IdentityFile::read(&*folder)? else {
         let what = format!(
             "{} is not the data directory of a server: it contains no file `{}`",
             path.display(),
@@ -79,7 +79,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     };
     let snapshots = Snapshots::new(folder.clone(), disk);
     let (mut hard, mut committed, mut kept) = (Hard::default(), 0, KeptSnapshots::default());
-    let damage = match read(&*folder, disk) {
+    let damage = match scan_log(&*folder, disk) {
         Ok(found) => {
             (hard, committed, kept) = (found.replay.hard(), found.tail.committed, found.replay.kept());
             found.replay.finish(|snapshot| snapshots.check(snapshot), |_| {}).err()
@@ -87,28 +87,28 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         Err(error) => Some(error.to_string()),
     };
     let counting =
-        [kept.newest, kept.older].into_iter().flatten().map(|snapshot| (snapshot.file(), snapshot));
+        [kept.newest, kept.older].into_iter().flatten().map(|snapshot| (snapshot.file_name(), snapshot));
     let counting: Vec<_> = counting.collect();
     let mut missing = counting.iter().filter(|(file, _)| !names.contains(file)).map(|(file, _)| file.clone());
     let files = names.iter().filter(|name| name.ends_with(".snapshot")).cloned().chain(missing.by_ref());
     let snapshot = |file: String| {
         let descriptor = counting.iter().find(|(name, _)| *name == file).map(|(_, descriptor)| descriptor);
         let damage = descriptor.and_then(|descriptor| snapshots.check(descriptor).err());
-        SnapshotInfo { file, counts: descriptor.is_some(), damage }
+        SnapshotInfo { file, referenced: descriptor.is_some(), damage }
     };
     let snapshots = files.map(snapshot).collect();
-    let numbers = names.iter().filter_map(|name| pool::number(name));
+    let numbers = names.iter().filter_map(|name| pool::parse_number(name));
     let segment = |number| match read_segment(&*folder, disk, number) {
         Ok(segment) => describe(&segment),
         // `damage` contains the reason.
-        Err(_) => SegmentInfo { file: pool::name(number), ..SegmentInfo::default() },
+        Err(_) => SegmentInfo { file: pool::file_name(number), ..SegmentInfo::default() },
     };
     let segments = numbers.map(segment).collect();
     Ok(Inspection { identity, disk, incarnation, hard, committed, segments, snapshots, damage })
 }
 
 fn describe(segment: &Segment) -> SegmentInfo {
-    let mut info = SegmentInfo { file: pool::name(segment.number), ..SegmentInfo::default() };
+    let mut info = SegmentInfo { file: pool::file_name(segment.number), ..SegmentInfo::default() };
     let mut at = HEAD;
     while let Some(batch) = segment.batch_at(at) {
         info.batches += 1;
@@ -135,7 +135,7 @@ impl fmt::Display for Inspection {
                 entries.map_or("no entries".to_owned(), |(first, last)| format!("entries {first} to {last}"));
             writeln!(f, "{file}: {entries}, {batches} batches, {bytes} bytes")?;
         }
-        for SnapshotInfo { file, counts, damage } in &self.snapshots {
+        for SnapshotInfo { file, referenced: counts, damage } in &self.snapshots {
             let state = match (counts, damage) {
                 (_, Some(damage)) => damage,
                 (true, None) => "undamaged",
@@ -145,7 +145,7 @@ impl fmt::Display for Inspection {
         }
         match &self.damage {
             Some(damage) => writeln!(f, "A server cannot start from this directory: {damage}"),
-            None => writeln!(f, "All checksums of the log are correct."),
+            None => writeln!(f, "All checksums in the log are valid."),
         }
     }
 }

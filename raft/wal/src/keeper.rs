@@ -1,8 +1,8 @@
 //! Maintains the data directory in the background: prepares the next segment, deletes old segments and snapshots, and
 //! monitors the disk space.
 //!
-//! Two snapshots are normally retained, together with the log after the older one, so that the loss of one file loses
-//! no data. While the disk is nearly full, a single readable snapshot is enough.
+//! Two snapshots are normally retained, together with the log after the older one, so that losing one snapshot file
+//! loses no data. When the disk is nearly full, only the newest snapshot is kept, provided that it is intact.
 //!
 //! Invariant: failed operations are retried later. The correctness of the log does not depend on them.
 //!
@@ -12,7 +12,7 @@ use crate::Descriptor;
 use crate::files::Folder;
 use crate::pool::Pool;
 use crate::record::KeptSnapshots;
-use crate::snapshots::{PART, Snapshots};
+use crate::snapshots::{PART_SUFFIX, Snapshots};
 use crate::space::SpaceGauge;
 use raft::core::Index;
 use std::cell::Cell;
@@ -33,10 +33,10 @@ pub(crate) struct Keeper {
     pub(crate) kept: KeptSnapshots,
     reserve: Option<u64>,
     snapshots: Snapshots,
-    /// The index of the last snapshot that was completely read and found valid.
-    checked: Cell<Index>,
+    /// The index of the last snapshot that was read in full and verified.
+    verified_index: Cell<Index>,
     /// The time at which a quota was last exceeded.
-    refused: Cell<Option<Instant>>,
+    quota_exceeded_at: Cell<Option<Instant>>,
 }
 
 impl Keeper {
@@ -51,14 +51,23 @@ impl Keeper {
         snapshots: Snapshots,
     ) -> Keeper {
         let checked = Cell::default();
-        Keeper { folder, pool, space_gauge, kept, reserve, snapshots, checked, refused: Cell::default() }
+        Keeper {
+            folder,
+            pool,
+            space_gauge,
+            kept,
+            reserve,
+            snapshots,
+            verified_index: checked,
+            quota_exceeded_at: Cell::default(),
+        }
     }
 
-    /// Runs until all senders are dropped. Each message contains the snapshots to keep from now on.
+    /// Runs until all senders are dropped. Each message lists the snapshots to keep from then on.
     pub(crate) fn run(mut self, updates: &Receiver<KeptSnapshots>) {
         let mut last_problem = String::new();
         loop {
-            let problem = self.tidy().err().map(|error| error.to_string()).unwrap_or_default();
+            let problem = self.maintain().err().map(|error| error.to_string()).unwrap_or_default();
             if problem != last_problem && !problem.is_empty() {
                 tracing::warn!("cannot clean up {}: {problem}; will retry", self.folder.path("").display());
             }
@@ -72,9 +81,9 @@ impl Keeper {
     }
 
     /// Performs all pending maintenance.
-    pub(crate) fn tidy(&self) -> io::Result<()> {
+    pub(crate) fn maintain(&self) -> io::Result<()> {
         // Delete old files first, because the new segment may need their space.
-        let released = self.release();
+        let released = self.delete_obsolete();
         let prepared = self.prepare();
         self.measure()?;
         released.and(prepared)
@@ -82,15 +91,15 @@ impl Keeper {
 
     /// Prepares the next segment.
     ///
-    /// The remaining space of a quota cannot be queried. The only test is to write a whole segment, so after a failure
-    /// this is not repeated every second.
+    /// There is no way to query the remaining quota. The only test is to write a whole segment, so back off after a
+    /// failure instead of retrying every second.
     fn prepare(&self) -> io::Result<()> {
-        if self.refused.get().is_some_and(|at| at.elapsed() < QUOTA_RETRY_DELAY) {
+        if self.quota_exceeded_at.get().is_some_and(|at| at.elapsed() < QUOTA_RETRY_DELAY) {
             return Err(ErrorKind::QuotaExceeded.into());
         }
         let prepared = self.pool.prepare();
         let refused = prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
-        self.refused.set(refused.then(Instant::now));
+        self.quota_exceeded_at.set(refused.then(Instant::now));
         prepared
     }
 
@@ -98,22 +107,22 @@ impl Keeper {
     pub(crate) fn measure(&self) -> io::Result<()> {
         let snapshot = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
         let reserve = self.reserve.unwrap_or(2 * self.pool.length() + snapshot);
-        let free_bytes = if self.refused.get().is_some() { 0 } else { self.folder.free_bytes()? };
+        let free_bytes = if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
         self.space_gauge.set(free_bytes, reserve);
         Ok(())
     }
 
-    fn release(&self) -> io::Result<()> {
+    fn delete_obsolete(&self) -> io::Result<()> {
         let Some(newest) = &self.kept.newest else { return Ok(()) };
         let low = self.space_gauge.space().low;
-        let one_is_enough = low && self.is_good(newest);
+        let one_is_enough = low && self.is_intact(newest);
         let older = self.kept.older.as_ref().filter(|_| !one_is_enough);
-        let counts = [Some(newest), older].map(|kept| kept.map(Descriptor::file));
-        // The log may not refer to a snapshot after the newest one yet, so keep it.
+        let counts = [Some(newest), older].map(|kept| kept.map(Descriptor::file_name));
+        // Keep any snapshot that is newer than `newest`, because the log may not refer to it yet.
         let old = |name: &String| {
-            let snapshot = name.strip_suffix(PART).unwrap_or(name);
+            let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
             let is_snapshot = snapshot.ends_with(".snapshot");
-            is_snapshot && index(name) <= Some(newest.index) && !counts.contains(&Some(name.clone()))
+            is_snapshot && parse_index(name) <= Some(newest.index) && !counts.contains(&Some(name.clone()))
         };
         for name in self.folder.names()?.into_iter().filter(old) {
             self.folder.remove(&name)?;
@@ -127,15 +136,15 @@ impl Keeper {
     }
 
     /// Returns whether a snapshot is readable and undamaged.
-    fn is_good(&self, snapshot: &Descriptor) -> bool {
-        if self.checked.get() != snapshot.index && self.snapshots.check(snapshot).is_ok() {
-            self.checked.set(snapshot.index);
+    fn is_intact(&self, snapshot: &Descriptor) -> bool {
+        if self.verified_index.get() != snapshot.index && self.snapshots.check(snapshot).is_ok() {
+            self.verified_index.set(snapshot.index);
         }
-        self.checked.get() == snapshot.index
+        self.verified_index.get() == snapshot.index
     }
 }
 
-/// Returns the index in the name of a snapshot's file.
-fn index(name: &str) -> Option<u64> {
+/// Parses the index from a snapshot's file name.
+fn parse_index(name: &str) -> Option<u64> {
     name.split('-').next()?.parse().ok()
 }

@@ -1,20 +1,20 @@
 //! Durable storage for a production Raft server: a segmented write-ahead log, and snapshots in separate files.
 //!
-//! [`Wal`] implements [`Store`](raft::storage::Store) for the driver of the `raft` crate. A write only adds to a
-//! buffer. A sync passes the buffer to the log thread, which writes it as one batch and syncs the file once. A second
-//! thread prepares the next segment and deletes files that are no longer needed. [`Snapshots`] writes the service's
-//! state to a file, and Raft itself handles only its [`Descriptor`].
+//! [`Wal`] implements [`Store`](raft::storage::Store) for the `raft` crate's driver. A write only appends to a buffer.
+//! A sync passes the buffer to the log thread, which writes it as one batch and syncs the file once. A second thread
+//! prepares the next segment and deletes files that are no longer needed. [`Snapshots`] writes the service's state to a
+//! file, and Raft itself handles only its [`Descriptor`].
 //!
 //! # Using this crate in a server
 //!
 //! - A snapshot's file must be in the directory before Raft receives the snapshot; otherwise the server stops. When an
 //!   InstallSnapshot arrives, first transfer the file ([`Snapshots::receive`] on this server, [`Snapshots::chunk`] on
 //!   the other one), and only then pass the message to Raft.
-//! - While [`Wal::space`] reports low disk space, reject clients' writes. Raft itself still needs a little space.
+//! - While [`Wal::space`] reports low disk space, reject client writes. Raft itself still needs a little space.
 //! - Call [`Wal::committed`] regularly with the commit index. After a restart, the server then knows immediately which
 //!   entries are committed.
-//! - A failed sync stops the server. It may be restarted: whatever it then finds on the disk is rewritten before it
-//!   relies on it.
+//! - A failed sync stops the server. Restarting it is safe, because data that might not be durable is rewritten before
+//!   the server relies on it.
 //!
 //! # The data directory
 //!
@@ -28,13 +28,14 @@
 //! | `lock` | empty; locked while a server is running |
 //!
 //! Invariants
-//! - Data that a completed sync covered survives every crash; otherwise the directory is rejected.
-//! - Writes that no sync covered may be lost, but only together with all later ones.
-//! - A rejected directory is not changed.
+//! - Data covered by a completed sync survives any crash. If such data is missing, the directory is rejected.
+//! - Unsynced writes may be lost, but if one is lost, so are all later ones.
+//! - A rejected directory is left unchanged.
 //!
-//! Never: repairs damage by omitting data.
+//! Never: repairs damage by discarding data.
 
 mod chunks;
+mod deprecated;
 mod descriptor;
 mod error;
 mod files;
@@ -65,8 +66,9 @@ pub use inspect::{Inspection, SegmentInfo, SnapshotInfo, inspect};
 pub use open::Options;
 pub use reader::DiskReader;
 pub use snapshots::{SnapshotReader, SnapshotReceiver, Snapshots};
-// The original names of these items, for programs that import them.
-#[doc(hidden)]
-pub use snapshots::{SnapshotReader as Reading, SnapshotReceiver as Receiving};
 pub use space::Space;
 pub use wal::Wal;
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use deprecated::{Reading, Receiving};

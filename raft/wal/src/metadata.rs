@@ -1,4 +1,4 @@
-//! The metadata of the log that its writer keeps in memory: the terms and sizes of the entries, without the commands.
+//! The log metadata that the writer keeps in memory: the terms and sizes of the entries, without the commands.
 //!
 //! Invariants
 //! - It reports the same durable state as [`raft::storage::durable`] would for the complete contents.
@@ -22,7 +22,7 @@ pub(crate) struct Summary {
 impl Summary {
     /// Appends the summary's records to `out`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        Record::Starts { index: self.last.0, term: self.last.1 }.encode(out);
+        Record::SegmentStart { index: self.last.0, term: self.last.1 }.encode(out);
         Record::Hard(self.hard).encode(out);
         Record::Snapshots(self.kept.clone()).encode(out);
     }
@@ -35,7 +35,7 @@ pub(crate) struct LogMetadata {
     kept: KeptSnapshots,
     /// The index and term of the last entry that a snapshot covers.
     base: (Index, Term),
-    /// The first index and the number of each term among the entries after `base`.
+    /// For each term among the entries after `base`, its first index and the term itself.
     terms: VecDeque<(Index, Term)>,
     /// The size of each of these entries in the log, in bytes.
     sizes: VecDeque<u32>,
@@ -69,7 +69,7 @@ impl LogMetadata {
         Summary { hard: self.hard, last: self.last(), kept: self.kept.clone() }
     }
 
-    /// Returns the state that is durable once all writes so far are.
+    /// Returns the state that will be durable once all writes so far are synced.
     pub(crate) fn durable(&self) -> Durable {
         let snap = self.kept.newest.as_ref().map_or(0, |newest| newest.index);
         Durable { hard: self.hard, last: self.last(), snap }
@@ -87,19 +87,19 @@ impl LogMetadata {
                 // An entry replaces everything from its index on, so a separate record is needed only if there is no
                 // new entry.
                 if change.entries.is_empty() {
-                    Record::Cut { from }.encode(out);
+                    Record::Truncate { from }.encode(out);
                 }
-                self.cut(from);
+                self.truncate(from);
                 for (entry, index) in change.entries.iter().zip(from..) {
                     Record::Entry { index, term: entry.term, command: entry.command.as_deref() }.encode(out);
                     self.push(entry);
                 }
             }
             Write::Snapshot(snap) => {
-                let newest = Descriptor::of(snap).map_err(|fault| fault.to_string())?;
+                let newest = Descriptor::from_snap(snap).map_err(|fault| fault.to_string())?;
                 if self.kept.newest.as_ref().is_some_and(|kept| kept.index >= newest.index) {
                     return Err(format!(
-                        "the snapshot at index {} does not go beyond the previous one",
+                        "the snapshot at index {} is not newer than the previous one",
                         snap.index
                     ));
                 }
@@ -108,9 +108,9 @@ impl LogMetadata {
                 Record::Snapshots(self.kept.clone()).encode(out);
                 // From now on, a restart begins with this snapshot.
                 if self.term_at(place.0) == Some(place.1) {
-                    self.cover(place.0);
+                    self.compact(place.0);
                 } else {
-                    Record::Anew { index: place.0, term: place.1 }.encode(out);
+                    Record::Reset { index: place.0, term: place.1 }.encode(out);
                     (self.sizes, self.terms, self.bytes) = (VecDeque::new(), VecDeque::new(), 0);
                 }
                 self.base = place;
@@ -131,8 +131,8 @@ impl LogMetadata {
         self.bytes += u64::from(*self.sizes.back().unwrap_or(&0));
     }
 
-    /// Removes the entries from `from` on.
-    fn cut(&mut self, from: Index) {
+    /// Truncates the log at index `from`, inclusive.
+    fn truncate(&mut self, from: Index) {
         let keep = (from - self.base.0 - 1) as usize;
         self.bytes -= self.sizes.drain(keep..).map(u64::from).sum::<u64>();
         while self.terms.back().is_some_and(|(first, _)| *first >= from) {
@@ -141,7 +141,7 @@ impl LogMetadata {
     }
 
     /// Removes the entries up to `index`.
-    fn cover(&mut self, index: Index) {
+    fn compact(&mut self, index: Index) {
         let covered = (index - self.base.0) as usize;
         self.bytes -= self.sizes.drain(..covered).map(u64::from).sum::<u64>();
         while self.terms.get(1).is_some_and(|(first, _)| *first <= index + 1) {

@@ -1,22 +1,22 @@
-//! Opens a data directory: checks which server it belongs to, reads the log, and only then changes anything.
+//! Opens a data directory. Nothing is modified until its owner has been checked and the log has been read.
 //!
 //! Invariants
-//! - A rejected directory is unchanged.
+//! - A rejected directory is left unchanged.
 //! - The new incarnation is durable before the server receives any data.
 //!
 //! Never: creates a new log in a directory that a server has already used.
 
 use crate::error::while_trying_to;
 use crate::files::{Folder, is_full};
-use crate::identity::Owner;
+use crate::identity::IdentityFile;
 use crate::metadata::LogMetadata;
 use crate::pool::{self, OpenSegment, Pool};
 use crate::record::Records;
 use crate::recover::recover;
 use crate::recovery::{Damage, Recovery, Tail};
-use crate::replay::{Content, Replay};
-use crate::segment::{Batch, HEAD, Segment, SegmentHead};
-use crate::snapshots::{NEW, Snapshots};
+use crate::replay::{RecoveredState, Replay};
+use crate::segment::{Batch, HEAD, Segment, SegmentHeader};
+use crate::snapshots::{NEW_SUFFIX, Snapshots};
 use crate::writer::Writer;
 use crate::{Fault, Identity, OpenError};
 use raft::core::{Index, Saved};
@@ -29,8 +29,8 @@ use std::sync::Arc;
 pub struct Options {
     /// The length of a segment in bytes; 64 MiB by default. A log may contain segments of different lengths.
     pub segment_bytes: u64,
-    /// Whether a sync waits until the data is on the disk. Without this, a server replies sooner, but after a power
-    /// failure it may have lost votes and entries that it acknowledged, and the cluster can lose committed data.
+    /// Whether a sync waits until the data is on disk. If disabled, a server replies sooner, but a power failure can
+    /// make it lose votes and entries that it has acknowledged, and the cluster can lose committed data.
     pub fsync: bool,
     /// The number of bytes that must stay free on the disk; by default, the size of two segments and the latest
     /// snapshot.
@@ -56,11 +56,11 @@ pub(crate) struct OpenLog {
 }
 
 /// The result of reading all segments.
-pub(crate) struct Found {
+pub(crate) struct ScannedLog {
     pub(crate) replay: Replay,
     pub(crate) tail: Tail,
-    /// The segments that contain batches, each with the last index before it.
-    pub(crate) begun: VecDeque<(u64, Index)>,
+    /// The segments that contain batches, each paired with the last log index before that segment.
+    pub(crate) used_segments: VecDeque<(u64, Index)>,
     /// The segments after the end of the log.
     pub(crate) later: Vec<u64>,
 }
@@ -71,42 +71,48 @@ pub(crate) fn open(
     identity: &Identity,
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
-    let owner = match Owner::read(&**folder)? {
+    let owner = match IdentityFile::read(&**folder)? {
         Some(owner) => owner,
-        None => begin(&**folder, identity)?,
+        None => init_identity(&**folder, identity)?,
     };
     owner.check(identity, &**folder)?;
     let snapshots = Snapshots::new(folder.clone(), owner.disk);
     if owner.incarnation == 0 {
-        make(folder, owner, snapshots, options)
+        create_log(folder, owner, snapshots, options)
     } else {
-        go_on(folder, owner, snapshots, options)
+        resume_log(folder, owner, snapshots, options)
     }
 }
 
-/// Initializes the identity of a directory that belongs to no server yet.
-fn begin(folder: &dyn Folder, identity: &Identity) -> Result<Owner, OpenError> {
+/// Initializes the identity of a directory that does not belong to a server yet.
+fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFile, OpenError> {
     let failed = |error| while_trying_to("use", &folder.path(""))(error);
     let names = folder.names().map_err(failed)?;
     if names.iter().any(|name| name.ends_with(".segment") || name.ends_with(".snapshot")) {
         let what = "the file is missing, but the directory contains a log".to_owned();
         return Err(OpenError::Damaged { file: folder.path(crate::identity::FILE), byte: None, what });
     }
-    let owner = Owner { identity: identity.clone(), disk: folder.draw().map_err(failed)?, incarnation: 0 };
+    let owner = IdentityFile {
+        identity: identity.clone(),
+        disk: folder.random_u64().map_err(failed)?,
+        incarnation: 0,
+    };
     owner.write(folder)?;
     Ok(owner)
 }
 
 /// Creates an empty log. Starts over if a crash interrupted an earlier attempt.
-fn make(
+fn create_log(
     folder: &Arc<dyn Folder>,
-    owner: Owner,
+    owner: IdentityFile,
     snapshots: Snapshots,
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
     let begin = || {
-        for name in folder.names()?.iter().filter(|name| name.ends_with(".segment") || name.ends_with(NEW)) {
+        for name in
+            folder.names()?.iter().filter(|name| name.ends_with(".segment") || name.ends_with(NEW_SUFFIX))
+        {
             folder.remove(name)?;
         }
         folder.sync()?;
@@ -115,55 +121,55 @@ fn make(
         Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
     };
     let (pool, writer) = begin().map_err(while_trying_to("create a log in", &path))?;
-    Owner { incarnation: 1, ..owner }.write(&**folder)?;
+    IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
     let (saved, metadata) = (Saved::default(), LogMetadata::default());
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation: 1, committed: 0 })
 }
 
 /// Opens an existing log.
-fn go_on(
+fn resume_log(
     folder: &Arc<dyn Folder>,
-    owner: Owner,
+    owner: IdentityFile,
     snapshots: Snapshots,
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
-    let Found { replay, tail, begun, mut later } = read(&**folder, owner.disk)?;
+    let ScannedLog { replay, tail, used_segments: begun, mut later } = scan_log(&**folder, owner.disk)?;
     let warn = |why: &str| {
         tracing::warn!(
-            "{why}. The previous snapshot and the log contain the same data, so the server starts from \
-             those"
+            "{why}. The previous snapshot and the log contain the same data, so the server is recovering from them \
+             instead"
         );
     };
     let content = replay.finish(|snapshot| snapshots.check(snapshot), warn);
-    let Content { saved, kept } =
+    let RecoveredState { saved, kept } =
         content.map_err(|what| OpenError::Damaged { file: path.clone(), byte: None, what })?;
     let metadata = LogMetadata::new(&saved, kept);
 
-    // The directory is changed from here on.
+    // Everything from here on modifies the directory.
     let incarnation = owner.incarnation.saturating_add(1);
-    let owner = Owner { incarnation, ..owner };
+    let owner = IdentityFile { incarnation, ..owner };
     match owner.write(&**folder) {
         Err(OpenError::Io { why, .. }) if is_full(&why) && !later.is_empty() => {
-            // The disk is full, but there are prepared segments that are still empty.
+            // The disk is full, so free space by removing preallocated segments that are still empty.
             let last_first = later.drain(..).rev();
             let removed =
-                last_first.map(|number| folder.remove(&pool::name(number)).and_then(|()| folder.sync()));
+                last_first.map(|number| folder.remove(&pool::file_name(number)).and_then(|()| folder.sync()));
             removed.collect::<io::Result<()>>().map_err(while_trying_to("free disk space in", &path))?;
             owner.write(&**folder)?;
         }
         written => written?,
     }
     let resume = || {
-        for name in folder.names()?.iter().filter(|name| name.ends_with(NEW)) {
+        for name in folder.names()?.iter().filter(|name| name.ends_with(NEW_SUFFIX)) {
             folder.remove(name)?;
         }
         let pool = Pool::new(folder.clone(), owner.disk, options.segment_bytes, begun, tail.segment + 1);
         // Remove the last one first, so that there is never a gap.
         later.iter().rev().try_for_each(|number| pool.retire(*number))?;
-        let name = pool::name(tail.segment);
+        let name = pool::file_name(tail.segment);
         let file = folder.open(&name)?;
-        let head = SegmentHead::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
+        let head = SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
         let segment = OpenSegment { number: tail.segment, salt: head.salt, file };
         let pool = Arc::new(pool);
         Ok((pool.clone(), Writer::resume(pool, segment, &tail, &metadata.summary(), options.fsync)?))
@@ -173,18 +179,18 @@ fn go_on(
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
 }
 
-/// Returns the state from which a restarted server would start, without changing anything.
+/// Returns the state that a restarted server would recover, without changing anything.
 pub(crate) fn read_saved(folder: &dyn Folder, snapshots: &Snapshots) -> Result<Saved, OpenError> {
-    let Found { replay, .. } = read(folder, snapshots.disk())?;
+    let ScannedLog { replay, .. } = scan_log(folder, snapshots.disk())?;
     let content = replay.finish(|snapshot| snapshots.check(snapshot), |why| tracing::warn!("{why}"));
     let content = content.map_err(|what| OpenError::Damaged { file: folder.path(""), byte: None, what })?;
     Ok(content.saved)
 }
 
 /// Reads all segments in order.
-pub(crate) fn read(folder: &dyn Folder, disk: u64) -> Result<Found, OpenError> {
+pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, OpenError> {
     let names = folder.names().map_err(while_trying_to("read", &folder.path("")))?;
-    let numbers: Vec<u64> = names.iter().filter_map(|name| pool::number(name)).collect();
+    let numbers: Vec<u64> = names.iter().filter_map(|name| pool::parse_number(name)).collect();
     let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
         return Err(fault(folder, "", None, "the directory contains no log".into()));
     };
@@ -196,7 +202,7 @@ pub(crate) fn read(folder: &dyn Folder, disk: u64) -> Result<Found, OpenError> {
     });
     let mut take = |segment: &Segment, batch: &Batch<'_>| {
         for (place, record) in Records(batch.records).enumerate() {
-            replay.take(record?)?;
+            replay.apply(record?)?;
             if place == 0 && batch.begin == HEAD {
                 begun.push_back((segment.number, replay.last_index()));
             }
@@ -209,15 +215,16 @@ pub(crate) fn read(folder: &dyn Folder, disk: u64) -> Result<Found, OpenError> {
     if let Some(error) = unreadable {
         return Err(error);
     }
-    recovered
-        .map_err(|Damage { segment, at, what }| fault(folder, &pool::name(segment), Some(at as u64), what))?;
+    recovered.map_err(|Damage { segment, at, what }| {
+        fault(folder, &pool::file_name(segment), Some(at as u64), what)
+    })?;
     let later = numbers.into_iter().filter(|number| *number > tail.segment).collect();
-    Ok(Found { replay, tail, begun, later })
+    Ok(ScannedLog { replay, tail, used_segments: begun, later })
 }
 
 /// Reads a segment and checks that its header matches its name and this disk.
 pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Result<Segment, OpenError> {
-    let name = pool::name(number);
+    let name = pool::file_name(number);
     let path = folder.path(&name);
     let bytes = match folder.open(&name).and_then(|file| file.read_at(0, u64::MAX)) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -225,12 +232,14 @@ pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Resul
         }
         bytes => bytes.map_err(while_trying_to("read", &path))?,
     };
-    let head = SegmentHead::decode(&bytes).and_then(|head| {
+    let head = SegmentHeader::decode(&bytes).and_then(|head| {
         if head.disk != disk {
             return Err("the segment belongs to another disk".into());
         }
         if head.number != number {
-            return Err(format!("the file contains segment {} under a wrong name", head.number).into());
+            return Err(
+                format!("the file contains segment {}, which does not match its name", head.number).into()
+            );
         }
         Ok(head)
     });

@@ -1,19 +1,23 @@
 //! The segment files of a log: prepares the next segment before it is needed, and retires old ones.
 //!
-//! A segment that no restart needs is reused instead of deleted. Its blocks are already allocated and written, and a
-//! sync is twice as fast if the file system does not have to record new ones.
+//! A segment that is no longer needed for recovery is recycled instead of deleted. Its blocks are already allocated and
+//! written, and a sync is twice as fast when the file system does not have to allocate new ones.
 //!
 //! Invariants
-//! - The segment numbers have no gap after any crash: files are named and removed one at a time, in order.
-//! - A segment gets its name only once its header is durable.
+//! - Segment numbers have no gaps, even after a crash, because files are renamed and removed one at a time, in order.
+//! - A segment gets its final name only once its header is durable.
 //! - A segment is retired only when the next one is in use and the older snapshot covers all entries before that one.
 //!
-//! Never: changes the segment that the log is writing to.
+//! Never: modifies the segment that the log is writing to.
 
-#![allow(clippy::disallowed_methods, reason = "starters warn about files and threads in students' code")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the starter's lints against files and threads apply only to student \
+    code"
+)]
 
 use crate::files::{Blob, Folder};
-use crate::segment::{HEAD, SegmentHead};
+use crate::segment::{HEAD, SegmentHeader};
 use raft::core::Index;
 use std::collections::VecDeque;
 use std::io;
@@ -39,9 +43,9 @@ pub(crate) struct Pool {
     disk: u64,
     /// The length of a new segment in bytes.
     length: u64,
-    /// Whether the server is shutting down and waits for the keeper.
-    ending: AtomicBool,
-    /// Held while files are created or retired, which may take long.
+    /// Whether the server is shutting down and waiting for the keeper.
+    shutting_down: AtomicBool,
+    /// Held while files are created or retired, which can be slow.
     files: Mutex<()>,
     /// Held only briefly.
     state: Mutex<State>,
@@ -49,8 +53,8 @@ pub(crate) struct Pool {
 
 #[derive(Default)]
 struct State {
-    /// The segments that contain batches, each with the last index before it.
-    begun: VecDeque<(u64, Index)>,
+    /// The segments that contain batches, each paired with the last log index before that segment.
+    used_segments: VecDeque<(u64, Index)>,
     /// The next segment, if it is ready.
     ready: Option<OpenSegment>,
     /// The number of the next segment to be created.
@@ -58,14 +62,14 @@ struct State {
 }
 
 /// Returns the file name of a segment.
-pub(crate) fn name(number: u64) -> String {
+pub(crate) fn file_name(number: u64) -> String {
     format!("{number:010}.segment")
 }
 
-/// Returns the number in the file name of a segment.
-pub(crate) fn number(name: &str) -> Option<u64> {
+/// Parses the segment number from a file name.
+pub(crate) fn parse_number(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".segment")?;
-    digits.parse().ok().filter(|number| self::name(*number) == name)
+    digits.parse().ok().filter(|number| self::file_name(*number) == name)
 }
 
 /// Whether the log is waiting for the segment that is being created.
@@ -76,8 +80,8 @@ enum Urgency {
 }
 
 impl Pool {
-    /// Creates a pool with the segments that contain batches, each with the last index before it. `next` is the number
-    /// of the next segment to be created.
+    /// Creates a pool from the segments that contain batches, each paired with the last log index before that segment.
+    /// `next` is the number of the next segment to be created.
     pub(crate) fn new(
         folder: Arc<dyn Folder>,
         disk: u64,
@@ -85,13 +89,13 @@ impl Pool {
         begun: VecDeque<(u64, Index)>,
         next: u64,
     ) -> Pool {
-        let state = Mutex::new(State { begun, ready: None, next });
-        Pool { folder, disk, length, ending: AtomicBool::new(false), files: Mutex::new(()), state }
+        let state = Mutex::new(State { used_segments: begun, ready: None, next });
+        Pool { folder, disk, length, shutting_down: AtomicBool::new(false), files: Mutex::new(()), state }
     }
 
-    /// Signals that the server is shutting down, so file operations no longer need to leave disk time to others.
-    pub(crate) fn end(&self) {
-        self.ending.store(true, Ordering::Relaxed);
+    /// Signals that the server is shutting down, so file operations no longer need to be throttled.
+    pub(crate) fn shut_down(&self) {
+        self.shutting_down.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn length(&self) -> u64 {
@@ -99,19 +103,19 @@ impl Pool {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A thread that panicked stops the server, so the state may be used until then.
+        // A panic on any thread stops the server, so it is safe to ignore lock poisoning until then.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn files(&self) -> MutexGuard<'_, ()> {
+    fn lock_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Creates the next segment unless it is ready.
+    /// Creates the next segment unless one is already prepared.
     pub(crate) fn prepare(&self) -> io::Result<()> {
-        let _alone = self.files();
+        let _alone = self.lock_files();
         if self.state().ready.is_none() {
-            let made = self.make_next(Urgency::None)?;
+            let made = self.create_next(Urgency::None)?;
             self.state().ready = Some(made);
         }
         Ok(())
@@ -122,42 +126,42 @@ impl Pool {
         if let Some(ready) = self.state().ready.take() {
             return Ok(ready);
         }
-        let _alone = self.files();
+        let _alone = self.lock_files();
         // The keeper may have created it in the meantime.
         let ready = self.state().ready.take();
-        ready.map_or_else(|| self.make_next(Urgency::Waited), Ok)
+        ready.map_or_else(|| self.create_next(Urgency::Waited), Ok)
     }
 
-    fn make_next(&self, urgency: Urgency) -> io::Result<OpenSegment> {
+    fn create_next(&self, urgency: Urgency) -> io::Result<OpenSegment> {
         let number = self.state().next;
-        let made = self.make(number, urgency)?;
+        let made = self.create_segment(number, urgency)?;
         self.state().next += 1;
         Ok(made)
     }
 
     /// Opens an existing segment.
     pub(crate) fn open(&self, number: u64) -> io::Result<Box<dyn Blob>> {
-        self.folder.open(&name(number))
+        self.folder.open(&file_name(number))
     }
 
-    /// Records that the first batch of a segment is durable. `last` is the last index before it.
-    pub(crate) fn begun(&self, number: u64, last: Index) {
-        self.state().begun.push_back((number, last));
+    /// Records that the first batch of a segment is durable. `last` is the last log index before that segment.
+    pub(crate) fn mark_used(&self, number: u64, last: Index) {
+        self.state().used_segments.push_back((number, last));
     }
 
     /// Retires the segments that contain no entries after `upto`. One file is kept for reuse if the disk has enough
     /// space.
     pub(crate) fn release(&self, upto: Index, has_room: bool) -> io::Result<()> {
-        let _alone = self.files();
+        let _alone = self.lock_files();
         loop {
             let first = {
                 let state = self.state();
-                let next = state.begun.get(1).filter(|(_, last)| *last <= upto);
-                next.and(state.begun.front()).map(|(number, _)| *number)
+                let next = state.used_segments.get(1).filter(|(_, last)| *last <= upto);
+                next.and(state.used_segments.front()).map(|(number, _)| *number)
             };
             let Some(first) = first else { return Ok(()) };
             self.retire_file(first, has_room)?;
-            self.state().begun.pop_front();
+            self.state().used_segments.pop_front();
         }
     }
 
@@ -167,7 +171,7 @@ impl Pool {
     }
 
     fn retire_file(&self, number: u64, keep: bool) -> io::Result<()> {
-        let name = name(number);
+        let name = file_name(number);
         match self.folder.open(&name).and_then(|file| file.length()) {
             // An earlier attempt has already removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -184,21 +188,22 @@ impl Pool {
         self.folder.sync()
     }
 
-    fn make(&self, number: u64, urgency: Urgency) -> io::Result<OpenSegment> {
-        let head = SegmentHead { disk: self.disk, number, salt: self.folder.draw()? };
+    fn create_segment(&self, number: u64, urgency: Urgency) -> io::Result<OpenSegment> {
+        let head = SegmentHeader { disk: self.disk, number, salt: self.folder.random_u64()? };
         if !self.folder.names()?.iter().any(|name| name == FREE_SEGMENT) {
-            self.make_free(urgency)?;
+            self.preallocate(urgency)?;
         }
         let file = self.folder.open(FREE_SEGMENT)?;
         file.write_at(0, &head.encode())?;
         file.sync()?;
-        self.folder.rename(FREE_SEGMENT, &name(number))?;
+        self.folder.rename(FREE_SEGMENT, &file_name(number))?;
         self.folder.sync()?;
         Ok(OpenSegment { number, salt: head.salt, file })
     }
 
-    /// Creates a file of zeros. It gets its final name last, so a file with that name always has the full length.
-    fn make_free(&self, urgency: Urgency) -> io::Result<()> {
+    /// Creates a zero-filled file. It is renamed into place last, so a file with the final name always has the full
+    /// length.
+    fn preallocate(&self, urgency: Urgency) -> io::Result<()> {
         // Filling the disk completely would take space that other files need now.
         if self.folder.free_bytes()? < self.length {
             return Err(io::Error::new(
@@ -218,15 +223,15 @@ impl Pool {
         self.folder.sync()
     }
 
-    /// Fills a file with zeros. If the log is not waiting for it, most of the disk time is left to other work: a sync
-    /// of the log waits for everything that is being written, which could take a second without these delays.
+    /// Fills a file with zeros. Unless the log is waiting for the file, the writes are throttled, because a log sync
+    /// waits for all outstanding writes and could otherwise take a second.
     fn fill(&self, file: &dyn Blob, urgency: Urgency) -> io::Result<()> {
         let zeros = vec![0; FILL_BLOCK.min(self.length) as usize];
         for at in (0..self.length).step_by(zeros.len()) {
             let began = Instant::now();
             let piece = (self.length - at).min(FILL_BLOCK);
             file.write_at(at, &zeros[..piece as usize])?;
-            if urgency == Urgency::None && !self.ending.load(Ordering::Relaxed) {
+            if urgency == Urgency::None && !self.shutting_down.load(Ordering::Relaxed) {
                 file.sync()?;
                 std::thread::sleep(2 * began.elapsed());
             }

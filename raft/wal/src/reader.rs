@@ -1,4 +1,4 @@
-//! Reads the state that a restart would find, while the server is running. Snapshots are created from it.
+//! Reads the state that a restart would recover, while the server is running. Snapshots are created from this state.
 //!
 //! Invariant: the result contains only committed entries. The disk may also contain uncommitted entries that have since
 //! been replaced in memory, so an index alone does not identify an entry.
@@ -24,10 +24,10 @@ impl DiskReader {
     /// thread.
     ///
     /// # Errors
-    /// Returns an error if the directory cannot be read or changed too often during the read. In the second case, a
-    /// retry succeeds.
+    /// Returns an error if the directory cannot be read, or if it changed too often during the read. In the latter
+    /// case, retry.
     pub fn read(&self) -> Result<Saved, OpenError> {
-        // Load the index before reading the files, which only gain entries.
+        // Load the commit index first, because the files can only gain entries after that.
         let committed: Index = self.committed.load(Ordering::Acquire);
         let read = || read_saved(&*self.folder, &self.snapshots);
         // If the server starts a new segment during a read, the end of the old one may appear to be missing. Retry.

@@ -5,16 +5,16 @@
 //!
 //! | kind | record | fields |
 //! |---|---|---|
-//! | 1 | [`Record::Starts`] | last index, its term |
+//! | 1 | [`Record::SegmentStart`] | last index, its term |
 //! | 2 | [`Record::Hard`] | term, vote (0 for none, otherwise 1 + the server's number) |
 //! | 3 | [`Record::Entry`] with a command | index, term, command |
 //! | 4 | [`Record::Entry`] without a command | index, term |
-//! | 5 | [`Record::Cut`] | index |
+//! | 5 | [`Record::Truncate`] | index |
 //! | 6 | [`Record::Snapshots`] | descriptor of the newest snapshot, descriptor of the older one; empty if there is none |
-//! | 7 | [`Record::Anew`] | index, term |
+//! | 7 | [`Record::Reset`] | index, term |
 //! | 8 | [`Record::Continues`] | |
 //!
-//! Kinds from 9 on are reserved for later versions.
+//! Kinds 9 and above are reserved for future versions.
 //!
 //! Never: changes the meaning of a kind. Logs that were written years ago must remain readable.
 
@@ -26,7 +26,7 @@ use raft::core::{Hard, Index, Server, Term};
 pub enum Record<'a> {
     /// The index and term of the last entry so far. Every segment starts with this record, so that it can be read
     /// without the older segments.
-    Starts {
+    SegmentStart {
         /// The last index.
         index: Index,
         /// The term of the entry at that index.
@@ -44,15 +44,15 @@ pub enum Record<'a> {
         command: Option<&'a [u8]>,
     },
     /// Truncates the log: removes all entries from this index on.
-    Cut {
+    Truncate {
         /// The first index that is removed.
         from: Index,
     },
-    /// The snapshots that are in use. They replace those of earlier records.
+    /// The snapshots that are in use. This supersedes earlier records of the same kind.
     Snapshots(KeptSnapshots),
     /// The newest snapshot replaces all entries, because the log conflicts with it. The log continues after the
     /// snapshot.
-    Anew {
+    Reset {
         /// The last index that the snapshot covers.
         index: Index,
         /// The term of the entry at that index.
@@ -78,7 +78,7 @@ impl Record<'_> {
     /// Appends the encoded record to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Record::Starts { index, term } => put(out, 1, &[*index, *term]),
+            Record::SegmentStart { index, term } => put(out, 1, &[*index, *term]),
             Record::Hard(hard) => {
                 put(out, 2, &[hard.term, hard.vote.map_or(0, |vote| 1 + u64::from(vote.0))])
             }
@@ -87,7 +87,7 @@ impl Record<'_> {
                 out.extend_from_slice(command);
             }
             Record::Entry { index, term, command: None } => put(out, 4, &[*index, *term]),
-            Record::Cut { from } => put(out, 5, &[*from]),
+            Record::Truncate { from } => put(out, 5, &[*from]),
             Record::Snapshots(KeptSnapshots { newest, older }) => {
                 out.push(6);
                 for snapshot in [newest, older] {
@@ -96,7 +96,7 @@ impl Record<'_> {
                     out.extend_from_slice(&bytes);
                 }
             }
-            Record::Anew { index, term } => put(out, 7, &[*index, *term]),
+            Record::Reset { index, term } => put(out, 7, &[*index, *term]),
             Record::Continues => out.push(CONTINUES),
         }
     }
@@ -107,7 +107,7 @@ fn put(out: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
     numbers.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
 }
 
-/// Iterates over the records of a batch. After an error, the iteration ends.
+/// Iterates over the records of a batch, stopping after the first error.
 pub struct Records<'a>(pub &'a [u8]);
 
 impl<'a> Iterator for Records<'a> {
@@ -127,13 +127,13 @@ impl<'a> Iterator for Records<'a> {
 impl<'a> Records<'a> {
     fn record(&mut self, kind: u8) -> Result<Record<'a>, Fault> {
         Ok(match kind {
-            1 => Record::Starts { index: self.number()?, term: self.number()? },
+            1 => Record::SegmentStart { index: self.number()?, term: self.number()? },
             2 => Record::Hard(Hard { term: self.number()?, vote: server(self.number()?)? }),
             3 => Record::Entry { index: self.number()?, term: self.number()?, command: Some(self.bytes()?) },
             4 => Record::Entry { index: self.number()?, term: self.number()?, command: None },
-            5 => Record::Cut { from: self.number()? },
+            5 => Record::Truncate { from: self.number()? },
             6 => Record::Snapshots(KeptSnapshots { newest: self.snapshot()?, older: self.snapshot()? }),
-            7 => Record::Anew { index: self.number()?, term: self.number()? },
+            7 => Record::Reset { index: self.number()?, term: self.number()? },
             CONTINUES => Record::Continues,
             _ => return Err(Fault::Newer),
         })

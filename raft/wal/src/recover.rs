@@ -1,8 +1,8 @@
 //! Recovery: determines which batches of a log are valid after a crash.
 //!
-//! A server acknowledges only data that a completed sync has made durable. Recovery may therefore discard batches at
-//! the end of the log that no completed sync covered, but it must never discard any others. Later batches make the
-//! difference visible: each one records which batches were durable when it was written.
+//! A server acknowledges only data that a completed sync has made durable. Recovery may therefore discard unsynced
+//! batches at the end of the log, but it must never discard any others. Later batches let it tell the two apart,
+//! because each one records which batches were durable when it was written.
 //!
 //! Never: reads or changes a file. It works only on the bytes of the segments.
 
@@ -30,13 +30,13 @@ pub fn recover(segments: impl Iterator<Item = Segment>, log: &mut Recovery<'_>) 
         }
     }
     if goes_on {
-        return Err(log.damage("the log goes on in a next segment, and that is missing"));
+        return Err(log.damage("the log continues in the next segment, but that segment is missing"));
     }
     Ok(())
 }
 
-/// Accepts the batches of the next segment, up to the first position without a valid successor. Returns whether the log
-/// continues in the segment after this one.
+/// Accepts the batches of a segment until no valid successor follows. Returns whether the log continues in the next
+/// segment.
 // region lab5: accept batches while their numbers are consecutive; the last one may indicate that the log continues in the next segment
 fn follow(segment: &Segment, log: &mut Recovery<'_>) -> Result<bool, Damage> {
     log.enter(segment);
@@ -54,13 +54,13 @@ fn follow(segment: &Segment, log: &mut Recovery<'_>) -> Result<bool, Damage> {
 }
 
 /// Looks for batches after the end of the log: in the segment that contains the end, and in all later ones.
-// region lab5: a batch after the end proves damage if the missing batch was durable when it was written; otherwise it is a leftover and must be erased
+// region lab5: a batch found after the end proves that the log is damaged if the missing batch was already durable when the later one was written; otherwise it is a leftover and must be erased
 fn look_behind(segment: &Segment, log: &mut Recovery<'_>) -> Result<(), Damage> {
     let is_last = segment.number == log.tail.segment;
     for later in segment.batches_after(if is_last { log.tail.at } else { HEAD }) {
         if later.durable >= log.tail.next {
             let next = log.tail.next;
-            return Err(log.damage(format!("this server confirmed batch {next}, and it is damaged")));
+            return Err(log.damage(format!("batch {next} is damaged, but this server had acknowledged it")));
         }
         // The kit removes later segments completely.
         if is_last {

@@ -16,11 +16,11 @@ pub struct Tail {
     pub at: usize,
     /// The number of the next batch; 0 until a batch has been accepted.
     pub next: u64,
-    /// The segment and offset of the first batch whose sync is not known to have completed. It is readable, but may not
-    /// be on the disk.
+    /// The segment and offset of the first batch whose sync is not known to have completed. That batch is readable, but
+    /// might not have reached the disk.
     pub unproven: (u64, usize),
-    /// The offsets of leftover batches in this segment. They must be erased; otherwise one of them could appear to
-    /// follow a batch that is written now.
+    /// The offsets of leftover batches in this segment. They must be erased; otherwise one of them could be mistaken
+    /// for the successor of a newly written batch.
     pub leftovers: Vec<usize>,
     /// The highest commit index recorded in the log.
     pub committed: u64,
@@ -38,18 +38,18 @@ pub struct Damage {
 }
 
 /// Processes the records of a valid batch. Returns an error if they are invalid.
-type Take<'a> = dyn FnMut(&Segment, &Batch<'_>) -> Result<(), Fault> + 'a;
+type BatchHandler<'a> = dyn FnMut(&Segment, &Batch<'_>) -> Result<(), Fault> + 'a;
 
 /// The state of a recovery in progress.
 pub struct Recovery<'a> {
     /// The end of the accepted part of the log.
     pub tail: Tail,
-    take: &'a mut Take<'a>,
+    take: &'a mut BatchHandler<'a>,
 }
 
 impl<'a> Recovery<'a> {
-    /// Starts before the first segment. `take` receives each accepted batch.
-    pub fn new(take: &'a mut Take<'a>) -> Recovery<'a> {
+    /// Creates a recovery positioned before the first segment. `take` is called with each accepted batch.
+    pub fn new(take: &'a mut BatchHandler<'a>) -> Recovery<'a> {
         Recovery { tail: Tail::default(), take }
     }
 
@@ -61,7 +61,7 @@ impl<'a> Recovery<'a> {
     /// Accepts a valid batch. The next one is expected after it.
     ///
     /// # Errors
-    /// Returns an error if the records of the batch are invalid or do not fit the preceding ones.
+    /// Returns an error if the batch's records are invalid or inconsistent with the preceding ones.
     pub fn accept(&mut self, segment: &Segment, batch: &Batch<'_>) -> Result<(), Damage> {
         (self.take)(segment, batch).map_err(|what| self.damage(what))?;
         let tail = &mut self.tail;

@@ -24,7 +24,7 @@ pub(crate) struct Replay {
 
 /// The state from which a server starts, and the snapshots that it retains.
 #[derive(Default)]
-pub(crate) struct Content {
+pub(crate) struct RecoveredState {
     pub(crate) saved: Saved,
     pub(crate) kept: KeptSnapshots,
 }
@@ -42,23 +42,23 @@ impl Replay {
         self.before.0 + self.entries.len() as Index
     }
 
-    /// Applies the next record. Returns an error if it does not fit the preceding ones.
-    pub(crate) fn take(&mut self, record: Record<'_>) -> Result<(), Fault> {
+    /// Applies the next record. Returns an error if it is inconsistent with the preceding ones.
+    pub(crate) fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
         match record {
-            Record::Starts { index, term } if !self.begun => self.before = (index, term),
-            Record::Starts { index, .. } if index != self.last_index() => {
+            Record::SegmentStart { index, term } if !self.begun => self.before = (index, term),
+            Record::SegmentStart { index, .. } if index != self.last_index() => {
                 let last = self.last_index();
                 return Err(format!("the log ends at index {last}, but should end at index {index}").into());
             }
-            Record::Starts { .. } | Record::Continues => {}
+            Record::SegmentStart { .. } | Record::Continues => {}
             Record::Hard(hard) => self.hard = hard,
             Record::Entry { index, term, command } => {
-                self.cut(index)?;
+                self.truncate(index)?;
                 self.entries.push(Entry { term, command: command.map(<[u8]>::to_vec) });
             }
-            Record::Cut { from } => self.cut(from)?,
+            Record::Truncate { from } => self.truncate(from)?,
             Record::Snapshots(kept) => self.kept = kept,
-            Record::Anew { index, term } => {
+            Record::Reset { index, term } => {
                 self.before = (index, term);
                 self.entries.clear();
             }
@@ -67,8 +67,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Removes the entries from `from` on.
-    fn cut(&mut self, from: Index) -> Result<(), Fault> {
+    /// Truncates the log at index `from`, inclusive.
+    fn truncate(&mut self, from: Index) -> Result<(), Fault> {
         if from == 0 || from - 1 > self.last_index() {
             return Err(format!("entry {from} does not follow entry {}", self.last_index()).into());
         }
@@ -81,16 +81,16 @@ impl Replay {
         Ok(())
     }
 
-    /// Returns the state based on the newest snapshot that `check` accepts. If that is not the newest snapshot of all,
+    /// Returns the state based on the newest snapshot that `check` accepts. If it has to fall back to an older state,
     /// calls `warn` with the reason.
     pub(crate) fn finish(
         self,
         mut check: impl FnMut(&Descriptor) -> Result<(), String>,
         mut warn: impl FnMut(&str),
-    ) -> Result<Content, String> {
+    ) -> Result<RecoveredState, String> {
         let mut refused = String::new();
         let KeptSnapshots { newest, older } = self.kept.clone();
-        // Without an older snapshot, the log is either complete from index 1 on or not sufficient.
+        // Without an older snapshot, the fallback works only if the log is complete from index 1.
         let fallbacks =
             [(newest, self.kept.clone()), (older.clone(), KeptSnapshots { newest: older, older: None })];
         for (place, (snapshot, kept)) in fallbacks.into_iter().enumerate() {
@@ -104,7 +104,7 @@ impl Replay {
                     if !refused.is_empty() {
                         warn(&refused);
                     }
-                    return Ok(self.content(base, kept));
+                    return Ok(self.into_state(base, kept));
                 }
                 Err(why) if place == 0 => refused = why,
                 Err(why) => return Err(format!("{refused}, and {why}")),
@@ -113,10 +113,10 @@ impl Replay {
         Err(refused)
     }
 
-    fn content(mut self, base: (Index, Term), kept: KeptSnapshots) -> Content {
+    fn into_state(mut self, base: (Index, Term), kept: KeptSnapshots) -> RecoveredState {
         let covered = (base.0 - self.before.0).min(self.entries.len() as Index);
         self.entries.drain(..covered as usize);
         let snap = kept.newest.as_ref().map(Descriptor::to_snap);
-        Content { saved: Saved { hard: self.hard, snap, log: Log::after(base, self.entries) }, kept }
+        RecoveredState { saved: Saved { hard: self.hard, snap, log: Log::after(base, self.entries) }, kept }
     }
 }

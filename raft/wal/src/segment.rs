@@ -1,7 +1,7 @@
-//! The format of a segment: a file that contains a part of the log.
+//! The format of a segment, which is a file that holds part of the log.
 //!
 //! A segment consists of a header of [`HEAD`] bytes followed by batches, each aligned to 8 bytes. Data after the last
-//! batch has no meaning: a new segment contains zeros there, and a reused one contains old batches.
+//! batch is ignored: a new segment contains zeros there, and a recycled one contains old batches.
 //!
 //! All fields are 8 bytes long and little-endian.
 //!
@@ -22,10 +22,14 @@
 use crate::Fault;
 use crate::record::CONTINUES;
 
-/// The length of a segment's header. The first batch therefore does not share a disk block with it.
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::BATCH_HEAD;
+
+/// The length of a segment's header, chosen so that the first batch does not share a disk block with it.
 pub const HEAD: usize = 4096;
 /// The length of a batch's header.
-pub const BATCH_HEAD: usize = 48;
+pub const BATCH_HEADER_BYTES: usize = 48;
 /// The format version that this crate reads and writes.
 pub(crate) const VERSION: u64 = 1;
 
@@ -34,9 +38,9 @@ const MAGIC: u64 = u64::from_le_bytes(*b"raft-wal");
 /// The contents of a segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Segment {
-    /// The number in the file name: one more than that of the previous segment.
+    /// The number in the file name. Segments are numbered consecutively.
     pub number: u64,
-    /// The salt with which every batch of this segment starts.
+    /// The salt that starts every batch in this segment.
     pub salt: u64,
     /// The contents of the whole file.
     pub bytes: Vec<u8>,
@@ -74,14 +78,14 @@ fn number_at(bytes: &[u8], at: usize) -> Option<u64> {
 impl Segment {
     /// Returns the batch at an offset if it is complete and its checksum is correct.
     pub fn batch_at(&self, begin: usize) -> Option<Batch<'_>> {
-        // At most offsets there is no batch, which this comparison detects quickly.
+        // Most offsets hold no batch, and this comparison rules them out quickly.
         if number_at(&self.bytes, begin)? != self.salt {
             return None;
         }
         let field = |place: usize| number_at(&self.bytes, begin + 8 * place);
         let length = usize::try_from(field(4)?).ok()?;
-        let records = self.bytes.get(begin + BATCH_HEAD..)?.get(..length)?;
-        if field(5)? != checksum(&self.bytes[begin..begin + BATCH_HEAD - 8], records) {
+        let records = self.bytes.get(begin + BATCH_HEADER_BYTES..)?.get(..length)?;
+        if field(5)? != checksum(&self.bytes[begin..begin + BATCH_HEADER_BYTES - 8], records) {
             return None;
         }
         Some(Batch {
@@ -90,11 +94,11 @@ impl Segment {
             committed: field(3)?,
             records,
             begin,
-            end: (begin + BATCH_HEAD + length).next_multiple_of(8),
+            end: (begin + BATCH_HEADER_BYTES + length).next_multiple_of(8),
         })
     }
 
-    /// Returns all valid batches at or after an offset, whatever is between them.
+    /// Returns all valid batches at or after an offset, skipping any other data between them.
     pub fn batches_after(&self, from: usize) -> impl Iterator<Item = Batch<'_>> {
         let words = self.bytes.get(from..).unwrap_or_default().chunks_exact(8).enumerate();
         let salted = words.filter(|(_, word)| **word == self.salt.to_le_bytes());
@@ -109,27 +113,28 @@ fn checksum(head: &[u8], records: &[u8]) -> u64 {
     hasher.finalize().into()
 }
 
-/// Turns `bytes` into a batch. They must contain the records after [`BATCH_HEAD`] bytes of arbitrary content.
+/// Turns `bytes` into a batch. The buffer must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header, followed by the
+/// records.
 pub(crate) fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, committed: u64) {
-    let length = (bytes.len() - BATCH_HEAD) as u64;
-    let (head, records) = bytes.split_at_mut(BATCH_HEAD);
+    let length = (bytes.len() - BATCH_HEADER_BYTES) as u64;
+    let (head, records) = bytes.split_at_mut(BATCH_HEADER_BYTES);
     for (place, value) in [salt, number, durable, committed, length].into_iter().enumerate() {
         head[8 * place..8 * place + 8].copy_from_slice(&value.to_le_bytes());
     }
-    let sum = checksum(&head[..BATCH_HEAD - 8], records);
-    head[BATCH_HEAD - 8..].copy_from_slice(&sum.to_le_bytes());
+    let sum = checksum(&head[..BATCH_HEADER_BYTES - 8], records);
+    head[BATCH_HEADER_BYTES - 8..].copy_from_slice(&sum.to_le_bytes());
     bytes.resize(bytes.len().next_multiple_of(8), 0);
 }
 
 /// The contents of a segment's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SegmentHead {
+pub(crate) struct SegmentHeader {
     pub(crate) disk: u64,
     pub(crate) number: u64,
     pub(crate) salt: u64,
 }
 
-impl SegmentHead {
+impl SegmentHeader {
     pub(crate) fn encode(self) -> Vec<u8> {
         let numbers = [MAGIC, VERSION, self.disk, self.number, self.salt];
         let mut bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
@@ -139,7 +144,7 @@ impl SegmentHead {
     }
 
     /// Decodes and checks a header.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<SegmentHead, Fault> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
         let field = |place: usize| number_at(bytes, 8 * place).ok_or("the file is too short");
         if field(0)? != MAGIC {
             return Err("this file is not a log segment".into());
@@ -150,6 +155,6 @@ impl SegmentHead {
         if field(5)? != checksum(&bytes[..40], &[]) {
             return Err("the header is damaged".into());
         }
-        Ok(SegmentHead { disk: field(2)?, number: field(3)?, salt: field(4)? })
+        Ok(SegmentHeader { disk: field(2)?, number: field(3)?, salt: field(4)? })
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshots in separate files. All operations block, so call them on other threads than the server's.
+//! Snapshots stored in separate files. All operations block, so do not call them on the server's thread.
 //!
 //! Invariants
 //! - A file gets its final name only once it is complete, checked and durable.
@@ -7,7 +7,7 @@
 //! Never: decides which snapshots are in use. The log records that, and the keeper deletes the others.
 
 use crate::Descriptor;
-use crate::chunks::{CHUNK, Chunks, check_head, damaged, read_chunk};
+use crate::chunks::{CHUNK_BYTES, ChunkedFile, check_header, damaged, read_chunk};
 use crate::files::{Blob, Folder};
 use raft::core::{Index, Term};
 use std::io::{self, Read, Write};
@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The file name suffix of a snapshot that is being written.
-pub(crate) const NEW: &str = ".new";
+pub(crate) const NEW_SUFFIX: &str = ".new";
 /// The file name suffix of a snapshot that is being received.
-pub(crate) const PART: &str = ".part";
+pub(crate) const PART_SUFFIX: &str = ".part";
 
 /// The snapshots in a server's data directory. Clones refer to the same directory.
 #[derive(Clone)]
@@ -31,7 +31,8 @@ struct Inner {
 }
 
 impl Snapshots {
-    /// Returns the disk ID: a random number that was generated with the directory and is stored in each of its files.
+    /// Returns the disk ID: a random number that was generated when the directory was created and is stored in each of
+    /// its files.
     pub fn disk(&self) -> u64 {
         self.0.disk
     }
@@ -54,7 +55,7 @@ impl Snapshots {
         term: Term,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<Descriptor> {
-        let name = format!("{}{NEW}", self.0.next.fetch_add(1, Ordering::Relaxed));
+        let name = format!("{}{NEW_SUFFIX}", self.0.next.fetch_add(1, Ordering::Relaxed));
         let written = self.write_as(&name, index, term, fill);
         if written.is_err() {
             // The file may not exist; if it remains, the next start deletes it. Report the first error.
@@ -70,18 +71,18 @@ impl Snapshots {
         term: Term,
         fill: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<Descriptor> {
-        let mut chunks = Chunks::begin(self.0.folder.create(name)?);
+        let mut chunks = ChunkedFile::begin(self.0.folder.create(name)?);
         fill(&mut ChunkWriter(&mut chunks))?;
         let (length, checksum) = (chunks.length(), chunks.checksum());
         let descriptor = Descriptor { index, term, length, checksum, members: None };
-        self.name(name, chunks, &descriptor)?;
+        self.finalize(name, chunks, &descriptor)?;
         Ok(descriptor)
     }
 
     /// Completes a file and gives it its final name.
-    fn name(&self, name: &str, chunks: Chunks, descriptor: &Descriptor) -> io::Result<()> {
+    fn finalize(&self, name: &str, chunks: ChunkedFile, descriptor: &Descriptor) -> io::Result<()> {
         chunks.finish(self.0.disk, descriptor)?;
-        self.0.folder.rename(name, &descriptor.file())?;
+        self.0.folder.rename(name, &descriptor.file_name())?;
         self.0.folder.sync()
     }
 
@@ -95,13 +96,13 @@ impl Snapshots {
         Ok(state)
     }
 
-    /// Opens the state for streaming. Each chunk is checked before any of its bytes are returned. The checksum of the
-    /// whole state is checked at the end, so the data is valid only once `read` has returned 0.
+    /// Opens the state for streaming. Each chunk is verified before any of its bytes are returned. The checksum of the
+    /// whole state is verified at the end, so the data is known to be valid only once `read` has returned 0.
     ///
     /// # Errors
     /// Returns an error in the same cases as [`read`](Snapshots::read).
     pub fn open(&self, descriptor: &Descriptor) -> io::Result<SnapshotReader> {
-        let file = self.file(descriptor)?;
+        let file = self.open_file(descriptor)?;
         let (chunk, hasher) = (io::Cursor::default(), crc32fast::Hasher::new());
         Ok(SnapshotReader {
             snapshots: self.clone(),
@@ -113,47 +114,48 @@ impl Snapshots {
         })
     }
 
-    fn file(&self, descriptor: &Descriptor) -> io::Result<Box<dyn Blob>> {
-        let file = self.0.folder.open(&descriptor.file())?;
-        check_head(&*file, self.0.disk, descriptor).map_err(|error| self.of(descriptor, error))?;
+    fn open_file(&self, descriptor: &Descriptor) -> io::Result<Box<dyn Blob>> {
+        let file = self.0.folder.open(&descriptor.file_name())?;
+        check_header(&*file, self.0.disk, descriptor).map_err(|error| self.add_path(descriptor, error))?;
         Ok(file)
     }
 
     /// Adds the path of the snapshot's file to an error.
-    fn of(&self, descriptor: &Descriptor, error: io::Error) -> io::Error {
-        let path = self.0.folder.path(&descriptor.file());
+    fn add_path(&self, descriptor: &Descriptor, error: io::Error) -> io::Error {
+        let path = self.0.folder.path(&descriptor.file_name());
         io::Error::new(error.kind(), format!("snapshot {}: {error}", path.display()))
     }
 
-    /// Returns a part of the state for a server that receives the snapshot: at most `most` bytes starting at `offset`.
-    /// The result is empty only at the end.
+    /// Returns up to `most` bytes of the state, starting at `offset`, to send to a server that is receiving the
+    /// snapshot. The result is empty only at the end of the state.
     ///
     /// # Errors
     /// Returns an error in the same cases as [`read`](Snapshots::read).
     pub fn chunk(&self, descriptor: &Descriptor, offset: u64, most: usize) -> io::Result<Vec<u8>> {
-        let file = self.file(descriptor)?;
+        let file = self.open_file(descriptor)?;
         let end = descriptor.length.min(offset.saturating_add(most as u64));
         let mut part = Vec::new();
         let mut at = offset;
         while at < end {
-            let chunk = at / CHUNK;
-            let bytes = chunk_of(&*file, descriptor, chunk).map_err(|error| self.of(descriptor, error))?;
-            let first = chunk * CHUNK;
+            let chunk = at / CHUNK_BYTES;
+            let bytes =
+                load_chunk(&*file, descriptor, chunk).map_err(|error| self.add_path(descriptor, error))?;
+            let first = chunk * CHUNK_BYTES;
             part.extend_from_slice(&bytes[(at - first) as usize..bytes.len().min((end - first) as usize)]);
             at = first + bytes.len() as u64;
         }
         Ok(part)
     }
 
-    /// Starts to receive a snapshot, or resumes an interrupted transfer of the same one. Incomplete transfers of other
+    /// Starts receiving a snapshot, or resumes an interrupted transfer of the same one. Incomplete transfers of other
     /// snapshots are deleted.
     ///
     /// # Errors
     /// Returns an error if the disk fails.
     pub fn receive(&self, descriptor: &Descriptor) -> io::Result<SnapshotReceiver> {
-        let name = format!("{}{PART}", descriptor.file());
+        let name = format!("{}{PART_SUFFIX}", descriptor.file_name());
         let mut begun = false;
-        for other in self.0.folder.names()?.into_iter().filter(|other| other.ends_with(PART)) {
+        for other in self.0.folder.names()?.into_iter().filter(|other| other.ends_with(PART_SUFFIX)) {
             if other == name {
                 begun = true;
             } else {
@@ -161,8 +163,11 @@ impl Snapshots {
             }
         }
         let folder = &self.0.folder;
-        let chunks =
-            if begun { Chunks::resume(folder.open(&name)?)? } else { Chunks::begin(folder.create(&name)?) };
+        let chunks = if begun {
+            ChunkedFile::resume(folder.open(&name)?)?
+        } else {
+            ChunkedFile::begin(folder.create(&name)?)
+        };
         Ok(SnapshotReceiver { snapshots: self.clone(), descriptor: descriptor.clone(), name, chunks })
     }
 
@@ -171,29 +176,30 @@ impl Snapshots {
         let checked = self.open(descriptor).and_then(|mut state| io::copy(&mut state, &mut io::sink()));
         match checked {
             Ok(_) => Ok(()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(format!("the snapshot {} is missing", self.0.folder.path(&descriptor.file()).display()))
-            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
+                "the snapshot {} is missing",
+                self.0.folder.path(&descriptor.file_name()).display()
+            )),
             Err(error) => Err(error.to_string()),
         }
     }
 
     /// Checks that a snapshot exists and has a valid header.
-    pub(crate) fn expect(&self, descriptor: &Descriptor) -> io::Result<()> {
+    pub(crate) fn check_exists(&self, descriptor: &Descriptor) -> io::Result<()> {
         let missing = "the file must be written or received before Raft uses the snapshot";
-        self.file(descriptor).map(drop).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => self.of(descriptor, io::Error::new(error.kind(), missing)),
+        self.open_file(descriptor).map(drop).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => self.add_path(descriptor, io::Error::new(error.kind(), missing)),
             _ => error,
         })
     }
 }
 
-fn chunk_of(file: &dyn Blob, descriptor: &Descriptor, chunk: u64) -> io::Result<Vec<u8>> {
-    read_chunk(file, chunk, CHUNK.min(descriptor.length - chunk * CHUNK))
+fn load_chunk(file: &dyn Blob, descriptor: &Descriptor, chunk: u64) -> io::Result<Vec<u8>> {
+    read_chunk(file, chunk, CHUNK_BYTES.min(descriptor.length - chunk * CHUNK_BYTES))
 }
 
 /// Writes to a snapshot's chunks.
-struct ChunkWriter<'a>(&'a mut Chunks);
+struct ChunkWriter<'a>(&'a mut ChunkedFile);
 
 impl Write for ChunkWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -220,15 +226,15 @@ pub struct SnapshotReader {
 impl Read for SnapshotReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.chunk.position() == self.chunk.get_ref().len() as u64 {
-            if self.next * CHUNK >= self.descriptor.length {
+            if self.next * CHUNK_BYTES >= self.descriptor.length {
                 if self.hasher.clone().finalize() == self.descriptor.checksum {
                     return Ok(0);
                 }
-                let error = damaged("the checksum of the state is wrong");
-                return Err(self.snapshots.of(&self.descriptor, error));
+                let error = damaged("checksum mismatch in the snapshot data");
+                return Err(self.snapshots.add_path(&self.descriptor, error));
             }
-            let chunk = chunk_of(&*self.file, &self.descriptor, self.next);
-            let chunk = chunk.map_err(|error| self.snapshots.of(&self.descriptor, error))?;
+            let chunk = load_chunk(&*self.file, &self.descriptor, self.next);
+            let chunk = chunk.map_err(|error| self.snapshots.add_path(&self.descriptor, error))?;
             self.hasher.update(&chunk);
             self.chunk = io::Cursor::new(chunk);
             self.next += 1;
@@ -242,11 +248,11 @@ pub struct SnapshotReceiver {
     snapshots: Snapshots,
     descriptor: Descriptor,
     name: String,
-    chunks: Chunks,
+    chunks: ChunkedFile,
 }
 
 impl SnapshotReceiver {
-    /// Returns the number of bytes received, which is the offset of the next ones.
+    /// Returns the number of bytes received so far, which is the offset to continue from.
     pub fn offset(&self) -> u64 {
         self.chunks.length()
     }
@@ -262,7 +268,8 @@ impl SnapshotReceiver {
         self.chunks.push(bytes)
     }
 
-    /// Checks the complete snapshot and gives its file the final name. Only then may Raft receive the snapshot.
+    /// Verifies the complete snapshot and renames its file into place. Do not pass the snapshot to Raft until this has
+    /// succeeded.
     ///
     /// # Errors
     /// - If bytes are missing, the transfer can continue.
@@ -277,12 +284,12 @@ impl SnapshotReceiver {
         }
         if chunks.checksum() != descriptor.checksum {
             snapshots.0.folder.remove(&name)?;
-            return Err(damaged("the received snapshot has a wrong checksum; restart the transfer"));
+            return Err(damaged("checksum mismatch in the received snapshot; restart the transfer"));
         }
-        let named = snapshots.name(&name, chunks, &descriptor);
+        let named = snapshots.finalize(&name, chunks, &descriptor);
         if named.is_err() {
-            // After a failed sync, the file may look complete without being on the disk, so the transfer must not
-            // continue with it.
+            // After a failed sync, the file may look complete without being on disk, so the transfer must not resume
+            // from it.
             let _ = snapshots.0.folder.remove(&name);
         }
         named

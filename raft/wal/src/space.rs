@@ -1,4 +1,4 @@
-//! The free disk space, available without a system call.
+//! A cached measurement of the free disk space, readable without a system call.
 //!
 //! Invariant: reading never blocks. The keeper updates the values in the background.
 
@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Space {
     /// The number of bytes that the server can still store.
     pub free_bytes: u64,
-    /// Whether less than the reserve is left. The server should then reject clients' writes until space is available
-    /// again.
+    /// Whether free space has dropped below the reserve. If so, the server should reject client writes until space is
+    /// available again.
     pub low: bool,
 }
 
@@ -35,7 +35,7 @@ impl SpaceGauge {
     }
 
     /// Returns the number of bytes that must be freed before clients may write again.
-    pub(crate) fn missing(&self) -> u64 {
+    pub(crate) fn shortfall(&self) -> u64 {
         self.reserve.load(Ordering::Relaxed).saturating_sub(self.free_bytes.load(Ordering::Relaxed))
     }
 

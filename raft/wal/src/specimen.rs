@@ -1,4 +1,4 @@
-//! Generates logs in memory with the production writer, and simulates what a power failure leaves of them. Used to test
+//! Generates in-memory logs with the production writer, and simulates their state after a power failure. Used to test
 //! recovery.
 //!
 //! Invariants
@@ -13,7 +13,7 @@ use crate::metadata::Summary;
 use crate::pool::{self, MIN_SEGMENT_BYTES, OpenSegment, Pool};
 use crate::record::Record;
 use crate::recovery::Tail;
-use crate::segment::{BATCH_HEAD, Segment, SegmentHead};
+use crate::segment::{BATCH_HEADER_BYTES, Segment, SegmentHeader};
 use crate::writer::Writer;
 use raft::core::{Index, Term};
 use std::collections::{BTreeMap, VecDeque};
@@ -22,26 +22,26 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A log that is being written.
-pub struct Specimen {
-    disk: Memory,
+pub struct SimulatedLog {
+    disk: MemoryDisk,
     pool: Arc<Pool>,
     writer: Writer,
     last: (Index, Term),
 }
 
-/// The data that is left after a power failure.
+/// The data that survives a power failure.
 #[derive(Clone, Debug)]
-pub struct Left {
+pub struct CrashImage {
     /// All segments, in order.
     pub segments: Vec<Segment>,
     /// All batches written before the failure whose segment still exists, in order.
-    pub written: Vec<Written>,
+    pub written: Vec<WrittenBatch>,
     drawn: u64,
 }
 
 /// A batch that was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct WrittenBatch {
     /// The number of the batch.
     pub number: u64,
     /// The number of its segment.
@@ -50,30 +50,30 @@ pub struct Written {
     pub begin: usize,
     /// Its header and records.
     pub bytes: Vec<u8>,
-    /// Whether a completed sync covered the batch, so that the server may have acknowledged it.
+    /// Whether a completed sync covered the batch, in which case the server may have acknowledged it.
     pub synced: bool,
 }
 
-impl Specimen {
+impl SimulatedLog {
     /// Creates an empty log. Without `fsync`, its writer syncs only when it starts a segment.
     ///
     /// # Errors
-    /// None in practice: a disk in memory does not fail.
-    pub fn new(seed: u64, fsync: bool) -> io::Result<Specimen> {
-        let disk = Memory::new(seed);
+    /// Never fails in practice, because the disk is in memory.
+    pub fn new(seed: u64, fsync: bool) -> io::Result<SimulatedLog> {
+        let disk = MemoryDisk::new(seed);
         let pool = Arc::new(Pool::new(Arc::new(disk.clone()), seed, MIN_SEGMENT_BYTES, VecDeque::new(), 1));
         let writer = Writer::begin(pool.clone(), fsync)?;
-        Ok(Specimen { disk, pool, writer, last: (0, 0) })
+        Ok(SimulatedLog { disk, pool, writer, last: (0, 0) })
     }
 
-    /// Continues the log that a power failure has left, at the end that recovery has determined.
+    /// Resumes a log after a power failure, at the tail that recovery found.
     ///
     /// # Errors
-    /// Returns an error if no log can continue there.
-    pub fn resume(left: &Left, tail: &Tail, fsync: bool) -> io::Result<Specimen> {
-        let disk = Memory::new(left.drawn);
+    /// Returns an error if the log cannot be resumed there.
+    pub fn resume(left: &CrashImage, tail: &Tail, fsync: bool) -> io::Result<SimulatedLog> {
+        let disk = MemoryDisk::new(left.drawn);
         for segment in &left.segments {
-            disk.create(&pool::name(segment.number))?.write_at(0, &segment.bytes)?;
+            disk.create(&pool::file_name(segment.number))?.write_at(0, &segment.bytes)?;
         }
         disk.state().changes.clear();
         let pool = Pool::new(Arc::new(disk.clone()), 0, MIN_SEGMENT_BYTES, VecDeque::new(), tail.segment + 1);
@@ -81,31 +81,31 @@ impl Specimen {
         later.map(|segment| segment.number).try_for_each(|number| pool.retire(number))?;
         let segment = left.segments.iter().find(|segment| segment.number == tail.segment);
         let segment = segment.ok_or_else(|| io::Error::other("the segment does not exist"))?;
-        let file = disk.open(&pool::name(tail.segment))?;
+        let file = disk.open(&pool::file_name(tail.segment))?;
         let (pool, open) = (Arc::new(pool), OpenSegment { number: tail.segment, salt: segment.salt, file });
         let writer = Writer::resume(pool.clone(), open, tail, &Summary::default(), fsync)?;
-        Ok(Specimen { disk, pool, writer, last: (0, 0) })
+        Ok(SimulatedLog { disk, pool, writer, last: (0, 0) })
     }
 
     /// Writes entries as one batch, and starts the next segment if this one is full.
     ///
     /// # Errors
-    /// None in practice: a disk in memory does not fail.
+    /// Never fails in practice, because the disk is in memory.
     pub fn write(&mut self, commands: &[Vec<u8>]) -> io::Result<()> {
-        let mut bytes = vec![0; BATCH_HEAD];
+        let mut bytes = vec![0; BATCH_HEADER_BYTES];
         for command in commands {
             self.last = (self.last.0 + 1, 1);
             Record::Entry { index: self.last.0, term: 1, command: Some(command) }.encode(&mut bytes);
         }
         self.writer.append(&mut bytes, 0)?;
-        self.writer.turn(&Summary { last: self.last, ..Summary::default() }, 0)?;
+        self.writer.rotate(&Summary { last: self.last, ..Summary::default() }, 0)?;
         Ok(())
     }
 
     /// Retires the segments that contain no entries after `upto`. One of the files is reused for the next segment.
     ///
     /// # Errors
-    /// None in practice: a disk in memory does not fail.
+    /// Never fails in practice, because the disk is in memory.
     pub fn release(&self, upto: Index) -> io::Result<()> {
         self.pool.release(upto, true)
     }
@@ -115,21 +115,21 @@ impl Specimen {
         self.last.0
     }
 
-    /// Returns the number of changes to the disk so far. A power failure can follow each of them.
+    /// Returns the number of changes to the disk so far. A power failure can occur after any of them.
     pub fn changes(&self) -> usize {
         self.disk.state().changes.len()
     }
 
-    /// Returns the data that is left if the power fails after `changes` changes. Of the bytes that no completed sync
-    /// covered, only those for whose file offset `keeps` returns true have been written.
-    pub fn power_cut(&self, changes: usize, mut keeps: impl FnMut(usize) -> bool) -> Left {
+    /// Returns the data that survives if the power fails after `changes` changes. An unsynced byte survives only if
+    /// `keeps` returns true for its file offset.
+    pub fn power_cut(&self, changes: usize, mut keeps: impl FnMut(usize) -> bool) -> CrashImage {
         let state = self.disk.state();
         let mut files = state.files.clone();
         let mut names = &state.names;
         for change in state.changes[changes..].iter().rev() {
             match change {
                 Change::Written { file, at, before } => undo(&mut files[*file], *at, before),
-                Change::Named(before) => names = before,
+                Change::Names(before) => names = before,
                 Change::Synced(_) => {}
             }
         }
@@ -151,22 +151,22 @@ impl Specimen {
                 }
             }
         }
-        let numbered = names.iter().filter_map(|(name, file)| Some((pool::number(name)?, *file)));
+        let numbered = names.iter().filter_map(|(name, file)| Some((pool::parse_number(name)?, *file)));
         let numbered: Vec<(u64, usize)> = numbered.collect();
         let segment = |files: &[Vec<u8>], (number, file): (u64, usize)| {
             let bytes = files[file].clone();
-            SegmentHead::decode(&bytes).ok().map(|head| Segment { number, salt: head.salt, bytes })
+            SegmentHeader::decode(&bytes).ok().map(|head| Segment { number, salt: head.salt, bytes })
         };
-        let mut written: Vec<Written> = Vec::new();
+        let mut written: Vec<WrittenBatch> = Vec::new();
         for (number, file) in &numbered {
             let Some(whole) = segment(&files, (*number, *file)) else { continue };
             for change in &state.changes[..changes] {
                 let Change::Written { file: of, at, .. } = change else { continue };
                 if let Some(batch) = whole.batch_at(*at).filter(|_| of == file) {
-                    let place = *at..*at + BATCH_HEAD + batch.records.len();
+                    let place = *at..*at + BATCH_HEADER_BYTES + batch.records.len();
                     let bytes = whole.bytes[place.clone()].to_vec();
                     let synced = synced[*file].get(place) == Some(&bytes[..]);
-                    written.push(Written {
+                    written.push(WrittenBatch {
                         number: batch.number,
                         segment: *number,
                         begin: *at,
@@ -180,7 +180,7 @@ impl Specimen {
         written.sort_by_key(|batch| batch.number);
         written.dedup_by_key(|batch| batch.number);
         let segments = numbered.into_iter().filter_map(|one| segment(&left, one)).collect();
-        Left { segments, written, drawn: state.drawn }
+        CrashImage { segments, written, drawn: state.last_random }
     }
 }
 
@@ -198,7 +198,7 @@ enum Change {
         before: Vec<u8>,
     },
     /// The previous names. They are durable immediately, because the pool syncs every change to them.
-    Named(BTreeMap<String, usize>),
+    Names(BTreeMap<String, usize>),
     Synced(usize),
 }
 
@@ -207,17 +207,17 @@ struct State {
     files: Vec<Vec<u8>>,
     names: BTreeMap<String, usize>,
     changes: Vec<Change>,
-    /// The last generated number. Salts only have to differ, so the next one is a different number.
-    drawn: u64,
+    /// The last generated number. Salts only have to be distinct, so a simple counter is enough.
+    last_random: u64,
 }
 
-/// A disk in memory that records its changes. Clones share the same contents.
+/// An in-memory disk that records its changes. Clones share the same contents.
 #[derive(Clone)]
-struct Memory(Arc<Mutex<State>>);
+struct MemoryDisk(Arc<Mutex<State>>);
 
-impl Memory {
-    fn new(drawn: u64) -> Memory {
-        Memory(Arc::new(Mutex::new(State { drawn, ..State::default() })))
+impl MemoryDisk {
+    fn new(drawn: u64) -> MemoryDisk {
+        MemoryDisk(Arc::new(Mutex::new(State { last_random: drawn, ..State::default() })))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -225,17 +225,20 @@ impl Memory {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the names, if the file exists.
-    fn name(&self, change: impl FnOnce(&mut BTreeMap<String, usize>) -> Option<()>) -> io::Result<()> {
+    /// Applies a change to the file names. Fails if the file does not exist.
+    fn update_names(
+        &self,
+        change: impl FnOnce(&mut BTreeMap<String, usize>) -> Option<()>,
+    ) -> io::Result<()> {
         let mut state = self.state();
         let before = state.names.clone();
         change(&mut state.names).ok_or(io::ErrorKind::NotFound)?;
-        state.changes.push(Change::Named(before));
+        state.changes.push(Change::Names(before));
         Ok(())
     }
 }
 
-impl Folder for Memory {
+impl Folder for MemoryDisk {
     fn names(&self) -> io::Result<Vec<String>> {
         Ok(self.state().names.keys().cloned().collect())
     }
@@ -248,7 +251,7 @@ impl Folder for Memory {
     fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
         let file = self.state().files.len();
         self.state().files.push(Vec::new());
-        self.name(|names| {
+        self.update_names(|names| {
             names.insert(name.to_owned(), file);
             Some(())
         })?;
@@ -256,7 +259,7 @@ impl Folder for Memory {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.name(|names| {
+        self.update_names(|names| {
             let file = names.remove(from)?;
             names.insert(to.to_owned(), file);
             Some(())
@@ -264,7 +267,7 @@ impl Folder for Memory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.name(|names| names.remove(name).map(drop))
+        self.update_names(|names| names.remove(name).map(drop))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -275,10 +278,10 @@ impl Folder for Memory {
         Ok(u64::MAX)
     }
 
-    fn draw(&self) -> io::Result<u64> {
+    fn random_u64(&self) -> io::Result<u64> {
         let mut state = self.state();
-        state.drawn = state.drawn.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        Ok(state.drawn)
+        state.last_random = state.last_random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        Ok(state.last_random)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -287,7 +290,7 @@ impl Folder for Memory {
 }
 
 struct MemoryFile {
-    disk: Memory,
+    disk: MemoryDisk,
     file: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The log thread: writes batches to the disk, so that the server's thread never waits for it.
+//! The log thread, which writes batches to disk so that the server's thread never blocks on I/O.
 //!
 //! Invariants
 //! - Batches are written one at a time, in the order in which they were submitted.
@@ -10,7 +10,7 @@
 
 use crate::metadata::Summary;
 use crate::record::KeptSnapshots;
-use crate::segment::BATCH_HEAD;
+use crate::segment::BATCH_HEADER_BYTES;
 use crate::snapshots::Snapshots;
 use crate::writer::Writer;
 use raft::core::Index;
@@ -21,10 +21,10 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the log must be idle before an empty batch is written. It proves that the previous batch is durable, and
-/// records the commit index. Followers learn the commit index up to one heartbeat later, so the delay is long enough
-/// for one batch to record both.
-const IDLE: Duration = Duration::from_millis(60);
+/// How long the log must be idle before an empty batch is written. That batch proves that the previous one is durable,
+/// and records the commit index. Followers learn the commit index up to one heartbeat later, so the delay is long
+/// enough for a single batch to do both.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(60);
 
 /// The data for one sync.
 pub(crate) struct Job {
@@ -54,9 +54,9 @@ pub(crate) struct LogThread {
     pub(crate) summary: Summary,
     /// The highest index known to be committed.
     pub(crate) committed: Index,
-    /// The same index for other threads.
-    pub(crate) stored: Arc<AtomicU64>,
-    /// Whether there is still no later batch that proves that the last one is durable, or records the commit index.
+    /// The same index, shared with other threads.
+    pub(crate) shared_committed: Arc<AtomicU64>,
+    /// Whether another batch is needed, either to prove that the last one is durable or to record the commit index.
     pub(crate) unproven: bool,
 }
 
@@ -66,15 +66,15 @@ impl LogThread {
         let mut health = Ok(());
         loop {
             let idles = health.is_ok() && self.unproven && self.writer.fsync;
-            match requests.recv_timeout(if idles { IDLE } else { Duration::MAX }) {
+            match requests.recv_timeout(if idles { IDLE_TIMEOUT } else { Duration::MAX }) {
                 Ok(Request::Sync(job, waits)) => {
                     if health.is_ok() {
-                        health = job.and_then(|job| self.perform(job));
+                        health = job.and_then(|job| self.write_job(job));
                     }
                     // The caller may have stopped waiting.
-                    let _ = waits.send(copy(&health));
+                    let _ = waits.send(clone_result(&health));
                     if health.is_ok() {
-                        health = self.turn();
+                        health = self.rotate();
                     }
                 }
                 Ok(Request::Committed(index)) if health.is_ok() => {
@@ -84,13 +84,13 @@ impl LogThread {
                     self.commit(index);
                 }
                 Ok(Request::Committed(_)) => {}
-                Err(RecvTimeoutError::Timeout) => health = self.prove(),
+                Err(RecvTimeoutError::Timeout) => health = self.write_marker(),
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
         // This also stores the latest commit index.
         if health.is_ok()
-            && let Err(error) = self.prove()
+            && let Err(error) = self.write_marker()
         {
             tracing::warn!(
                 "the log was not closed properly, so the next start cannot verify its last \
@@ -100,13 +100,13 @@ impl LogThread {
     }
 
     /// Writes the data for one sync.
-    pub(crate) fn perform(&mut self, mut job: Job) -> io::Result<()> {
+    pub(crate) fn write_job(&mut self, mut job: Job) -> io::Result<()> {
         if job.snapshot
             && let Some(newest) = &job.summary.kept.newest
         {
-            self.snapshots.expect(newest)?;
+            self.snapshots.check_exists(newest)?;
         }
-        if job.bytes.len() > BATCH_HEAD {
+        if job.bytes.len() > BATCH_HEADER_BYTES {
             self.writer.append(&mut job.bytes, job.committed)?;
             self.unproven = true;
         }
@@ -115,9 +115,9 @@ impl LogThread {
         if job.snapshot {
             if !self.writer.fsync {
                 // The keeper will now delete files that a restart would need if the last batch were lost.
-                self.prove()?;
+                self.write_marker()?;
             }
-            // This cannot fail, because the keeper ends only after this thread.
+            // This cannot fail, because the keeper outlives this thread.
             let _ = self.keeper.send(self.summary.kept.clone());
         }
         Ok(())
@@ -126,27 +126,27 @@ impl LogThread {
     /// Updates the commit index. All entries up to `index` are in the log's files.
     pub(crate) fn commit(&mut self, index: Index) {
         self.committed = index;
-        self.stored.store(index, Ordering::Release);
+        self.shared_committed.store(index, Ordering::Release);
     }
 
-    /// Switches to a new segment if necessary. Called after the caller of the sync has its result, so no one waits for
-    /// it.
-    pub(crate) fn turn(&mut self) -> io::Result<()> {
-        if self.writer.turn(&self.summary, self.committed)? {
+    /// Rotates to a new segment if necessary. This runs after the sync result has been sent, so the caller does not
+    /// wait for it.
+    pub(crate) fn rotate(&mut self) -> io::Result<()> {
+        if self.writer.rotate(&self.summary, self.committed)? {
             let _ = self.keeper.send(self.summary.kept.clone());
         }
         Ok(())
     }
 
-    /// Proves with an empty batch that all previous batches are durable.
-    pub(crate) fn prove(&mut self) -> io::Result<()> {
-        self.writer.prove(self.committed)?;
+    /// Writes an empty batch to prove that all previous batches are durable.
+    pub(crate) fn write_marker(&mut self) -> io::Result<()> {
+        self.writer.write_marker(self.committed)?;
         self.unproven = false;
         Ok(())
     }
 }
 
 /// Returns a copy of the result for another caller.
-fn copy(result: &io::Result<()>) -> io::Result<()> {
+fn clone_result(result: &io::Result<()>) -> io::Result<()> {
     result.as_ref().copied().map_err(|error| io::Error::new(error.kind(), error.to_string()))
 }

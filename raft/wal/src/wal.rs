@@ -1,8 +1,12 @@
 //! The handle through which a server uses its log: [`Wal`].
 //!
-//! Never: makes the server's thread wait for the disk, except while opening and closing.
+//! Never: blocks the server's thread on disk I/O, except while opening and closing.
 
-#![allow(clippy::disallowed_methods, reason = "starters warn about files and threads in students' code")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the starter's lints against files and threads apply only to student \
+    code"
+)]
 
 use crate::error::while_trying_to;
 use crate::files::{Folder, RealFolder, create_folder};
@@ -46,7 +50,7 @@ struct Inner {
     /// `None` only while this is being dropped.
     requests: Option<mpsc::Sender<Request>>,
     threads: Vec<JoinHandle<()>>,
-    /// Keeps the directory locked until the threads have ended.
+    /// Keeps the directory locked until the threads have exited.
     lock: File,
 }
 
@@ -67,19 +71,24 @@ impl Wal {
             return Err(OpenError::Journal(path.to_owned()));
         }
         create_folder(path).map_err(while_trying_to("make", path))?;
-        let lock = take_lock(path)?;
+        let lock = acquire_lock(path)?;
         let folder: Arc<dyn Folder> = Arc::new(RealFolder::new(path));
         let opened = open(&folder, identity, &options)?;
-        Wal::run(folder, opened, &options, lock).map_err(while_trying_to("start threads for", path))
+        Wal::start_threads(folder, opened, &options, lock).map_err(while_trying_to("start threads for", path))
     }
 
-    fn run(folder: Arc<dyn Folder>, opened: OpenLog, options: &Options, lock: File) -> io::Result<Wal> {
+    fn start_threads(
+        folder: Arc<dyn Folder>,
+        opened: OpenLog,
+        options: &Options,
+        lock: File,
+    ) -> io::Result<Wal> {
         let OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed } = opened;
         let space_gauge = Arc::new(SpaceGauge::default());
         let stored = Arc::new(AtomicU64::new(committed));
         let reader =
             DiskReader { folder: folder.clone(), snapshots: snapshots.clone(), committed: stored.clone() };
-        let first_segment = writer.file();
+        let first_segment = writer.file_name();
         let (requests, to_log) = mpsc::channel();
         let (keeper, to_keeper) = mpsc::channel();
         let log = LogThread {
@@ -88,7 +97,7 @@ impl Wal {
             keeper,
             summary: metadata.summary(),
             committed,
-            stored,
+            shared_committed: stored,
             // The summary was written last. It proves that everything before it is durable, and contains no new data
             // itself.
             unproven: false,
@@ -133,8 +142,8 @@ impl Wal {
         self.0.reader.clone()
     }
 
-    /// Records that the log is committed up to `index`. This needs no sync of its own: the next batch contains the
-    /// index. The entries up to there must already have been written to this log, which is always the case for entries
+    /// Records that the log is committed up to `index`. This needs no extra sync, because the next batch carries the
+    /// index. The entries up to `index` must already have been written to this log, which is always true of entries
     /// that Raft reports as committed.
     pub fn committed(&self, index: Index) {
         if self.0.write_buffer.borrow_mut().commit(index) {
@@ -142,9 +151,9 @@ impl Wal {
         }
     }
 
-    /// Returns the commit index that was recorded when the directory was opened. More entries may be committed, which
-    /// only the cluster can determine.
-    pub fn committed_before(&self) -> Index {
+    /// Returns the commit index that was found in the log when the directory was opened. More entries may be committed,
+    /// but only the cluster can determine that.
+    pub fn committed_at_open(&self) -> Index {
         self.0.committed_before
     }
 
@@ -154,15 +163,15 @@ impl Wal {
         self.0.reader.committed.load(Ordering::Acquire)
     }
 
-    /// Returns the name of the segment that contained the end of the log when the directory was opened. While a file
-    /// with this name exists, it is the same segment.
+    /// Returns the name of the segment that contained the end of the log when the directory was opened. As long as a
+    /// file with this name exists, it is still that segment.
     pub fn first_segment(&self) -> &str {
         &self.0.first_segment
     }
 
     /// Returns the number of bytes that must be freed before clients may write again.
     pub fn missing_bytes(&self) -> u64 {
-        self.0.space_gauge.missing()
+        self.0.space_gauge.shortfall()
     }
 
     /// Returns the disk space, as measured within the last second.
@@ -173,7 +182,7 @@ impl Wal {
 
 impl Store for Wal {
     /// # Panics
-    /// Panics if it is called a second time, because the first call moves the log out.
+    /// Panics if called twice, because the first call moves the log out.
     fn load(&mut self) -> Saved {
         self.0.saved.take().expect("a server loads its log only once")
     }
@@ -211,20 +220,20 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // The log thread ends once the sender is dropped, followed by the keeper.
+        // Dropping the sender stops the log thread, which in turn stops the keeper.
         self.requests = None;
-        self.pool.end();
+        self.pool.shut_down();
         for thread in self.threads.drain(..) {
             // A panic has already been reported.
             let _ = thread.join();
         }
-        // Closing the file is not sufficient, because a child process that is being started may briefly hold a copy of
+        // Closing the file is not sufficient, because a child process that is being spawned may briefly hold a copy of
         // its descriptor.
         let _ = fs4::FileExt::unlock(&self.lock);
     }
 }
 
-fn take_lock(folder: &Path) -> Result<File, OpenError> {
+fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
     let path = folder.join("lock");
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(while_trying_to("open", &path))?;

@@ -1,9 +1,9 @@
-//! The write buffer of the log, on the server's thread. A sync takes its contents.
+//! The log's write buffer, which lives on the server's thread. Each sync drains it.
 //!
 //! Never: accesses the disk.
 
 use crate::metadata::LogMetadata;
-use crate::segment::BATCH_HEAD;
+use crate::segment::BATCH_HEADER_BYTES;
 use crate::thread::Job;
 use raft::core::{Durable, Index, Write};
 use std::io;
@@ -23,18 +23,18 @@ pub(crate) struct WriteBuffer {
 
 impl WriteBuffer {
     pub(crate) fn new(metadata: LogMetadata, committed: Index) -> WriteBuffer {
-        WriteBuffer { metadata, bytes: vec![0; BATCH_HEAD], snapshot: false, committed, fault: None }
+        WriteBuffer { metadata, bytes: vec![0; BATCH_HEADER_BYTES], snapshot: false, committed, fault: None }
     }
 
-    /// Updates the commit index. Returns whether the log thread may be notified immediately. Otherwise the committed
-    /// entries may still be in this buffer, and the next job contains the index.
+    /// Updates the commit index. Returns whether the log thread can be notified immediately. If not, the committed
+    /// entries may still be in this buffer, and the next job carries the index.
     pub(crate) fn commit(&mut self, index: Index) -> bool {
         let news = index > self.committed;
         self.committed = self.committed.max(index);
-        news && self.bytes.len() == BATCH_HEAD
+        news && self.bytes.len() == BATCH_HEADER_BYTES
     }
 
-    /// Adds a write and returns the state that is durable once it has been synced.
+    /// Buffers a write and returns the state that will be durable once it has been synced.
     pub(crate) fn write(&mut self, write: &Write) -> Durable {
         if self.fault.is_none()
             && let Err(fault) = self.metadata.write(write, &mut self.bytes)
@@ -50,7 +50,7 @@ impl WriteBuffer {
         if let Some(fault) = &self.fault {
             return Err(io::Error::other(fault.clone()));
         }
-        let bytes = std::mem::replace(&mut self.bytes, vec![0; BATCH_HEAD]);
+        let bytes = std::mem::replace(&mut self.bytes, vec![0; BATCH_HEADER_BYTES]);
         let snapshot = std::mem::take(&mut self.snapshot);
         Ok(Job { bytes, summary: self.metadata.summary(), snapshot, committed: self.committed })
     }

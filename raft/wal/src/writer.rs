@@ -1,19 +1,18 @@
 //! Writes batches to the segments, each with one write and one sync.
 //!
 //! Invariants
-//! - A batch is written only after the sync of the previous one has completed. A batch therefore proves that all
-//!   earlier ones are durable, unless the server runs without syncs. In that case the batch records the last durable
-//!   one.
+//! - A batch is written only after the previous one has been synced. A batch therefore proves that all earlier ones are
+//!   durable, unless syncs are disabled, in which case it records the number of the last durable batch.
 //! - Every segment starts with a summary, so a restart does not need the segments before it.
 //!
-//! Never: continues after an error. The caller must not use it again.
+//! Never: continues after an error. The caller must discard the writer.
 
 use crate::files::{Blob, is_full};
 use crate::metadata::Summary;
-use crate::pool::{OpenSegment, Pool, name};
+use crate::pool::{OpenSegment, Pool, file_name};
 use crate::record::Record;
 use crate::recovery::Tail;
-use crate::segment::{BATCH_HEAD, HEAD, seal};
+use crate::segment::{BATCH_HEADER_BYTES, HEAD, seal};
 use std::io;
 use std::sync::Arc;
 
@@ -21,7 +20,7 @@ pub(crate) struct Writer {
     pool: Arc<Pool>,
     segment: OpenSegment,
     /// The offset of the next batch.
-    at: u64,
+    offset: u64,
     /// The number of the next batch.
     next: u64,
     /// The number of the last batch that is known to be durable.
@@ -34,8 +33,8 @@ impl Writer {
     /// Starts a new log in its first segment.
     pub(crate) fn begin(pool: Arc<Pool>, fsync: bool) -> io::Result<Writer> {
         let segment = pool.take()?;
-        let mut writer = Writer { pool, segment, at: HEAD as u64, next: 1, durable: 0, fsync };
-        writer.summarize(&Summary::default(), 0)?;
+        let mut writer = Writer { pool, segment, offset: HEAD as u64, next: 1, durable: 0, fsync };
+        writer.write_summary(&Summary::default(), 0)?;
         Ok(writer)
     }
 
@@ -51,43 +50,43 @@ impl Writer {
         for leftover in tail.leftovers.iter().rev() {
             segment.file.write_at(*leftover as u64, &[0; 8])?;
         }
-        // After a failed sync, the operating system may consider these bytes written although they are not on the disk.
-        // Only writing them again is reliable.
+        // After a failed sync, the operating system may consider these bytes written even though they are not on disk.
+        // The only reliable fix is to write them again.
         let (last, from) = (tail.unproven.0, tail.unproven.1 as u64);
         if last == segment.number {
-            renew(&*segment.file, from, tail.at as u64 - from)?;
+            rewrite_range(&*segment.file, from, tail.at as u64 - from)?;
         } else {
             // The last batch indicates that the log continues in this segment, which is still empty.
-            renew(&*pool.open(last)?, from, u64::MAX)?;
+            rewrite_range(&*pool.open(last)?, from, u64::MAX)?;
             segment.file.sync()?;
         }
         let mut writer =
-            Writer { pool, segment, at: tail.at as u64, next: tail.next, durable: tail.next - 1, fsync };
-        writer.summarize(summary, tail.committed)?;
+            Writer { pool, segment, offset: tail.at as u64, next: tail.next, durable: tail.next - 1, fsync };
+        writer.write_summary(summary, tail.committed)?;
         Ok(writer)
     }
 
     /// Returns the name of the current segment's file.
-    pub(crate) fn file(&self) -> String {
-        name(self.segment.number)
+    pub(crate) fn file_name(&self) -> String {
+        file_name(self.segment.number)
     }
 
-    /// Writes a batch. `bytes` contains the records after [`BATCH_HEAD`] bytes of arbitrary content.
+    /// Writes a batch. `bytes` must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header, followed by the records.
     pub(crate) fn append(&mut self, bytes: &mut Vec<u8>, committed: u64) -> io::Result<()> {
         seal(bytes, self.segment.salt, self.next, self.durable, committed);
-        self.segment.file.write_at(self.at, bytes)?;
+        self.segment.file.write_at(self.offset, bytes)?;
         if self.fsync {
             self.segment.file.sync()?;
             self.durable = self.next;
         }
-        self.at += bytes.len() as u64;
+        self.offset += bytes.len() as u64;
         self.next += 1;
         Ok(())
     }
 
     /// Writes a batch and syncs it, even if syncs are disabled.
     fn append_durably(&mut self, records: impl FnOnce(&mut Vec<u8>), committed: u64) -> io::Result<()> {
-        let mut bytes = vec![0; BATCH_HEAD];
+        let mut bytes = vec![0; BATCH_HEADER_BYTES];
         records(&mut bytes);
         if !self.fsync {
             self.segment.file.sync()?;
@@ -100,41 +99,41 @@ impl Writer {
     }
 
     /// Writes an empty batch, which proves that all earlier batches are durable.
-    pub(crate) fn prove(&mut self, committed: u64) -> io::Result<()> {
+    pub(crate) fn write_marker(&mut self, committed: u64) -> io::Result<()> {
         self.append_durably(|_| {}, committed)
     }
 
-    fn summarize(&mut self, summary: &Summary, committed: u64) -> io::Result<()> {
-        let first = self.at == HEAD as u64;
+    fn write_summary(&mut self, summary: &Summary, committed: u64) -> io::Result<()> {
+        let first = self.offset == HEAD as u64;
         self.append_durably(|out| summary.encode(out), committed)?;
         if first {
-            self.pool.begun(self.segment.number, summary.last.0);
+            self.pool.mark_used(self.segment.number, summary.last.0);
         }
         Ok(())
     }
 
-    /// Switches to the next segment if this one is almost full. Returns whether it did.
-    pub(crate) fn turn(&mut self, summary: &Summary, committed: u64) -> io::Result<bool> {
+    /// Rotates to the next segment if this one is almost full. Returns whether it did.
+    pub(crate) fn rotate(&mut self, summary: &Summary, committed: u64) -> io::Result<bool> {
         let length = self.pool.length();
-        if self.at < length - length / 64 {
+        if self.offset < length - length / 64 {
             return Ok(false);
         }
         // The next segment must exist before a batch in this one refers to it.
         let next = match self.pool.take() {
-            // This segment can grow while the disk has any space at all.
+            // The current segment can keep growing as long as the disk has any space left.
             Err(error) if is_full(&error) => return Ok(false),
             next => next?,
         };
         self.append_durably(|out| Record::Continues.encode(out), committed)?;
         self.segment = next;
-        self.at = HEAD as u64;
-        self.summarize(summary, committed)?;
+        self.offset = HEAD as u64;
+        self.write_summary(summary, committed)?;
         Ok(true)
     }
 }
 
-/// Rewrites a part of a file and makes it durable.
-fn renew(file: &dyn Blob, from: u64, most: u64) -> io::Result<()> {
+/// Rewrites part of a file and makes it durable.
+fn rewrite_range(file: &dyn Blob, from: u64, most: u64) -> io::Result<()> {
     file.write_at(from, &file.read_at(from, most)?)?;
     file.sync()
 }

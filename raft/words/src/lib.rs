@@ -61,7 +61,7 @@ impl Timer {
     }
 }
 
-/// The condition under which a write counts as durable.
+/// When a write counts as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Durability {

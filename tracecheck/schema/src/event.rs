@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::marker::PhantomData;
 
-/// The course's trace to which an event belongs.
+/// Which of the course's traces an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Trace {
     /// Servers: start, join, election timeouts.
@@ -39,14 +39,14 @@ impl Trace {
     }
 }
 
-/// The reason why a run failed, as in its report.
+/// The reason a run failed, as stated in its report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failed {
     /// What happened, in one sentence.
     pub sentence: String,
     /// What should have happened and the source of that requirement, or what to do instead.
     pub expected: Option<String>,
-    /// The records that show it, each with a note.
+    /// The records that demonstrate the failure, each with a note.
     pub witnesses: Vec<(Stamp, String)>,
 }
 
@@ -76,7 +76,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns the name of the message in the paper, with its article.
+    /// Returns the paper's name for the message, preceded by "a" or "an".
     pub fn phrase(self) -> &'static str {
         match self {
             Kind::PreVoteRequest => "a PreVote request",
@@ -111,7 +111,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The kind of a message of the key/value service.
+/// The kind of a key/value service message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum KvKind {
     /// A client's request to a server.
@@ -131,7 +131,7 @@ impl KvKind {
     }
 }
 
-/// The reason why a vote was refused. Rule E10 checks that it is valid.
+/// The reason a vote was refused. Rule E10 checks that it is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RejectReason {
@@ -141,17 +141,16 @@ pub enum RejectReason {
     OtherVote,
     /// The candidate's log is less up to date than the voter's (§5.4.1).
     LogBehind,
-    /// The voter hears from a live leader (thesis §4.2.3).
+    /// The voter is still hearing from a live leader (thesis §4.2.3).
     LiveLeader,
     /// The server is not a voter.
     NotVoter,
 }
 
-/// The contents of a message in addition to its kind and term. Vote requests and AppendEntries have separate events
-/// instead.
+/// The details of a message beyond its kind and term. Vote requests and AppendEntries have separate events instead.
 ///
-/// This is shown to people who read a trace, and no rule uses it, so correct code may send more than the paper
-/// requires. Recording complete messages was rejected because traces would be ten times as long.
+/// These details are only for people reading a trace. No rule uses them, so correct code may send more than the paper
+/// requires. Complete messages are not recorded, because traces would be ten times as long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Says {
@@ -181,7 +180,7 @@ pub enum Says {
     Received(u64),
     /// The whole snapshot has arrived.
     Installed,
-    /// The leader is transferring its leadership to this candidate, so the request is valid although there is a live
+    /// The leader is transferring its leadership to this candidate, so the request is valid even though there is a live
     /// leader.
     Successor,
 }
@@ -218,7 +217,7 @@ macro_rules! events {
             ///
             /// # Errors
             ///
-            /// Returns no errors in practice: an event can always be serialized into memory.
+            /// Never fails in practice, because an event can always be serialized into memory.
             pub fn write_body(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
                 match self { $(
                     Event::$name { $( $field ),* } => {
@@ -281,8 +280,8 @@ events! {
     /// The server's election timer fired: it assumes that the coordinator has failed.
     Strace CoordFail { server_id: Server }
 
-    /// The coordinator assumes that another server has failed, because that server does not reply. It continues to send
-    /// messages to it.
+    /// The coordinator assumes that another server has failed, because that server is not replying. It keeps sending
+    /// messages to that server.
     Ctrace ServerFail { server_id: Server }
     /// Every server has joined and there is a coordinator, so clients may start. Recorded by the run's controller.
     Ctrace SystemReady {}
@@ -307,7 +306,7 @@ events! {
     Etrace ProposalRejected { server_id: Server, term: Term }
     /// The server becomes the coordinator (Raft's leader) of the term.
     Etrace CoordElected { server_id: Server, term: Term }
-    /// The server was the coordinator of that term, and no longer is.
+    /// The server is no longer the coordinator of that term.
     Etrace CoordStepDown { server_id: Server, term: Term }
 
     /// The server sends an AppendEntries. One event per message.
@@ -319,7 +318,7 @@ events! {
     /// What was on the disk when this incarnation started. Recorded directly after ServerStart, unless the disk was
     /// empty. `entries` follow the snapshot, which covers everything up to `snap_index` (0 if there is none).
     Ltrace Restored { term: Term, voted_for: Option<Server>, snap_index: Index, snap_term: Term, entries: Vec<EntryId> }
-    /// A write was handed to storage, or made in memory if durable disks are assumed. If `from` is 0, only the term and
+    /// A write was handed to storage, or made in memory if durability is assumed. If `from` is 0, only the term and
     /// vote are written. Otherwise, `entries` replace the log from index `from` on; the term and vote are the current
     /// ones.
     Ltrace LogWrite { term: Term, voted_for: Option<Server>, from: Index, entries: Vec<EntryId> }
@@ -331,23 +330,23 @@ events! {
     /// The server passed the operation at `index` to its service. A leader's no-op has digest 0 and is never passed to
     /// the service.
     Ltrace Apply { index: Index, operation: u64 }
-    /// The service created a snapshot of everything up to `index`; `digest` is that of the snapshot's data.
+    /// The service created a snapshot of everything up to `index`; `digest` is the digest of the snapshot's data.
     Ltrace SnapshotTaken { index: Index, term: Term, digest: u64 }
     /// The server passed a snapshot to its service, which now includes everything up to `index`.
     Ltrace SnapshotInstalled { index: Index, term: Term, digest: u64 }
-    /// A write of a snapshot was handed to storage.
+    /// A snapshot was handed to storage to be written.
     Ltrace SnapshotWrite { index: Index, term: Term, digest: u64 }
     /// Storage may delete the entries up to `upto`.
     Ltrace LogCompact { upto: Index }
-    /// A sync completed, and this state is on the disk.
+    /// A sync completed, and this state is on disk.
     Ltrace Durable { term: Term, voted_for: Option<Server>, last_index: Index, last_term: Term, snap_index: Index }
 
     /// For the read `id`, the coordinator has confirmed that it is still the leader. A server that has applied
     /// everything up to `index` may answer the read.
     Ltrace ReadPoint { id: u64, index: Index }
 
-    /// The entry at `index` contains this configuration. Recorded before each write of the entry. At a start, it may be
-    /// the last entry of a snapshot, with the configuration at that point.
+    /// The entry at `index` contains this configuration. Recorded before each write of the entry. At startup, `index`
+    /// may instead be the last index of a snapshot, in which case this is the configuration as of that index.
     Ltrace ConfigEntry { index: Index, entry_term: Term, voters: Vec<Server>, voters_outgoing: Vec<Server>, learners: Vec<Server> }
     /// The server uses this configuration from now on. `voters_outgoing` contains the old voters while the
     /// configuration is joint.
@@ -371,7 +370,7 @@ events! {
     Ktrace PutFwd { op: Op, to: Server }
     /// A server received a write that another server forwarded.
     Ktrace PutFwdRecvd { op: Op, from: Server }
-    /// The server responds to a write, to the client or to the server that forwarded it.
+    /// The server sends the result of a write to the client, or to the server that forwarded it.
     Ktrace PutResult { op: Op, outcome: KvOutcome }
     /// A server received a client's get.
     Ktrace GetRecvd { op: Op }
@@ -379,35 +378,36 @@ events! {
     Ktrace GetFwd { op: Op, to: Server }
     /// A server received a get that another server forwarded.
     Ktrace GetFwdRecvd { op: Op, from: Server }
-    /// The server responds to a get, to the client or to the server that forwarded it.
+    /// The server sends the result of a get to the client, or to the server that forwarded it.
     Ktrace GetResult { op: Op, outcome: KvOutcome }
-    /// A server's service executed the operation that Raft applied at `index`; `operation` is the digest in the log's
-    /// events. Recorded by the kit, with the result of the service.
+    /// A server's service executed the operation that Raft applied at `index`; `operation` is the digest used in the
+    /// log events. Recorded by the kit, along with the service's result.
     Ktrace Executed { index: Index, operation: u64, op: Op, call: Box<KvCall>, outcome: KvOutcome }
-    /// A server's store executed what Raft applied at `index`, and it was not an operation of a client with a session,
-    /// but a transaction, for example. `operation` is the same as in `Executed`. Its keys do not overlap with those of
+    /// A server's store executed a command that Raft applied at `index` and that does not belong to a client session,
+    /// such as a transaction. `operation` is the same as in `Executed`. The command's keys do not overlap with those of
     /// other clients.
     Ktrace StoreExecuted { index: Index, operation: u64 }
-    /// A service created a snapshot of its state after the entry at `index`; `digest` is that of its keys and values.
-    /// Recorded by the kit.
+    /// A service created a snapshot of its state after the entry at `index`; `digest` is the digest of its keys and
+    /// values. Recorded by the kit.
     Ltrace StateSaved { index: Index, digest: u64 }
-    /// A service restored the state up to `index` from a snapshot; `digest` is that of its keys and values. Recorded by
-    /// the kit.
+    /// A service restored the state up to `index` from a snapshot; `digest` is the digest of its keys and values.
+    /// Recorded by the kit.
     Ktrace StateRestored { index: Index, digest: u64 }
 
-    /// A message of the key/value service is sent.
+    /// A key/value service message is sent.
     Ntrace KvSend { kind: KvKind, to: Node, op: Op }
-    /// A message of the key/value service was delivered and is now handled.
+    /// A key/value service message was delivered and is being handled.
     Ntrace KvRecv { kind: KvKind, from: Node, op: Op }
-    /// A server reported to the run's controller whether it has joined, and the term of the coordinator that it knows.
+    /// A server reported to the run's controller whether it has joined, and the term of the coordinator that it knows
+    /// of.
     Ntrace Told { from: Server, joined: bool, coord_term: Option<Term> }
     /// A message is sent. `votes_for` and `match_index` contain the promises that it makes, if any.
     Ntrace Send { kind: Kind, to: Server, term: Term, votes_for: Option<Server>, match_index: Option<Index>, says: Option<Says> }
-    /// A message was delivered and is now handled. `armed` lists the timers that handling it reset.
+    /// A message was delivered and is being handled. `armed` lists the timers that were reset as a result.
     Ntrace Recv { kind: Kind, from: Server, term: Term, armed: Vec<Timer>, says: Option<Says> }
     /// A timer fired and changed the server's state, and the step has no other event.
     Ntrace TimerFired { timer: Timer }
-    /// A message was lost: at random, in a cut link, or because its receiver was down.
+    /// A message was lost: at random, on a cut link, or because its receiver was down.
     Ntrace Lost { kind: Option<Kind>, from: Server, to: Server, why: String }
     /// The link from one server to another was cut, in this direction only.
     Ntrace Cut { from: Server, to: Server }

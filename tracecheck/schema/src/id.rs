@@ -1,4 +1,4 @@
-//! Nodes, which write records, and stamps, which identify records.
+//! Nodes (the writers of records) and stamps (the IDs of records).
 
 use crate::Server;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub enum Node {
 }
 
 impl Node {
-    /// Returns the server, if this node is one.
+    /// Returns the server if this node is a server.
     pub fn server(self) -> Option<Server> {
         if let Node::Server(server) = self { Some(server) } else { None }
     }
@@ -39,7 +39,7 @@ pub struct Stamp {
     pub node: Node,
     /// The incarnation: 1 at the first start, incremented at every restart.
     pub inc: u32,
-    /// The number within the incarnation, starting at 1.
+    /// The sequence number within the incarnation, starting at 1.
     pub seq: u64,
 }
 

@@ -2,8 +2,8 @@
 //!
 //! The types of Raft and of the service come from their own crates (`raft-words`, `kv-words`) and are re-exported here.
 //!
-//! [`text`] reads files in any common text encoding. It is in this crate because all programs of the kit need it, and
-//! all depend on this crate.
+//! [`text`] reads files in any common text encoding. It lives here because every program in the kit needs it and
+//! already depends on this crate.
 //!
 //! Invariants: writing and reading a record yields an equal record, and the same record always produces the same bytes.
 //!
@@ -24,5 +24,5 @@ pub use line::{Line, LineError, read_line, write_header, write_record};
 pub use raft_words::{Durability, Index, Role, Server, Term, Timer};
 pub use record::{Header, Record, RunId, State};
 
-/// The version of the schema that this crate writes and reads. Files with another version are rejected.
+/// The schema version that this crate reads and writes. Files with any other version are rejected.
 pub const SCHEMA: u32 = 1;

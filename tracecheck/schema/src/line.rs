@@ -16,14 +16,14 @@ pub enum Line {
     Record(Record),
 }
 
-/// The reason why a line cannot be read.
+/// An error from parsing a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LineError {
     /// The line is not JSON, or is incomplete.
     NotJson(String),
     /// The line is JSON, but neither a record nor a header.
     NotARecord(String),
-    /// The header has another schema version.
+    /// The header has an unsupported schema version.
     OtherVersion(u32),
     /// The action is not part of the trace format.
     UnknownAction(String),

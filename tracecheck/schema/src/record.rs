@@ -37,7 +37,7 @@ pub struct RunId {
 /// An event with its time and context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The node that recorded it, the node's incarnation, and the number of the record.
+    /// The node that recorded it, the node's incarnation, and the record's sequence number.
     pub at: Stamp,
     /// Nanoseconds since the start of the run, in virtual or monotonic time. Only for display: events are never ordered
     /// by time.
@@ -48,13 +48,13 @@ pub struct Record {
     pub state: Option<State>,
     /// For received messages: the sender's last record before the message was sent.
     pub cause: Option<Stamp>,
-    /// The vector clock, if the recorder writes one: for each node, the number of its records, over all incarnations,
-    /// that happened before this one, including the record itself. Sorted by node, without zeros.
+    /// The vector clock, if the recorder writes one. For each node, it counts the records (across all incarnations)
+    /// that happened before this record, including this record itself. Sorted by node; zero entries are omitted.
     pub clock: Option<Vec<(Node, u64)>>,
 }
 
 impl Record {
-    /// Returns the server that recorded this, if the node is a server.
+    /// Returns the server that wrote this record, or `None` if the node is not a server.
     pub fn server(&self) -> Option<Server> {
         self.at.node.server()
     }
@@ -77,7 +77,7 @@ pub struct State {
     pub term: Term,
     /// Its current role.
     pub role: Role,
-    /// The candidate for which it voted in `term`.
+    /// The candidate that it voted for in `term`.
     pub voted_for: Option<Server>,
     /// The server that it believes to be the leader of `term`.
     pub leader_id: Option<Server>,

@@ -3,11 +3,11 @@
 //! All text files that the kit reads go through this module. For example, PowerShell on Windows writes UTF-16 for `>`,
 //! and editors there add a byte-order mark to UTF-8.
 //!
-//! - Without a mark, UTF-16 is recognized by a zero byte in the first character, because every format of the kit starts
-//!   with an ASCII character.
-//! - Other encodings are rejected. Guessing them was rejected because the same byte is an `é` in one and a different
-//!   character in the next.
-//! - `encoding_rs` was rejected because it would add the tables of forty encodings to every student's first build.
+//! - Without a byte-order mark, UTF-16 is detected by a zero byte in the first character. This works because every file
+//!   format in the kit starts with an ASCII character.
+//! - Other encodings are rejected rather than guessed, because the same byte can be `é` in one encoding and a different
+//!   character in another.
+//! - `encoding_rs` is not used because it would add tables for forty encodings to every student's first build.
 
 use std::io::{self, BufRead, Chain, Cursor, Read};
 use std::path::Path;
@@ -36,7 +36,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     })
 }
 
-/// The problem with an undecodable line, to follow `line 7 `.
+/// The error message for an undecodable line, worded to follow a prefix such as `line 7 `.
 #[doc(hidden)]
 pub const NOT_TEXT: &str = "is not valid UTF-8 or UTF-16. Check that this is the right file and that it is not compressed, or save \
      it as UTF-8";
@@ -44,8 +44,8 @@ pub const NOT_TEXT: &str = "is not valid UTF-8 or UTF-16. Check that this is the
 /// The first bytes of a file, followed by the rest.
 type Input<R> = Chain<Cursor<Vec<u8>>, R>;
 
-/// A file as UTF-8 with `\n` line endings, whatever its encoding. Invalid text remains invalid UTF-8, so that the
-/// reader can report the line.
+/// A reader that converts a file in any supported encoding to UTF-8 with `\n` line endings. Invalid text stays invalid
+/// UTF-8, so that the caller can report the line.
 pub struct Text<R>(State<R>);
 
 enum State<R> {
@@ -55,7 +55,7 @@ enum State<R> {
     Other(Converted<Input<R>>),
 }
 
-/// The number of bytes from which the encoding and the line endings are determined.
+/// The number of leading bytes used to detect the encoding and the line endings.
 const FIRST: u64 = 4096;
 
 impl<R: BufRead> Text<R> {
@@ -78,7 +78,7 @@ impl<R: BufRead> Text<R> {
         };
         first.drain(..mark);
         let letters: Vec<u8> = first.iter().copied().filter(|byte| *byte != 0).collect();
-        // Some programs still use the line endings of the classic Mac OS.
+        // Some programs still use classic Mac OS line endings.
         let returns = !letters.contains(&b'\n') && letters.iter().rev().skip(1).any(|byte| *byte == b'\r');
         let input = Cursor::new(first).chain(input);
         Ok(if big_endian.is_none() && !returns {
@@ -130,7 +130,7 @@ struct Converted<R> {
     /// The first bytes of a character whose remaining bytes have not arrived yet.
     undecoded: Vec<u8>,
     text: Vec<u8>,
-    /// The number of bytes of the text that were consumed.
+    /// The number of bytes of text consumed so far.
     used: usize,
 }
 
@@ -145,7 +145,8 @@ impl<R: BufRead> Converted<R> {
                 .extend_from_slice(new);
             self.input.consume(count);
             if count == 0 {
-                // The file ends in the middle of a character. In UTF-8, a lone first byte marks this as invalid.
+                // The file ends in the middle of a character. Emit a lone UTF-8 lead byte so that the output is invalid
+                // too.
                 if !std::mem::take(&mut self.undecoded).is_empty() {
                     self.text.push(0xc3);
                 }
@@ -167,7 +168,7 @@ impl<R: BufRead> Converted<R> {
             if big_endian { u16::from_be_bytes(pair) } else { u16::from_le_bytes(pair) }
         };
         let mut whole = self.undecoded.len() / 2 * 2;
-        // Characters beyond the first 65,536 take two units, and the second one may not have arrived yet.
+        // The second half of a surrogate pair may not have arrived yet.
         if whole > 0 && (0xd800..0xdc00).contains(&unit(&self.undecoded[whole - 2..])) {
             whole -= 2;
         }

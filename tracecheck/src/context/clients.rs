@@ -1,4 +1,4 @@
-//! The operations that were invoked on clients, and the log entries that contain them.
+//! The operations invoked on clients, and the log entries that contain them.
 
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
@@ -6,38 +6,37 @@ use tracecheck_schema::{Event, Index, KvCall, Node, Op, Record, Stamp};
 
 /// An Invoke record.
 #[derive(Clone, Debug)]
-pub(crate) struct Invoked {
+pub(crate) struct Invocation {
     pub(crate) at: Stamp,
     pub(crate) call: KvCall,
 }
 
 /// The last operation that was invoked on a client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Work {
+pub(crate) struct LastOperation {
     pub(crate) op: Op,
     pub(crate) asked: Stamp,
     /// Its Return record.
     pub(crate) returned: Option<Stamp>,
 }
 
-/// The operations of all clients, as the clients recorded them. The hash maps are never iterated over, so their order
-/// does not matter.
+/// All client operations, as recorded by the clients. The hash maps are never iterated, so their order does not matter.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clients {
-    invoked: FxHashMap<Op, Invoked>,
-    work: BTreeMap<u32, Work>,
+    invoked: FxHashMap<Op, Invocation>,
+    work: BTreeMap<u32, LastOperation>,
     /// The entries that were executed for each operation: index and digest.
     entries: FxHashMap<Op, Vec<(Index, u64)>>,
 }
 
 impl Clients {
-    pub(super) fn take(&mut self, record: &Record) {
+    pub(super) fn observe(&mut self, record: &Record) {
         match &record.event {
             Event::Invoke { op, call } if is_client(record.at.node, *op) => {
-                self.work.insert(op.client_id, Work { op: *op, asked: record.at, returned: None });
+                self.work.insert(op.client_id, LastOperation { op: *op, asked: record.at, returned: None });
                 self.invoked
                     .entry(*op)
-                    .or_insert_with(|| Invoked { at: record.at, call: KvCall::clone(call) });
+                    .or_insert_with(|| Invocation { at: record.at, call: KvCall::clone(call) });
             }
             Event::Return { op, .. } => {
                 if let Some(work) = self.work.get_mut(&op.client_id).filter(|work| work.op == *op) {
@@ -55,16 +54,16 @@ impl Clients {
     }
 
     /// Whether any operation was invoked.
-    pub(crate) fn any(&self) -> bool {
+    pub(crate) fn any_invoked(&self) -> bool {
         !self.work.is_empty()
     }
 
     /// Returns the first Invoke of an operation.
-    pub(crate) fn invoked(&self, op: Op) -> Option<&Invoked> {
+    pub(crate) fn invocation(&self, op: Op) -> Option<&Invocation> {
         self.invoked.get(&op)
     }
 
-    pub(crate) fn work(&self, client: u32) -> Option<Work> {
+    pub(crate) fn last_operation(&self, client: u32) -> Option<LastOperation> {
         self.work.get(&client).copied()
     }
 
@@ -74,12 +73,12 @@ impl Clients {
     }
 }
 
-/// Whether the node is the client to which the operation belongs.
+/// Whether the node is the client that owns the operation.
 pub(crate) fn is_client(node: Node, op: Op) -> bool {
     node == Node::Client(op.client_id)
 }
 
-/// Returns the operation that an event of a client or of the service names.
+/// Returns the operation that a client or service event refers to.
 pub(crate) fn op_of(event: &Event) -> Option<Op> {
     match event {
         Event::Invoke { op, .. }

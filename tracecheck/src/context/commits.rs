@@ -25,8 +25,8 @@ pub(crate) struct Commits {
 }
 
 impl Commits {
-    /// Adds a commit. A repetition of an earlier commit is ignored, so that memory grows only with the log.
-    pub(crate) fn take(&mut self, commit: Commit, order: &Order) {
+    /// Adds a commit. Duplicates of earlier commits are ignored, so that memory use is proportional to the log.
+    pub(crate) fn add(&mut self, commit: Commit, order: &Order) {
         let repeats = self.at(commit.index).any(|other| {
             (other.entry_term, other.operation) == (commit.entry_term, commit.operation)
                 && other.term <= commit.term
@@ -49,14 +49,14 @@ impl Commits {
         self.first.get(&index).into_iter().chain(others.into_iter().flatten())
     }
 
-    /// Iterates over the commits from an index on, in index order.
-    pub(crate) fn from(&self, index: Index) -> impl Iterator<Item = &Commit> {
+    /// Iterates over the commits at or after an index, in index order.
+    pub(crate) fn starting_at(&self, index: Index) -> impl Iterator<Item = &Commit> {
         self.first.range(index..).flat_map(|(index, _)| self.at(*index))
     }
 
     /// Whether this index or a later one was committed before the record `at`.
-    pub(crate) fn cover(&self, index: Index, at: Stamp, order: &Order) -> bool {
-        self.from(index).any(|commit| order.happens_before(commit.at, at))
+    pub(crate) fn committed_before(&self, index: Index, at: Stamp, order: &Order) -> bool {
+        self.starting_at(index).any(|commit| order.happens_before(commit.at, at))
     }
 
     /// Returns the highest committed index, or 0 if there is none.

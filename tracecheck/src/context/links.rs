@@ -1,15 +1,16 @@
-//! Finds the AppendEntries that a server handles.
+//! Matches each received AppendEntries to the request that was sent.
 //!
-//! A server records AppendEntry when it creates a message and Send when it sends it. Both are in the same order, so the
-//! k-th Send to a server belongs to the k-th AppendEntry for that server. The receive names the Send as its cause.
+//! A server records AppendEntry when it creates a message and Send when it sends it. Both happen in the same order, so
+//! the k-th Send to a server corresponds to the k-th AppendEntry for that server. The Recv record names the Send as its
+//! cause.
 
 use super::log::last_of_each_term;
 use super::per_server::PerServer;
 use std::collections::VecDeque;
 use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
 
-/// The number of sent messages that are remembered for each pair of servers.
-const REMEMBERED: usize = 1024;
+/// The maximum number of sent messages retained per pair of servers.
+const MAX_SENT_PER_LINK: usize = 1024;
 
 /// The contents of an AppendEntries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +41,7 @@ impl Request {
         self.terms.last().map_or(self.prev.0, |(index, _)| *index)
     }
 
-    /// Returns the term that the request contains for an index.
+    /// Returns the term of the request's entry at an index.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.prev.0 {
             return Some(self.prev.1);
@@ -50,11 +51,11 @@ impl Request {
     }
 }
 
-/// What is known about the request that a server handles.
+/// What is known about the request that a server is handling.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Handled<'a> {
+pub(crate) enum RequestLookup<'a> {
     Request(&'a Request),
-    /// It was sent too long ago to be remembered.
+    /// It was sent so long ago that it has been evicted.
     Forgotten,
     /// Its sender did not record it.
     Unrecorded,
@@ -67,10 +68,10 @@ struct Link {
     inc: u32,
     /// Created but not sent.
     waiting: VecDeque<Request>,
-    /// Sent, with the incarnation and number of the Send.
+    /// Sent messages, each with the incarnation and sequence number of its Send.
     sent: VecDeque<((u32, u64), Request)>,
-    /// Whether an older message was forgotten.
-    forgot: bool,
+    /// Whether any older message has been evicted.
+    has_evicted: bool,
 }
 
 /// The messages of all servers, by sender and receiver.
@@ -89,12 +90,12 @@ impl Links {
     }
 
     /// Adds an AppendEntry record.
-    pub(crate) fn made(&mut self, from: Server, to: Server, request: Request) {
+    pub(crate) fn note_created(&mut self, from: Server, to: Server, request: Request) {
         self.link(from, to, request.at.inc).waiting.push_back(request);
     }
 
     /// Adds the Send record of an AppendEntries.
-    pub(crate) fn sent(&mut self, from: Server, to: Server, term: Term, at: Stamp) {
+    pub(crate) fn note_sent(&mut self, from: Server, to: Server, term: Term, at: Stamp) {
         let link = self.link(from, to, at.inc);
         // An unsent message of an earlier term was discarded.
         while link.waiting.front().is_some_and(|first| first.term < term) {
@@ -105,19 +106,21 @@ impl Links {
         }
         let Some(request) = link.waiting.pop_front() else { return };
         link.sent.push_back(((at.inc, at.seq), request));
-        if link.sent.len() > REMEMBERED {
+        if link.sent.len() > MAX_SENT_PER_LINK {
             link.sent.pop_front();
-            link.forgot = true;
+            link.has_evicted = true;
         }
     }
 
-    /// Returns the message that was sent with the record `cause`.
-    pub(crate) fn find(&self, from: Server, to: Server, cause: Stamp) -> Handled<'_> {
-        let Some(link) = self.0.get(from).and_then(|links| links.get(to)) else { return Handled::Unrecorded };
+    /// Returns the message whose Send record is `cause`.
+    pub(crate) fn find(&self, from: Server, to: Server, cause: Stamp) -> RequestLookup<'_> {
+        let Some(link) = self.0.get(from).and_then(|links| links.get(to)) else {
+            return RequestLookup::Unrecorded;
+        };
         match link.sent.binary_search_by_key(&(cause.inc, cause.seq), |(sent, _)| *sent) {
-            Ok(place) => Handled::Request(&link.sent[place].1),
-            Err(0) if link.forgot => Handled::Forgotten,
-            Err(_) => Handled::Unrecorded,
+            Ok(place) => RequestLookup::Request(&link.sent[place].1),
+            Err(0) if link.has_evicted => RequestLookup::Forgotten,
+            Err(_) => RequestLookup::Unrecorded,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A server's log as reconstructed from its writes, without the commands.
 //!
-//! Entries have consecutive indexes after `base`. Entries up to `base` are covered by a snapshot, were compacted, or
-//! are unknown. A huge index therefore takes no memory.
+//! Entries have consecutive indexes after `base`. Entries up to `base` are covered by a snapshot, compacted or unknown,
+//! so a huge index costs no memory.
 
 use std::collections::BTreeMap;
 use tracecheck_schema::{EntryId, Index, Term};
@@ -21,25 +21,25 @@ impl From<&EntryId> for Slot {
 
 /// What a log contains at an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AtIndex {
+pub(crate) enum EntryLookup {
     Entry(Slot),
     /// An entry that a snapshot covers or that was compacted.
     Covered,
     /// Nothing, because the log ends before this index.
     Beyond,
-    /// Not shown by the trace.
+    /// The trace does not show what is there.
     Unknown,
 }
 
-impl AtIndex {
-    /// Whether this is the entry with that term and operation; `None` if the trace does not show it. Covered entries
-    /// are committed, so they are identical to the committed ones.
+impl EntryLookup {
+    /// Whether this entry has the given term and operation, or `None` if the trace does not show it. Entries covered by
+    /// a snapshot are committed, so they always match.
     pub(crate) fn holds(self, term: Term, operation: u64) -> Option<bool> {
         match self {
-            AtIndex::Entry(slot) => Some(slot == Slot { term, operation }),
-            AtIndex::Covered => Some(true),
-            AtIndex::Beyond => Some(false),
-            AtIndex::Unknown => None,
+            EntryLookup::Entry(slot) => Some(slot == Slot { term, operation }),
+            EntryLookup::Covered => Some(true),
+            EntryLookup::Beyond => Some(false),
+            EntryLookup::Unknown => None,
         }
     }
 }
@@ -59,7 +59,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Creates a log of which only the last entry is known.
+    /// Creates a log in which only the last entry is known.
     pub(crate) fn unknown(last_index: Index, last_term: Term) -> Log {
         let base_term = Some(last_term).filter(|_| last_index > 0);
         Log { base: last_index, base_term, unknown: last_index, ..Log::default() }
@@ -82,28 +82,32 @@ impl Log {
         (self.last(), self.term_at(self.last()))
     }
 
-    pub(crate) fn at(&self, index: Index) -> AtIndex {
+    pub(crate) fn at(&self, index: Index) -> EntryLookup {
         if index > self.base {
             let offset = usize::try_from(index - self.base - 1).ok();
             let slot = offset.and_then(|offset| self.slots.get(offset));
-            return slot.map_or(AtIndex::Beyond, |slot| AtIndex::Entry(*slot));
+            return slot.map_or(EntryLookup::Beyond, |slot| EntryLookup::Entry(*slot));
         }
-        if index > self.snapshot.0 && index <= self.unknown { AtIndex::Unknown } else { AtIndex::Covered }
+        if index > self.snapshot.0 && index <= self.unknown {
+            EntryLookup::Unknown
+        } else {
+            EntryLookup::Covered
+        }
     }
 
-    /// Returns the last of these entries that the log contains.
+    /// Returns the last of `entries` that the log contains.
     pub(super) fn latest<'a, T>(&self, entries: &'a BTreeMap<(Index, Term), T>) -> Option<(Index, &'a T)> {
         let mut entries = entries.iter().rev();
         entries
-            .find(|((index, term), _)| matches!(self.at(*index), AtIndex::Entry(slot) if slot.term == *term))
+            .find(|((index, term), _)| matches!(self.at(*index), EntryLookup::Entry(slot) if slot.term == *term))
             .map(|((index, _), entry)| (*index, entry))
     }
 
-    /// Returns the term at an index, if known, and 0 at index 0.
+    /// Returns the term at an index, if known. The term at index 0 is 0.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         match self.at(index) {
-            AtIndex::Entry(slot) => Some(slot.term),
-            AtIndex::Beyond => None,
+            EntryLookup::Entry(slot) => Some(slot.term),
+            EntryLookup::Beyond => None,
             _ if index == 0 => Some(0),
             _ if index == self.snapshot.0 => Some(self.snapshot.1),
             _ if index == self.base => self.base_term,
@@ -122,7 +126,7 @@ impl Log {
     }
 
     /// Describes the missing record if some entries are unknown.
-    pub(crate) fn what_is_missing(&self) -> String {
+    pub(crate) fn describe_missing(&self) -> String {
         match self.unknown_upto() {
             0 => "a write is missing".to_owned(),
             upto => format!("a write of its entries up to {upto} is missing"),
@@ -135,7 +139,7 @@ impl Log {
         self.slots.get(skipped..).unwrap_or(&[])
     }
 
-    /// Replaces the log from index `from` (at least 1) on with these entries. Returns the replaced entries.
+    /// Replaces the log with `entries`, starting at index `from` (at least 1). Returns the replaced entries.
     pub(crate) fn write(&mut self, from: Index, entries: &[Slot]) -> Vec<Slot> {
         let before = from.saturating_sub(1);
         let mut replaced = Vec::new();
@@ -162,7 +166,7 @@ impl Log {
             return;
         }
         let agrees = self.term_at(index) == Some(term);
-        let unknown = self.at(index) == AtIndex::Unknown && self.term_at(index).is_none();
+        let unknown = self.at(index) == EntryLookup::Unknown && self.term_at(index).is_none();
         self.snapshot = (index, term);
         if !agrees && !unknown {
             *self = Log::restored((index, term), &[]);
@@ -181,7 +185,7 @@ impl Log {
     }
 }
 
-/// Returns the index and term of the last entry in each run of equal terms. The entries follow index `before`.
+/// Returns the index and term of the last entry in each run of equal terms. The entries start after index `before`.
 pub(super) fn last_of_each_term<T>(
     before: Index,
     entries: &[T],

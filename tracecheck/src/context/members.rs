@@ -1,6 +1,6 @@
 //! The configuration that each server uses: the latest one in its own log, whether committed or not (§6).
 
-use super::{AtIndex, Log, PerServer};
+use super::{EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet, Shortfall};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Event, Index, Server, Term};
@@ -9,30 +9,30 @@ use tracecheck_schema::{Event, Index, Server, Term};
 #[derive(Clone, Debug)]
 pub(crate) struct Members {
     /// The initial configuration, used if the log contains none.
-    first: Configuration,
+    initial: Configuration,
     /// The configurations from log entries, by index and term of the entry. The configuration of a snapshot is stored
     /// under the last entry that the snapshot covers.
     entries: BTreeMap<(Index, Term), Configuration>,
-    /// The terms of the committed ones, by index.
+    /// The terms of the committed configuration entries, by index.
     committed: BTreeMap<Index, Term>,
-    /// Whether the last record changed the configuration of an existing entry.
+    /// Whether the last record changed the configuration stored in an existing entry.
     replaces: bool,
-    servers: PerServer<InForce>,
+    servers: PerServer<ActiveConfiguration>,
 }
 
 /// The configuration that a server uses; `None` for the initial one.
 #[derive(Clone, Debug, Default)]
-struct InForce {
-    /// The current one, with the index of its entry.
+struct ActiveConfiguration {
+    /// The current configuration and the index of its entry.
     now: Option<(Index, Configuration)>,
-    /// The one at the start of the running step.
+    /// The configuration at the start of the current step.
     before: Option<(Index, Configuration)>,
 }
 
 impl Members {
     pub(super) fn new(voters: &[Server]) -> Members {
         Members {
-            first: Configuration::new(voters),
+            initial: Configuration::new(voters),
             entries: BTreeMap::new(),
             committed: BTreeMap::new(),
             replaces: false,
@@ -40,12 +40,12 @@ impl Members {
         }
     }
 
-    /// Adds the configuration in a record, or notes its commit.
-    pub(super) fn take(&mut self, event: &Event) {
+    /// Stores the configuration that an event carries, or marks a configuration as committed.
+    pub(super) fn observe(&mut self, event: &Event) {
         self.replaces = false;
         match event {
             Event::ConfigEntry { index, entry_term, voters, voters_outgoing, learners } => {
-                let configuration = Configuration::of(voters, voters_outgoing, learners);
+                let configuration = Configuration::from_sets(voters, voters_outgoing, learners);
                 let old = self.entries.insert((*index, *entry_term), configuration.clone());
                 self.replaces = old.is_some_and(|old| old != configuration);
             }
@@ -65,8 +65,8 @@ impl Members {
         }
     }
 
-    /// Updates the configuration of a server after a change of its log.
-    pub(super) fn follow(&mut self, server: Server, log: &Log) {
+    /// Updates a server's configuration after its log has changed.
+    pub(super) fn update_from_log(&mut self, server: Server, log: &Log) {
         if self.entries.is_empty() {
             return;
         }
@@ -81,9 +81,9 @@ impl Members {
         self.servers.get_mut(server).now = now;
     }
 
-    /// Whether the last record changed the configuration of an existing entry. All configuration entries look the same
-    /// otherwise.
-    pub(crate) fn replaces(&self) -> bool {
+    /// Whether the last record changed the configuration stored in an existing entry. Configuration entries are
+    /// otherwise indistinguishable.
+    pub(crate) fn replaced_entry(&self) -> bool {
         self.replaces
     }
 
@@ -93,24 +93,26 @@ impl Members {
     }
 
     /// Returns the initial configuration.
-    pub(crate) fn first(&self) -> &Configuration {
-        &self.first
+    pub(crate) fn initial(&self) -> &Configuration {
+        &self.initial
     }
 
     /// Returns the configuration that a server uses and the index of its entry, which is 0 for the initial
     /// configuration.
-    pub(crate) fn of(&self, server: Server) -> (Index, &Configuration) {
+    pub(crate) fn configuration_of(&self, server: Server) -> (Index, &Configuration) {
         let now = self.servers.get(server).and_then(|one| one.now.as_ref());
-        now.map_or((0, &self.first), |(index, configuration)| (*index, configuration))
+        now.map_or((0, &self.initial), |(index, configuration)| (*index, configuration))
     }
 
-    /// Returns the entry of this log since which a server has been a learner without interruption, or `None` if it is
-    /// not a learner.
-    pub(crate) fn learns_since(&self, log: &Log, learner: Server) -> Option<(Index, Term)> {
+    /// Returns the entry in this log that began the server's current, uninterrupted period as a learner, or `None` if
+    /// it is not a learner.
+    pub(crate) fn learner_since(&self, log: &Log, learner: Server) -> Option<(Index, Term)> {
         let stands = |(index, term): &(Index, Term)| match log.at(*index) {
-            AtIndex::Entry(slot) => slot.term == *term,
-            AtIndex::Covered => log.snapshot == (*index, *term) || self.committed.get(index) == Some(term),
-            AtIndex::Beyond | AtIndex::Unknown => false,
+            EntryLookup::Entry(slot) => slot.term == *term,
+            EntryLookup::Covered => {
+                log.snapshot == (*index, *term) || self.committed.get(index) == Some(term)
+            }
+            EntryLookup::Beyond | EntryLookup::Unknown => false,
         };
         let latest = self.entries.iter().rev().filter(|(place, _)| stands(place));
         let learning = latest.take_while(|(_, members)| members.learners.contains(learner));
@@ -119,15 +121,15 @@ impl Members {
 
     /// Whether `voter` is a voter in the configuration of `server`.
     pub(crate) fn is_voter(&self, server: Server, voter: Server) -> bool {
-        self.of(server).1.is_voter(voter)
+        self.configuration_of(server).1.is_voter(voter)
     }
 
-    /// Returns what these servers lack for a quorum in the configuration of `server`. A step may have counted them
-    /// before it changed the configuration.
+    /// Returns how far `granted` falls short of a quorum in the configuration of `server`. A quorum in the
+    /// configuration from before this step also counts, because the step may have counted the votes first.
     pub(crate) fn shortfall(&self, server: Server, granted: &ServerSet) -> Option<Shortfall> {
-        let short = self.of(server).1.shortfall(granted)?;
+        let short = self.configuration_of(server).1.shortfall(granted)?;
         let before = self.servers.get(server).and_then(|one| one.before.as_ref());
-        let before = before.map_or(&self.first, |(_, configuration)| configuration);
+        let before = before.map_or(&self.initial, |(_, configuration)| configuration);
         before.shortfall(granted).map(|_| short)
     }
 }

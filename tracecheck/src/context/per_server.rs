@@ -27,7 +27,7 @@ impl<T: Default> PerServer<T> {
         self.0.iter_mut()
     }
 
-    /// Iterates over the servers up to the last one with a value.
+    /// Iterates over all servers up to the highest-numbered one that has a value.
     pub(crate) fn servers(&self) -> impl Iterator<Item = Server> {
         (0..self.0.len()).filter_map(|number| u8::try_from(number).ok().map(Server))
     }

@@ -1,8 +1,8 @@
 //! One server's log and disk, over all its incarnations.
 //!
-//! Tracks what the server wrote, what is certainly on its disk, and since when it has had each entry, which is the
-//! basis for judging commits. A disk always contains the first writes, in order. If the trace assumes durable disks, a
-//! write is on the disk at once.
+//! Tracks what the server wrote, what is known to be on its disk, and when it first stored each entry, which is the
+//! basis for judging commits. The disk always holds a prefix of the writes. If the trace assumes durable disks, every
+//! write is durable immediately.
 //!
 //! Memory grows with the log, the pending writes and the uncommitted entries.
 
@@ -10,8 +10,8 @@ use super::log::{Log, Slot, last_of_each_term};
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{EntryId, Index, Server, Stamp, State, Term};
 
-/// The number of confirmations that are remembered until their messages are sent.
-const CONFIRMS: usize = 1024;
+/// The maximum number of acknowledgements retained while their messages are waiting to be sent.
+const MAX_UNSENT_CONFIRMS: usize = 1024;
 
 /// A record and its position in its node's chain.
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +71,7 @@ struct Summary {
 
 impl Summary {
     /// Whether both logs end with the same entry. An unknown term counts as equal.
-    fn has_log_of(&self, other: &Summary) -> bool {
+    fn has_same_log(&self, other: &Summary) -> bool {
         let ((index, term), (other_index, other_term)) = (self.last, other.last);
         let terms = term.is_none() || other_term.is_none() || term == other_term;
         index == other_index && terms && self.snapshot == other.snapshot
@@ -90,25 +90,25 @@ pub(crate) struct Pending {
 /// The disk of a past incarnation.
 #[derive(Clone, Debug)]
 pub(crate) struct OldDisk {
-    /// What was certainly on it.
+    /// What is known to have been on the disk.
     pub(crate) image: Image,
     /// The last record that shows it.
     pub(crate) at: Option<Stamp>,
-    /// Later writes, in order. The first few may have reached the disk.
+    /// Later writes, in order. Any prefix of them may have reached the disk.
     pub(crate) pending: VecDeque<Pending>,
     /// Whether the trace fully shows the contents of this disk.
     pub(crate) known: bool,
 }
 
-/// Entries that a write of the running step replaced.
+/// Entries that were overwritten during the current step.
 #[derive(Clone, Debug)]
-pub(crate) struct Replaced {
+pub(crate) struct ReplacedEntries {
     pub(crate) at: Stamp,
     pub(crate) from: Index,
     pub(crate) slots: Vec<Slot>,
 }
 
-/// An entry of a certain term, and the time since which the server has had it.
+/// A server's copy of an entry from a given term, and when the server first stored it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EntryCopy {
     pub(crate) index: Index,
@@ -125,12 +125,12 @@ struct Confirm {
     entry_term: Option<Term>,
 }
 
-/// What a server has learned from the leader of a term, through messages that it accepted.
+/// What a server has learned from a term's leader through the messages that it accepted.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FromLeader {
+pub(crate) struct LeaderUpdates {
     pub(crate) term: Term,
     /// The index up to which the log matches the leader's.
-    pub(crate) checked: Index,
+    pub(crate) match_index: Index,
     /// The highest leaderCommit.
     pub(crate) commit: Index,
 }
@@ -140,13 +140,14 @@ pub(crate) struct FromLeader {
 pub(crate) struct Replica {
     /// Everything that was written, whether or not it is on the disk.
     pub(crate) written: Image,
-    /// Entries that a write of the running step replaced.
-    pub(crate) replaced: Option<Replaced>,
-    /// The index of the snapshot that the running step wrote, and whether the log contained its last entry.
+    /// Entries that were overwritten during the current step.
+    pub(crate) replaced: Option<ReplacedEntries>,
+    /// The index of the snapshot written during the current step, and whether the log contained the snapshot's last
+    /// entry.
     pub(crate) snapshot_fits: Option<(Index, bool)>,
     /// The disk as the previous incarnation left it.
     pub(crate) old_disk: Option<Box<OldDisk>>,
-    /// What is certainly on the disk. Used only with real disks.
+    /// What is known to be on the disk. Used only with real disks.
     disk: Image,
     disk_at: Option<Stamp>,
     /// Whether the trace has fully shown the contents of the disk so far.
@@ -156,13 +157,13 @@ pub(crate) struct Replica {
     copies: BTreeMap<Term, VecDeque<EntryCopy>>,
     confirms: VecDeque<Confirm>,
     /// What this incarnation has learned from its last leader.
-    pub(crate) from_leader: FromLeader,
-    /// The term of the last entry covered by the last confirmation that was sent.
+    pub(crate) from_leader: LeaderUpdates,
+    /// The term of the last entry covered by the most recently sent acknowledgement.
     pub(crate) confirmed_term: Option<Term>,
 }
 
 impl Replica {
-    /// Returns what is certainly on the disk.
+    /// Returns what is known to be on the disk.
     pub(crate) fn durable(&self) -> &Image {
         if self.real { &self.disk } else { &self.written }
     }
@@ -172,7 +173,7 @@ impl Replica {
         self.known && self.durable().log.unknown_upto() == 0
     }
 
-    /// Starts a new incarnation in this state. A `Restored` record may add more about its log.
+    /// Starts a new incarnation with this state. A later `Restored` record may provide more detail about its log.
     pub(crate) fn begin_incarnation(&mut self, real: bool, state: Option<State>, at: Stamp, first: bool) {
         let image = std::mem::take(&mut self.disk);
         let pending = std::mem::take(&mut self.pending);
@@ -186,7 +187,7 @@ impl Replica {
         self.disk = if real { self.written.clone() } else { Image::default() };
         self.replaced = None;
         self.confirms.clear();
-        self.from_leader = FromLeader::default();
+        self.from_leader = LeaderUpdates::default();
     }
 
     /// Sets the contents of the disk from a `Restored` record.
@@ -195,7 +196,7 @@ impl Replica {
         let entries = last_of_each_term(base, image.log.after(base), |slot| slot.term);
         let found: Vec<(Index, Term)> = [image.log.snapshot].into_iter().chain(entries).collect();
         for (index, term) in found {
-            self.has_entry(term, index, now);
+            self.note_entry(term, index, now);
         }
         self.disk = if self.real { image.clone() } else { Image::default() };
         (self.written, self.known, self.disk_at) = (image, true, Some(now.at));
@@ -210,16 +211,16 @@ impl Replica {
         if let Write::Entries { from, .. } = write
             && !slots.is_empty()
         {
-            self.replaced = Some(Replaced { at: now.at, from, slots });
+            self.replaced = Some(ReplacedEntries { at: now.at, from, slots });
         }
         if self.real {
             self.pending.push_back(Pending { write, at: now.at, after: self.written.summary() });
         } else {
-            self.is_durable(&write, now);
+            self.mark_durable(&write, now);
         }
     }
 
-    /// Returns the term at an index before the running step replaced entries.
+    /// Returns the term that was at an index before the current step overwrote any entries.
     fn term_before_step(&self, index: Index) -> Option<Term> {
         let replaced = self.replaced.as_ref().and_then(|replaced| {
             let offset = usize::try_from(index.checked_sub(replaced.from)?).ok()?;
@@ -233,17 +234,17 @@ impl Replica {
         (self.replaced, self.snapshot_fits) = (None, None);
     }
 
-    /// Updates the disk from a `Durable` record. As many pending writes have reached the disk as are consistent with
-    /// the record.
+    /// Updates the disk from a `Durable` record by applying the longest prefix of the pending writes that is consistent
+    /// with the record.
     pub(crate) fn synced(&mut self, vote: TermAndVote, last: (Index, Term), snapshot: Index, now: Moment) {
         let said = Summary { vote, last: (last.0, Some(last.1)), snapshot };
         let count = |fits: &dyn Fn(&Summary) -> bool| {
             let found = self.pending.iter().rposition(|one| fits(&one.after));
             found.map(|index| index + 1).or_else(|| fits(&self.disk.summary()).then_some(0))
         };
-        let exactly = count(&|after| after.vote == vote && after.has_log_of(&said));
+        let exactly = count(&|after| after.vote == vote && after.has_same_log(&said));
         self.disk_at = Some(now.at);
-        let Some(count) = exactly.or_else(|| count(&|after| after.has_log_of(&said))) else {
+        let Some(count) = exactly.or_else(|| count(&|after| after.has_same_log(&said))) else {
             self.pending.clear();
             self.disk = Image { vote, log: Log::unknown(last.0, last.1) };
             self.known = false;
@@ -252,32 +253,32 @@ impl Replica {
         for _ in 0..count {
             if let Some(Pending { write, .. }) = self.pending.pop_front() {
                 self.disk.apply(&write);
-                self.is_durable(&write, now);
+                self.mark_durable(&write, now);
             }
         }
         self.disk.vote = vote;
     }
 
-    /// Returns the first write of this kind that is not known to be on the disk.
+    /// Returns the first write that matches `wanted` and is not yet known to be durable.
     pub(crate) fn pending_write(&self, wanted: impl Fn(&Write) -> bool) -> Option<Stamp> {
         self.pending.iter().find(|one| wanted(&one.write)).map(|one| one.at)
     }
 
-    /// Notes that a write is on the disk, so that commits may count its entries from now on.
-    fn is_durable(&mut self, write: &Write, now: Moment) {
+    /// Marks a write as durable, so that its entries now count towards commits.
+    fn mark_durable(&mut self, write: &Write, now: Moment) {
         match write {
             Write::Entries { from, slots } => {
                 for (index, term) in last_of_each_term(from.saturating_sub(1), slots, |slot| slot.term) {
-                    self.has_entry(term, index, now);
+                    self.note_entry(term, index, now);
                 }
             }
-            Write::Snapshot { index, term } => self.has_entry(*term, *index, now),
+            Write::Snapshot { index, term } => self.note_entry(*term, *index, now),
             Write::Vote(_) | Write::Compact { .. } => {}
         }
     }
 
-    /// Notes that the server has an entry of this term at this index from now on.
-    pub(crate) fn has_entry(&mut self, term: Term, index: Index, now: Moment) {
+    /// Records that the server now has an entry with this term at this index.
+    pub(crate) fn note_entry(&mut self, term: Term, index: Index, now: Moment) {
         if index == 0 {
             return;
         }
@@ -287,7 +288,7 @@ impl Replica {
         }
     }
 
-    /// Returns the first entry of this term, at this index or later, that the server had.
+    /// Returns the server's first copy of an entry from this term, at or after this index.
     pub(crate) fn first_copy(&self, term: Term, index: Index) -> Option<EntryCopy> {
         self.copies.get(&term)?.iter().find(|copy| copy.index >= index).copied()
     }
@@ -301,8 +302,8 @@ impl Replica {
         }
     }
 
-    /// Notes that the server confirms its log up to `index`, in reply to a request with this leaderCommit and the term
-    /// `named` for the entry at `index`. The message is sent later.
+    /// Records that the server acknowledged its log up to `index`. The request carried this leaderCommit and gave
+    /// `named` as the term of the entry at `index`. The reply is sent later.
     pub(crate) fn confirm(
         &mut self,
         to: Server,
@@ -310,21 +311,21 @@ impl Replica {
         (index, named): (Index, Option<Term>),
     ) {
         if self.from_leader.term != term {
-            self.from_leader = FromLeader { term, ..FromLeader::default() };
+            self.from_leader = LeaderUpdates { term, ..LeaderUpdates::default() };
         }
-        self.from_leader.checked = self.from_leader.checked.max(index);
+        self.from_leader.match_index = self.from_leader.match_index.max(index);
         self.from_leader.commit = self.from_leader.commit.max(commit);
         if index > 0 {
             let entry_term = named.or_else(|| self.written.log.term_at(index));
             self.confirms.push_back(Confirm { to, term, index, entry_term });
-            if self.confirms.len() > CONFIRMS {
+            if self.confirms.len() > MAX_UNSENT_CONFIRMS {
                 self.confirms.pop_front();
             }
         }
     }
 
-    /// Notes that a confirmation is sent. Earlier ones to the same server were discarded.
-    pub(crate) fn confirmation_leaves(&mut self, to: Server, term: Term, index: Index) {
+    /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server were discarded.
+    pub(crate) fn note_confirmation_sent(&mut self, to: Server, term: Term, index: Index) {
         let found = self.confirms.iter().position(|one| (one.to, one.term, one.index) == (to, term, index));
         self.confirmed_term = found.and_then(|place| self.confirms[place].entry_term);
         let mut place = 0;

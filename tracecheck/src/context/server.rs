@@ -18,15 +18,15 @@ pub(crate) enum Trigger {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Step {
     pub(crate) trigger: Trigger,
-    /// The state before the step, and the record that showed it; `None` if this incarnation has no such record.
+    /// The state before the step, and the record that it came from; `None` if this incarnation has no such record.
     pub(crate) before: Option<(State, Stamp)>,
-    /// Whether a sync has completed since `before`. It may have changed the state without a record that shows it.
+    /// Whether a sync has completed since `before`. A sync can change the state without leaving a record of the change.
     pub(crate) synced: bool,
 }
 
-/// What is certainly on a disk.
+/// What is known to be on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OnDisk {
+pub(crate) struct DiskState {
     pub(crate) term: Term,
     pub(crate) voted_for: Option<Server>,
     pub(crate) last_index: Index,
@@ -34,21 +34,21 @@ pub(crate) struct OnDisk {
     pub(crate) at: Stamp,
 }
 
-/// One server as of its last record. All fields refer to its running incarnation.
+/// One server as of its last record. All fields refer to its current incarnation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServerView {
-    /// The last state in a record.
+    /// The most recently recorded state.
     pub(crate) state: Option<(State, Stamp)>,
     pub(crate) step: Step,
     /// The contents of the disk after the restore or the last sync.
-    pub(crate) disk: Option<OnDisk>,
+    pub(crate) disk: Option<DiskState>,
     /// The vote that the server restored.
     pub(crate) restored_vote: Option<(Term, Server)>,
     /// The highest term in a message from a leader since the last election timeout.
-    pub(crate) heard: Option<(Term, Stamp)>,
+    pub(crate) last_leader_contact: Option<(Term, Stamp)>,
     /// The last election timeout.
     pub(crate) timeout: Option<Stamp>,
-    /// The reply to a vote request or AppendEntries that the running step recorded.
+    /// The reply to a vote request or AppendEntries that was recorded in the current step.
     pub(crate) answered: Option<Stamp>,
     /// The last index that was delivered to the service, as an entry or in a snapshot.
     pub(crate) applied: Index,
@@ -57,7 +57,7 @@ pub(crate) struct ServerView {
 
 impl ServerView {
     /// Updates the view from the next record. Returns whether the record begins a step.
-    pub(super) fn take(&mut self, record: &Record) -> bool {
+    pub(super) fn observe(&mut self, record: &Record) -> bool {
         let begins_step = self.begin_step(record);
         let at = record.at;
         self.answered = self.answered.filter(|_| !begins_step);
@@ -65,25 +65,25 @@ impl ServerView {
             Event::ServerStart { .. } => {
                 self.disk = record.state.map(|state| {
                     let State { term, voted_for, last_index, .. } = state;
-                    OnDisk { term, voted_for, last_index, at }
+                    DiskState { term, voted_for, last_index, at }
                 });
                 self.restored_vote = record.state.and_then(|state| Some((state.term, state.voted_for?)));
             }
             Event::Restored { term, voted_for, snap_index, ref entries, .. } => {
                 let last_index = entries.last().map_or(snap_index, |EntryId(index, _, _)| *index);
-                self.disk = Some(OnDisk { term, voted_for, last_index, at });
+                self.disk = Some(DiskState { term, voted_for, last_index, at });
                 self.restored_vote = voted_for.map(|to| (term, to));
             }
             Event::Durable { term, voted_for, last_index, .. } => {
-                self.disk = Some(OnDisk { term, voted_for, last_index, at });
+                self.disk = Some(DiskState { term, voted_for, last_index, at });
                 self.synced = true;
             }
             Event::VoteConfirm { .. } | Event::AppendConfirm { .. } => self.answered = Some(at),
-            Event::CoordFail { .. } => (self.timeout, self.heard) = (Some(at), None),
+            Event::CoordFail { .. } => (self.timeout, self.last_leader_contact) = (Some(at), None),
             Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. }
-                if self.heard.is_none_or(|(heard, _)| heard <= term) =>
+                if self.last_leader_contact.is_none_or(|(heard, _)| heard <= term) =>
             {
-                self.heard = Some((term, at));
+                self.last_leader_contact = Some((term, at));
             }
             Event::Apply { index, .. }
             | Event::SnapshotInstalled { index, .. }
@@ -93,8 +93,8 @@ impl ServerView {
         begins_step
     }
 
-    /// A step begins with a message, a timeout, a start, or a snapshot from the service; otherwise, when the state
-    /// changes.
+    /// A step begins with a message, a timeout, a start or a snapshot from the service, or failing that, with a change
+    /// of state.
     fn begin_step(&mut self, record: &Record) -> bool {
         let trigger = match record.event {
             Event::Recv { kind, from, term, .. } => {

@@ -1,24 +1,25 @@
-//! Formats an explanation as a table: the operations with bars for their real time, and the closest valid order.
+//! Formats an explanation as a table: the operations, with bars that show their real-time intervals, and the closest
+//! valid order.
 
 use super::explain::Explanation;
 use super::history::Operation;
-use super::sentence::{call, quote, whose};
-use crate::cells::{self, pad, short};
+use super::sentence::{format_call, operation_name, quote};
+use crate::cells::{self, ellipsize, pad};
 use crate::columns::wrap;
-use crate::words::{either, list};
+use crate::wording::{join_and, join_or};
 use std::collections::BTreeSet;
 use tracecheck_schema::KvOutcome;
 
-/// If there are more operations than this, only those in the smallest set and the last ones of the order are shown.
+/// Above this number of operations, only the smallest conflicting set and the end of the order are shown.
 const MAX_COMPLETE_ROWS: usize = 12;
-/// The maximum number of rows. Beyond it, only the last operations of the smallest set are shown.
+/// The maximum number of rows. Beyond this, only the last operations in the smallest conflicting set are shown.
 const MAX_ROWS: usize = 40;
 /// The minimum width of the bars.
 const MIN_BAR_WIDTH: usize = 20;
 
 impl Explanation {
-    /// Formats the operations as a table with bars that show how they overlap. Operations in the smallest set are
-    /// marked with `>`. Lines have at most `width` terminal cells.
+    /// Formats the operations as a table with bars that show how they overlap. Operations in the smallest conflicting
+    /// set are marked with `>`. Lines are at most `width` terminal cells wide.
     pub fn picture(&self, width: usize) -> String {
         let all = self.operations.len() <= MAX_COMPLETE_ROWS;
         let rows = self.operations.iter().zip(&self.needed).filter(|(_, needed)| all || **needed);
@@ -41,7 +42,7 @@ impl Explanation {
             let mut line = String::from(if needed { "> " } else { "  " });
             for (cell, size) in row.iter().zip([sizes[0], call, answer, sizes[3]]) {
                 if size > 0 {
-                    line += &(pad(&short(cell, size), size) + "  ");
+                    line += &(pad(&ellipsize(cell, size), size) + "  ");
                 }
             }
             line += &scale.bar(operation);
@@ -51,7 +52,7 @@ impl Explanation {
         text
     }
 
-    /// Formats the closest valid order, one operation per line, and what it omits.
+    /// Formats the closest valid order, one operation per line, and lists the operations that it omits.
     pub fn nearest(&self, width: usize) -> String {
         let mut text = String::new();
         let mut add = |head: &str, words: &str| {
@@ -60,13 +61,14 @@ impl Explanation {
                 text += &format!("{}{part}\n", if index == 0 { head } else { &blank });
             }
         };
-        let left: Vec<String> = self.left_out.iter().map(|place| whose(&self.operations[*place])).collect();
+        let left: Vec<String> =
+            self.left_out.iter().map(|place| operation_name(&self.operations[*place])).collect();
         match (&self.order[..], &left[..]) {
             ([], _) => add("", "None of these operations can be ordered."),
             (_, [] | [_, _, _, _, ..]) => {
                 add("", "The closest valid order does not include the other operations:")
             }
-            _ => add("", &format!("The closest valid order does not include {}:", list(&left))),
+            _ => add("", &format!("The closest valid order does not include {}:", join_and(&left))),
         }
         let hidden = self.order.len().saturating_sub(MAX_COMPLETE_ROWS);
         if hidden > 1 {
@@ -78,7 +80,7 @@ impl Explanation {
         }
         let values: Vec<String> = self.could_find.iter().take(4).map(|value| quote(value)).collect();
         if let ([_], 1..=3, false) = (&left[..], self.could_find.len(), self.order.is_empty()) {
-            let values = either(&values);
+            let values = join_or(&values);
             add("", &format!("To fit into this order, it would have had to find {values}."));
         }
         if self.others > 0 {
@@ -112,7 +114,7 @@ fn cells(operation: &Operation) -> [String; 4] {
         (from, 0) => format!("line {from}"),
         (from, to) => format!("lines {from}-{to}"),
     };
-    [format!("c{}", operation.client), call(&operation.call), answer, lines]
+    [format!("c{}", operation.client), format_call(&operation.call), answer, lines]
 }
 
 /// Maps real time to columns. Each invocation and each return has its own column if there is enough space.
@@ -134,7 +136,7 @@ impl Scale {
     fn column(&self, time: u64) -> usize {
         let place = self.times.partition_point(|other| *other < time);
         let last = self.times.len().saturating_sub(1).max(1);
-        // A few operations do not need long bars.
+        // Short bars are enough when there are only a few operations.
         let room = self.room.min(last * 4 + 1);
         place * (room - 1) / last
     }

@@ -4,45 +4,44 @@ use super::history::{History, Operation};
 use super::possible_values;
 use super::search::{Outcome, Strategy, search};
 use super::sentence::{Case, sentence};
-use super::shrink::{Core, Shrinker};
-use crate::words::visible;
+use super::shrink::{ConflictSet, Shrinker};
+use crate::wording::escape_control;
 use std::collections::BTreeSet;
 use tracecheck_schema::{KvCall, KvOutcome};
 
-/// The reason why a history is not linearizable.
+/// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// The key.
     pub key: String,
     /// The contradiction in one sentence.
     pub sentence: String,
-    /// The smallest set found of operations that cannot be ordered, plus operations that help to understand it, in
-    /// invocation order.
+    /// The smallest set of operations found that cannot be ordered, plus others that provide context, in invocation
+    /// order.
     pub operations: Vec<Operation>,
-    /// Which of them belong to that set. The set has no valid order even if the others, which are writes, took effect
-    /// at any time.
+    /// Whether each operation belongs to that set. The set has no valid order no matter when the other operations,
+    /// which are all writes, took effect.
     pub needed: Vec<bool>,
-    /// Their indexes in the history.
+    /// The operations' indexes in the history.
     pub numbers: Vec<usize>,
-    /// Whether the set is minimal, so that it could be ordered without any one of its operations. Otherwise, a smaller
+    /// Whether the set is minimal, meaning that removing any one operation would allow a valid order. If not, a smaller
     /// set may exist.
     pub minimal: bool,
-    /// The number of writes that are not shown. The set has no valid order whenever they took effect.
+    /// The number of writes that are not shown. The set has no valid order no matter when they took effect.
     pub others: usize,
-    /// Whether all this holds regardless of what happened before the first of these operations was invoked.
+    /// Whether the contradiction holds regardless of what happened before the first of these operations was invoked.
     pub is_last_part: bool,
     /// The closest valid order, as indexes in `operations`.
     pub order: Vec<usize>,
     /// The operations that are missing from that order, as indexes in `operations`.
     pub left_out: Vec<usize>,
-    /// If exactly one operation is missing: the values with which all operations would have a valid order.
+    /// If exactly one operation is left out: the values that it could have returned for a valid order to exist.
     pub could_find: Vec<String>,
 }
 
-/// If the search for a small set was stopped with more operations than this, no order is shown, because it would be
-/// unreadable.
+/// If shrinking stops with more operations than this, no order is shown, because it would be unreadable.
 const MAX_NEEDED: usize = 200;
-/// If there are more additional writes than this, they are not shown.
+/// The maximum number of additional writes to show. If there are more, none are shown.
 const MAX_WRITES: usize = 3;
 
 /// Explains why a key's operations cannot be ordered. `from` is a subset that cannot be ordered.
@@ -50,13 +49,14 @@ pub(super) fn explain(history: &History, key: u32, (all, from): (&[u32], &[u32])
     let mut shrinker = Shrinker::new(history, all, steps);
     let core = shrinker.shrink(from);
     let is_short = steps > 0 && core.needed.len() <= MAX_NEEDED;
-    let (left_out, order) = if is_short { nearest(history, &shrinker, &core) } else { (vec![], vec![]) };
+    let (left_out, order) =
+        if is_short { closest_order(history, &shrinker, &core) } else { (vec![], vec![]) };
     let mut shown: BTreeSet<u32> = core.needed.iter().chain(&order).copied().collect();
     if core.forgotten.len() <= MAX_WRITES {
         shown.extend(&core.forgotten);
     }
     if shown.len() == 1 {
-        shown.extend(too_late(history, all, &core.needed));
+        shown.extend(find_late_write(history, all, &core.needed));
     }
     let get = |index: &u32| history.get(*index as usize);
     let hidden: Vec<Operation> =
@@ -68,9 +68,9 @@ pub(super) fn explain(history: &History, key: u32, (all, from): (&[u32], &[u32])
     let marked: BTreeSet<&u32> = core.needed.iter().collect();
     let needed: Vec<bool> = shown.iter().map(|index| marked.contains(index)).collect();
     let left: Vec<usize> = left_out.iter().filter_map(place).collect();
-    let could_find = could_find(history, &mut shrinker, &core, (&operations, &hidden), &left);
+    let could_find = valid_results(history, &mut shrinker, &core, (&operations, &hidden), &left);
     let case = Case {
-        key: &visible(history.key(key)),
+        key: &escape_control(history.key(key)),
         initial: history.value(history.initial),
         operations: operations.iter().zip(needed.iter().copied()).collect(),
         hidden: &hidden,
@@ -83,7 +83,7 @@ pub(super) fn explain(history: &History, key: u32, (all, from): (&[u32], &[u32])
         numbers: shown.iter().map(|index| *index as usize).collect(),
         minimal: core.minimal,
         others: hidden.len(),
-        is_last_part: shrinker.since > 0,
+        is_last_part: shrinker.cutoff > 0,
         order: order.iter().filter_map(place).collect(),
         left_out: left,
         could_find,
@@ -92,32 +92,32 @@ pub(super) fn explain(history: &History, key: u32, (all, from): (&[u32], &[u32])
     }
 }
 
-/// Stands for a value that no operation found.
-const UNNAMED: &str = "\0";
+/// A placeholder for a value that no operation observed.
+const UNOBSERVED_VALUE: &str = "\0";
 
-/// Returns the values that the operation missing from the closest order could have found.
-fn could_find(
+/// Returns the values that the operation left out of the closest order could have observed.
+fn valid_results(
     history: &History,
     shrinker: &mut Shrinker<'_>,
-    core: &Core,
+    core: &ConflictSet,
     (shown, hidden): (&[Operation], &[Operation]),
     left: &[usize],
 ) -> Vec<String> {
     match left {
         [one] if hidden.is_empty() => {
             let all: Vec<&Operation> = shown.iter().collect();
-            let first = shrinker.first_values().into_iter();
-            let first = first.map(|first| first.map_or(UNNAMED, |number| history.value(number)));
+            let first = shrinker.initial_values().into_iter();
+            let first = first.map(|first| first.map_or(UNOBSERVED_VALUE, |number| history.value(number)));
             let values: BTreeSet<String> =
                 first.flat_map(|first| possible_values::values(&all, *one, first)).collect();
-            if values.contains(UNNAMED) { Vec::new() } else { values.into_iter().collect() }
+            if values.contains(UNOBSERVED_VALUE) { Vec::new() } else { values.into_iter().collect() }
         }
-        _ if shrinker.since > 0 => Vec::new(),
+        _ if shrinker.cutoff > 0 => Vec::new(),
         [one]
             if history.get(core.prefix.last().map_or(0, |last| *last as usize)).as_ref()
                 == shown.get(*one) =>
         {
-            let values = shrinker.could_find(&core.prefix);
+            let values = shrinker.valid_results(&core.prefix);
             let mut values: Vec<String> =
                 values.iter().map(|value| history.value(*value).to_owned()).collect();
             values.sort();
@@ -130,11 +130,11 @@ fn could_find(
 /// The maximum number of steps in a search for the closest order.
 const MAX_STEPS: u64 = 50_000;
 
-/// The number of operations that are tried as the missing one. If the set is minimal, the first one works.
-const MAX_TRIED: usize = 4;
+/// The maximum number of operations to try leaving out. If the set is minimal, the first attempt succeeds.
+const MAX_CANDIDATES: usize = 4;
 
-/// Returns the operations to omit, only one if possible, and an order of the others.
-fn nearest(history: &History, shrinker: &Shrinker<'_>, core: &Core) -> (Vec<u32>, Vec<u32>) {
+/// Returns the operations to omit (just one, if possible) and a valid order of the rest.
+fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet) -> (Vec<u32>, Vec<u32>) {
     let after = |first: Option<u32>, kept: &[u32]| {
         let problem = shrinker.problem(kept, first);
         let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
@@ -143,24 +143,24 @@ fn nearest(history: &History, shrinker: &Shrinker<'_>, core: &Core) -> (Vec<u32>
             |order: Vec<u32>| order.iter().map(|step| numbers[*step as usize]).collect::<Vec<u32>>();
         match outcome {
             Outcome::Found(Some(order)) => Ok(numbered(order)),
-            Outcome::Nothing(Some(order), _) => Err(numbered(order)),
+            Outcome::NoOrder(Some(order), _) => Err(numbered(order)),
             _ => Err(Vec::new()),
         }
     };
-    let first_values = shrinker.first_values();
+    let first_values = shrinker.initial_values();
     let order = |kept: &[u32]| {
         let mut orders = first_values.iter().rev().map(|first| after(*first, kept));
         orders.find(Result::is_ok).unwrap_or_else(|| after(first_values[0], kept))
     };
     let mut candidates = core.needed.clone();
     candidates.reverse();
-    // Readers suspect a wrong result sooner than a wrong write.
+    // Try reads first, because a wrong result is a more natural suspect than a wrong write.
     candidates
         .sort_by_key(|index| history.get(*index as usize).is_some_and(|operation| !observes(&operation)));
     // If possible, the order should include the outcomes of all writes that are shown.
     let few: &[u32] = if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
     for extra in [few, &[]] {
-        for left_out in candidates.iter().take(MAX_TRIED) {
+        for left_out in candidates.iter().take(MAX_CANDIDATES) {
             let rest = core.needed.iter().chain(extra).copied().filter(|index| index != left_out);
             if let Ok(mut order) = order(&rest.collect::<Vec<u32>>()) {
                 order.retain(|index| index != left_out);
@@ -177,9 +177,9 @@ fn observes(operation: &Operation) -> bool {
     matches!(operation.outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. })
 }
 
-/// If a single operation contradicts the history, returns the first write of the value it found that was invoked after
-/// it returned.
-fn too_late(history: &History, all: &[u32], needed: &[u32]) -> Option<u32> {
+/// For a single operation that contradicts the history, returns the first write of the observed value that was invoked
+/// after the operation had returned.
+fn find_late_write(history: &History, all: &[u32], needed: &[u32]) -> Option<u32> {
     let found = needed.first().and_then(|index| history.get(*index as usize))?;
     let value = match (&found.outcome, &found.call) {
         (KvOutcome::Value { value }, _) => value,

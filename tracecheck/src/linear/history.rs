@@ -1,14 +1,14 @@
-//! The operations of clients with their results, in real-time order.
+//! Client operations and their results, in real-time order.
 //!
-//! Keys and values are stored as numbers, so a million operations take about 60 MB and a check compares numbers instead
-//! of strings. An operation returns after its invocation, its outcome matches its call, and an operation with an
-//! unknown outcome never returns.
+//! Keys and values are interned, so a million operations take about 60 MB and a check compares numbers instead of
+//! strings. Invariants: an operation returns after its invocation, its outcome matches its call, and an operation with
+//! an unknown outcome never returns.
 
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use tracecheck_schema::{Event, KvCall, KvOutcome};
 
-/// One operation of a client.
+/// A single client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
     /// The client.
@@ -28,20 +28,17 @@ pub struct Operation {
     pub returned_at: u64,
 }
 
-/// The reason why an event cannot be part of a history, to follow `line 7 `.
+/// An error for an event that cannot be added to a history, worded to follow a prefix such as `line 7 `.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
     /// A return without an invocation.
-    #[error(
-        "is the return of an operation of client {client} that was never invoked; check whether lines \
-        were removed"
-    )]
+    #[error("completes an operation that client {client} never invoked; check whether lines were removed")]
     NotInvoked {
         /// The client.
         client: u64,
     },
     /// A second invocation with the same operation number.
-    #[error("invokes an operation of client {client} again; every operation needs its own number")]
+    #[error("reuses an operation number of client {client}; every operation needs its own number")]
     InvokedTwice {
         /// The client.
         client: u64,
@@ -79,9 +76,9 @@ pub(crate) enum OutcomeKind {
     Unknown,
 }
 
-/// An operation with keys and values as numbers.
+/// An operation with an interned key and values.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Compact {
+pub(crate) struct CompactOperation {
     pub(crate) client: u64,
     pub(crate) invoked: u64,
     /// `u64::MAX` if it never returned or its outcome is unknown, because it may then take effect later.
@@ -99,27 +96,27 @@ pub(crate) struct Compact {
     pub(crate) outcome_kind: OutcomeKind,
 }
 
-/// The number of the empty value.
+/// The ID of the empty value.
 pub(crate) const EMPTY: u32 = 0;
 
 /// The operations of a run.
 #[derive(Clone, Debug)]
 pub struct History {
-    pub(crate) operations: Vec<Compact>,
-    keys: Names,
-    values: Names,
+    pub(crate) operations: Vec<CompactOperation>,
+    keys: Interner,
+    values: Interner,
     /// The value of every key before the first operation.
     pub(crate) initial: u32,
     /// The operations that have not returned, by client and the client's operation number.
-    open: FxHashMap<(u64, u64), usize>,
+    pending: FxHashMap<(u64, u64), usize>,
     now: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Names(IndexSet<Box<str>, FxBuildHasher>);
+struct Interner(IndexSet<Box<str>, FxBuildHasher>);
 
-impl Names {
-    fn number(&mut self, name: &str) -> u32 {
+impl Interner {
+    fn intern(&mut self, name: &str) -> u32 {
         let number = match self.0.get_index_of(name) {
             Some(number) => number,
             None => self.0.insert_full(name.into()).0,
@@ -127,17 +124,17 @@ impl Names {
         u32::try_from(number).expect("a history has fewer than 2^32 distinct strings")
     }
 
-    fn name(&self, number: u32) -> &str {
+    fn resolve(&self, number: u32) -> &str {
         self.0.get_index(number as usize).map_or("", |name| name)
     }
 }
 
 impl Default for History {
     fn default() -> Self {
-        let mut values = Names::default();
-        assert_eq!(values.number(""), EMPTY);
-        let (operations, keys, open) = (Vec::new(), Names::default(), FxHashMap::default());
-        History { operations, keys, values, initial: EMPTY, open, now: 0 }
+        let mut values = Interner::default();
+        assert_eq!(values.intern(""), EMPTY);
+        let (operations, keys, open) = (Vec::new(), Interner::default(), FxHashMap::default());
+        History { operations, keys, values, initial: EMPTY, pending: open, now: 0 }
     }
 }
 
@@ -148,11 +145,11 @@ impl History {
     }
 
     /// Sets the value of every key before the first operation, which is empty by default.
-    pub fn begin_with(&mut self, value: &str) {
-        self.initial = self.values.number(value);
+    pub fn set_initial_value(&mut self, value: &str) {
+        self.initial = self.values.intern(value);
     }
 
-    /// Whether any operation succeeded. Otherwise, nothing can be wrong.
+    /// Whether any operation succeeded. If none did, the history is trivially linearizable.
     pub fn has_success(&self) -> bool {
         self.operations
             .iter()
@@ -181,7 +178,7 @@ impl History {
         }
         let mut compact = self.compact(*client, call, *invoked, *invoked_at);
         if let Some(returned) = returned {
-            self.settle(&mut compact, outcome, *returned, *returned_at)?;
+            self.set_outcome(&mut compact, outcome, *returned, *returned_at)?;
         }
         self.now = self.now.max(*invoked).max(returned.unwrap_or(0));
         self.operations.push(compact);
@@ -196,7 +193,7 @@ impl History {
     pub fn invoke(&mut self, client: u64, op: u64, call: &KvCall, at: u64) -> Result<(), HistoryError> {
         self.now += 1;
         let compact = self.compact(client, call, self.now, at);
-        if self.open.insert((client, op), self.operations.len()).is_some() {
+        if self.pending.insert((client, op), self.operations.len()).is_some() {
             return Err(HistoryError::InvokedTwice { client });
         }
         self.operations.push(compact);
@@ -208,17 +205,23 @@ impl History {
     /// # Errors
     ///
     /// Returns an error if the operation is not pending, or if the outcome is impossible for its call.
-    pub fn give(&mut self, client: u64, op: u64, outcome: &KvOutcome, at: u64) -> Result<(), HistoryError> {
+    pub fn complete(
+        &mut self,
+        client: u64,
+        op: u64,
+        outcome: &KvOutcome,
+        at: u64,
+    ) -> Result<(), HistoryError> {
         self.now += 1;
-        let index = self.open.remove(&(client, op)).ok_or(HistoryError::NotInvoked { client })?;
+        let index = self.pending.remove(&(client, op)).ok_or(HistoryError::NotInvoked { client })?;
         let mut compact = self.operations[index];
-        self.settle(&mut compact, outcome, self.now, at)?;
+        self.set_outcome(&mut compact, outcome, self.now, at)?;
         self.operations[index] = compact;
         Ok(())
     }
 
-    /// Marks the next event as simultaneous with the last one, because their timestamps are equal.
-    pub(crate) fn at_the_same_time(&mut self) {
+    /// Marks the next event as simultaneous with the previous one. Used when their timestamps are equal.
+    pub(crate) fn mark_simultaneous(&mut self) {
         self.now -= 1;
     }
 
@@ -226,11 +229,11 @@ impl History {
     ///
     /// # Errors
     ///
-    /// Returns the same errors as [`History::invoke`] and [`History::give`].
+    /// Returns the same errors as [`History::invoke`] and [`History::complete`].
     pub fn observe(&mut self, event: &Event, at: u64) -> Result<(), HistoryError> {
         match event {
             Event::Invoke { op, call } => self.invoke(op.client_id.into(), op.op_id, call, at),
-            Event::Return { op, outcome } => self.give(op.client_id.into(), op.op_id, outcome, at),
+            Event::Return { op, outcome } => self.complete(op.client_id.into(), op.op_id, outcome, at),
             _ => Ok(()),
         }
     }
@@ -256,29 +259,29 @@ impl History {
             (OutcomeKind::Unknown, _) => KvOutcome::Unknown {},
         };
         let returned = (found.returned != u64::MAX).then_some(found.returned);
-        let Compact { client, invoked, invoked_at, returned_at, .. } = *found;
+        let CompactOperation { client, invoked, invoked_at, returned_at, .. } = *found;
         Some(Operation { client, call, outcome, invoked, returned, invoked_at, returned_at })
     }
 
     pub(crate) fn key(&self, number: u32) -> &str {
-        self.keys.name(number)
+        self.keys.resolve(number)
     }
 
-    pub(crate) fn keys(&self) -> usize {
+    pub(crate) fn key_count(&self) -> usize {
         self.keys.0.len()
     }
 
     pub(crate) fn value(&self, number: u32) -> &str {
-        self.values.name(number)
+        self.values.resolve(number)
     }
 
-    pub(crate) fn values(&self) -> usize {
+    pub(crate) fn value_count(&self) -> usize {
         self.values.0.len()
     }
 
-    fn compact(&mut self, client: u64, call: &KvCall, invoked: u64, at: u64) -> Compact {
-        let key = self.keys.number(call.key());
-        let mut number = |value: &str| self.values.number(value);
+    fn compact(&mut self, client: u64, call: &KvCall, invoked: u64, at: u64) -> CompactOperation {
+        let key = self.keys.intern(call.key());
+        let mut number = |value: &str| self.values.intern(value);
         let (kind, found, written) = match call {
             KvCall::Get { .. } => (Kind::Get, EMPTY, EMPTY),
             KvCall::Put { value, .. } => (Kind::Put, EMPTY, number(value)),
@@ -287,7 +290,7 @@ impl History {
             KvCall::Delete { .. } => (Kind::Delete, EMPTY, EMPTY),
         };
         let (returned, ended, returned_at, outcome_kind) = (u64::MAX, u64::MAX, 0, OutcomeKind::Unknown);
-        Compact {
+        CompactOperation {
             client,
             invoked,
             returned,
@@ -302,9 +305,9 @@ impl History {
         }
     }
 
-    fn settle(
+    fn set_outcome(
         &mut self,
-        of: &mut Compact,
+        of: &mut CompactOperation,
         outcome: &KvOutcome,
         now: u64,
         at: u64,
@@ -313,7 +316,7 @@ impl History {
             (_, KvOutcome::Unknown {}) => OutcomeKind::Unknown,
             (_, KvOutcome::Failed {}) => OutcomeKind::Failed,
             (Kind::Get, KvOutcome::Value { value }) => {
-                of.found = self.values.number(value);
+                of.found = self.values.intern(value);
                 OutcomeKind::Done
             }
             (Kind::Put | Kind::Append | Kind::Delete, KvOutcome::Done {}) => OutcomeKind::Done,

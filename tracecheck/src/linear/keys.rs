@@ -1,13 +1,13 @@
 //! The operations of a history, grouped by key.
 
-use super::history::{Compact, EMPTY, History, Kind, OutcomeKind};
+use super::history::{CompactOperation, EMPTY, History, Kind, OutcomeKind};
 
-/// The data of an operation that zones need.
+/// The parts of an operation that the zone algorithm needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyOperation {
     pub(super) invoked: u64,
     pub(super) returned: u64,
-    /// The value that was put or found.
+    /// The value that was written or read.
     pub(super) value: u32,
     /// Its index in the history.
     pub(super) index: u32,
@@ -24,7 +24,7 @@ pub(super) enum Action {
 }
 
 impl KeyOperation {
-    fn new(index: u32, operation: &Compact, initial: u32) -> KeyOperation {
+    fn new(index: u32, operation: &CompactOperation, initial: u32) -> KeyOperation {
         let (action, value) = match (operation.kind, operation.outcome_kind) {
             (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => (Action::Nothing, EMPTY),
             (Kind::Get, _) => (Action::Get, operation.found),
@@ -44,11 +44,11 @@ pub(super) struct Keys {
 
 impl Keys {
     pub(super) fn new(history: &History) -> Keys {
-        let mut ends = vec![0; history.keys()];
+        let mut ends = vec![0; history.key_count()];
         for operation in &history.operations {
             ends[operation.key as usize] += 1;
         }
-        // The position of each key's next operation: initially the start of its operations, finally their end.
+        // The write position for each key. It starts at the beginning of the key's range and finishes at the end.
         let mut start = 0;
         for end in &mut ends {
             (start, *end) = (start + *end, start);

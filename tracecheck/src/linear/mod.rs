@@ -2,18 +2,17 @@
 //! results.
 //!
 //! Each key is judged separately, which is sufficient because linearizability is a local property (Herlihy and Wing,
-//! *Linearizability*, ACM TOPLAS 12, 1990). If a key has only gets and puts and every value was put once, zones decide;
-//! otherwise a search does.
+//! *Linearizability*, ACM TOPLAS 12, 1990). A key that has only gets and puts of unique values is checked with the zone
+//! algorithm; any other key needs a search.
 //!
-//! - The budget of a search is a number of steps. A time limit was rejected because the verdict would depend on the
-//!   machine.
+//! - A search is limited by steps rather than by time, so that the verdict does not depend on the machine.
 //! - Depth-first and breadth-first search alternate, because each is hopeless on some histories that the other decides
 //!   quickly.
-//! - A violation is explained by a few operations that have no valid order even if the outcomes of all others were
-//!   unknown. A set that merely has no valid order by itself was rejected, because an omitted operation might explain
-//!   it.
+//! - A violation is explained by a few operations that would have no valid order even if the outcomes of all other
+//!   operations were unknown. A set that merely has no valid order in isolation is not enough, because an omitted
+//!   operation might explain it.
 //!
-//! A search that ends without a result yields [`Verdict::Unknown`], never a violation.
+//! An inconclusive search yields [`Verdict::Unknown`], never a violation.
 
 mod diagram;
 mod explain;
@@ -34,22 +33,22 @@ pub use explain::Explanation;
 pub use history::{History, HistoryError, Operation};
 pub use orders::orders;
 
-use crate::words::visible;
+use crate::wording::escape_control;
 use keys::Keys;
 use model::{Mode, Problem};
 use search::{Outcome, Strategy};
 use zones::{ZoneVerdict, Zones};
 
-/// The limits of a check, as numbers of steps. A time limit would make the verdict depend on the machine.
+/// The step limits for a check. A time limit would make the verdict depend on the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     /// The maximum number of steps for each key. A step tries one operation in one configuration. A million steps take
     /// about a second, and at most 100 MB.
     pub steps: u64,
-    /// The number of steps, in addition to two per operation, for the first depth-first search; `None` for
-    /// breadth-first search only. This affects only how quickly a verdict is reached.
+    /// The number of steps for the first depth-first search, on top of two per operation; `None` for breadth-first
+    /// search only. This only affects how quickly a verdict is reached.
     pub depth_first: Option<u64>,
-    /// The maximum number of steps to reduce the operations that show a violation.
+    /// The maximum number of steps spent shrinking the set of operations that shows a violation.
     pub explaining: u64,
 }
 
@@ -68,7 +67,7 @@ pub enum Verdict {
         operations: usize,
         /// The number of keys.
         keys: usize,
-        /// The number of keys that were decided by zones. The others needed a search.
+        /// The number of keys checked with the zone algorithm. The others needed a search.
         by_zones: usize,
     },
     /// The history is not linearizable.
@@ -98,13 +97,13 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
         }
         let problem = Problem::new(history, indexes.iter().map(|index| (*index, Mode::AsRecorded)));
         let strategy = budget.depth_first.map_or(Strategy::Breadth, Strategy::Both);
-        let name = visible(history.key(key));
+        let name = escape_control(history.key(key));
         let why = match search::search(problem, strategy, &mut budget.steps.clone()) {
             Outcome::Found(_) => continue,
-            Outcome::Nothing(..) => return violation(&indexes),
+            Outcome::NoOrder(..) => return violation(&indexes),
             Outcome::OutOfSteps => {
                 format!(
-                    "the operations on {name} were not decided within {} steps; increase the limit",
+                    "the operations on {name} could not be checked within {} steps; increase the limit",
                     budget.steps
                 )
             }

@@ -3,7 +3,7 @@
 //! Irrelevant operations are removed: gets without a result, failed operations, and writes with an unknown outcome
 //! whose value cannot have been observed.
 
-use super::history::{Compact, EMPTY, History, Kind, OutcomeKind};
+use super::history::{CompactOperation, EMPTY, History, Kind, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};
 use super::values::Values;
 
@@ -21,37 +21,37 @@ pub(crate) struct Problem<'a> {
     /// Sorted by invocation.
     pub(crate) steps: Vec<Step>,
     pub(crate) values: Values<'a>,
-    /// Whether any cas failed because of a different value. Then it can matter that a value is *not* there.
+    /// Whether any cas failed its comparison. If so, it can matter that the key does *not* have a value.
     pub(crate) has_failed_cas: bool,
 }
 
 impl<'a> Problem<'a> {
     /// Creates a problem. `indexes` contains the key's operations in the history, and how to treat each of them.
     pub(crate) fn new(history: &'a History, indexes: impl Iterator<Item = (u32, Mode)>) -> Problem<'a> {
-        Problem::after(history, Some(history.initial), indexes)
+        Problem::with_initial_value(history, Some(history.initial), indexes)
     }
 
-    /// Creates a problem from some of the operations. `first` is the value of the key before them, or `None` for a
-    /// value that no operation finds.
-    pub(crate) fn after(
+    /// Creates a problem from a subset of the operations. `first` is the key's value before them, or `None` for a value
+    /// that no operation observes.
+    pub(crate) fn with_initial_value(
         history: &'a History,
         first: Option<u32>,
         indexes: impl Iterator<Item = (u32, Mode)>,
     ) -> Problem<'a> {
-        let mut operations: Vec<(u32, Compact)> = Vec::new();
+        let mut operations: Vec<(u32, CompactOperation)> = Vec::new();
         for (index, mode) in indexes {
             let mut operation = history.operations[index as usize];
             if mode == Mode::OutcomeForgotten && operation.outcome_kind != OutcomeKind::Failed {
                 (operation.returned, operation.outcome_kind) = (u64::MAX, OutcomeKind::Unknown);
             }
-            if matters(&operation) {
+            if is_relevant(&operation) {
                 operations.push((index, operation));
             }
         }
         let has_appends = operations.iter().any(|(_, operation)| operation.kind == Kind::Append);
         let has_failed_cas =
             operations.iter().any(|(_, operation)| operation.outcome_kind == OutcomeKind::NotSwapped);
-        let observes = |operation: &Compact| matches!(operation.kind, Kind::Get | Kind::Cas);
+        let observes = |operation: &CompactOperation| matches!(operation.kind, Kind::Get | Kind::Cas);
         let observed = operations.iter().filter(|(_, operation)| observes(operation));
         let mut values =
             Values::new(history, first, observed.map(|(_, operation)| operation.found), has_appends);
@@ -66,7 +66,8 @@ impl<'a> Problem<'a> {
         });
         let mut steps = steps(&operations, &values);
         values.prepare(&steps);
-        // A write with an unknown outcome is also irrelevant if its value was found only before it.
+        // A write with an unknown outcome is also irrelevant if its value was only observed before the write was
+        // invoked.
         steps.retain(|step| match step.effect {
             Effect::Write(to) | Effect::Swap(_, to) if !step.returns() && !has_failed_cas => {
                 values.observed_until(to) > step.invoked
@@ -77,8 +78,8 @@ impl<'a> Problem<'a> {
     }
 }
 
-/// Whether an operation can have had an effect, or its result depends on the value of the key.
-fn matters(operation: &Compact) -> bool {
+/// Whether an operation could have had an effect, or has a result that depends on the key's value.
+fn is_relevant(operation: &CompactOperation) -> bool {
     match (operation.kind, operation.outcome_kind) {
         (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => false,
         (Kind::Cas, OutcomeKind::Unknown) => operation.found != operation.written,
@@ -87,7 +88,7 @@ fn matters(operation: &Compact) -> bool {
     }
 }
 
-fn effect(operation: &Compact, values: &Values<'_>) -> Effect {
+fn effect(operation: &CompactOperation, values: &Values<'_>) -> Effect {
     let found = || values.symbol(operation.found);
     let written = || values.symbol(operation.written);
     match (operation.kind, operation.outcome_kind) {
@@ -102,7 +103,7 @@ fn effect(operation: &Compact, values: &Values<'_>) -> Effect {
 
 /// Converts times to ranks. If an invocation and a return have the same time, the two operations are concurrent, so the
 /// invocation comes first.
-fn steps(operations: &[(u32, Compact)], values: &Values<'_>) -> Vec<Step> {
+fn steps(operations: &[(u32, CompactOperation)], values: &Values<'_>) -> Vec<Step> {
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(operations.len() * 2);
     for (position, (_, operation)) in operations.iter().enumerate() {
         events.push((operation.invoked, false, position));

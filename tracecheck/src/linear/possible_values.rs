@@ -1,14 +1,14 @@
-//! Determines which values an operation could have found, by trying every valid order of a few operations.
+//! Determines which values an operation could have observed, by trying every valid order of a few operations.
 
 use super::history::Operation;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_schema::{KvCall, KvOutcome};
 
-/// The maximum number of operations that are tried.
+/// The maximum number of operations to permute.
 const MAX_OPERATIONS: usize = 20;
-/// The maximum number of situations that are checked. A situation is the set of operations that have taken effect and
-/// the value of the key.
-const MAX_SITUATIONS: usize = 20_000;
+/// The maximum number of states to visit. A state is the set of operations that have taken effect, plus the key's
+/// value.
+const MAX_STATES: usize = 20_000;
 
 /// Returns the values that the key can have when `which` takes effect, over all valid orders of the others. Returns an
 /// empty set if there are too many orders to try. `initial` is the value before the operations.
@@ -16,16 +16,16 @@ pub(super) fn values(operations: &[&Operation], which: usize, initial: &str) -> 
     if operations.len() > MAX_OPERATIONS {
         return BTreeSet::new();
     }
-    let mut orders = Orders { operations, which, known: BTreeMap::new(), found: BTreeSet::new() };
-    orders.complete(0, initial);
-    if orders.known.len() >= MAX_SITUATIONS { BTreeSet::new() } else { orders.found }
+    let mut orders = Orders { operations, which, memo: BTreeMap::new(), found: BTreeSet::new() };
+    orders.can_complete(0, initial);
+    if orders.memo.len() >= MAX_STATES { BTreeSet::new() } else { orders.found }
 }
 
 struct Orders<'a> {
     operations: &'a [&'a Operation],
     which: usize,
-    /// Whether the remaining operations have a valid order, by situation.
-    known: BTreeMap<(u32, String), bool>,
+    /// Whether the remaining operations have a valid order, memoized by state.
+    memo: BTreeMap<(u32, String), bool>,
     found: BTreeSet<String>,
 }
 
@@ -38,13 +38,13 @@ impl Orders<'_> {
     }
 
     /// Whether the remaining operations have a valid order. `done` has a bit for each operation that has taken effect.
-    fn complete(&mut self, done: u32, held: &str) -> bool {
+    fn can_complete(&mut self, done: u32, held: &str) -> bool {
         let all = self.operations.len();
         let is_done = |index: usize| done >> index & 1 == 1;
-        if let Some(known) = self.known.get(&(done, held.to_owned())) {
+        if let Some(known) = self.memo.get(&(done, held.to_owned())) {
             return *known;
         }
-        if self.known.len() >= MAX_SITUATIONS {
+        if self.memo.len() >= MAX_STATES {
             return false;
         }
         let must = |index: usize| index == self.which || self.end(index) != u64::MAX;
@@ -55,12 +55,12 @@ impl Orders<'_> {
                 continue;
             }
             let after = if next == self.which {
-                Some(result(self.operations[next], held))
+                Some(value_after(self.operations[next], held))
             } else {
                 self.effect(next, held)
             };
             if let Some(after) = after
-                && self.complete(done | 1 << next, &after)
+                && self.can_complete(done | 1 << next, &after)
             {
                 possible = true;
                 if next == self.which {
@@ -68,7 +68,7 @@ impl Orders<'_> {
                 }
             }
         }
-        self.known.insert((done, held.to_owned()), possible);
+        self.memo.insert((done, held.to_owned()), possible);
         possible
     }
 
@@ -81,12 +81,12 @@ impl Orders<'_> {
             (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped }) => *swapped == (from == held),
             _ => true,
         };
-        legal.then(|| result(operation, held))
+        legal.then(|| value_after(operation, held))
     }
 }
 
 /// Returns the value after an operation, regardless of its outcome.
-fn result(operation: &Operation, held: &str) -> String {
+fn value_after(operation: &Operation, held: &str) -> String {
     match &operation.call {
         KvCall::Get { .. } => held.to_owned(),
         KvCall::Put { value, .. } => value.clone(),

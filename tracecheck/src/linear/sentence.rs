@@ -1,9 +1,9 @@
 //! Describes which operations contradict each other, in one sentence for students.
 //!
-//! Each function from [`alone`] to [`taken_twice`] recognizes one kind of contradiction, and the first match is used.
+//! Each function from [`impossible_result`] to [`double_swap`] recognizes one kind of contradiction, and the first match is used.
 
 use super::history::Operation;
-use crate::words::{count, either};
+use crate::wording::{join_or, pluralize};
 use tracecheck_schema::{KvCall, KvOutcome};
 
 /// The input for the sentence.
@@ -15,16 +15,16 @@ pub(super) struct Case<'a> {
     pub(super) operations: Vec<(&'a Operation, bool)>,
     /// Writes that are not shown.
     pub(super) hidden: &'a [Operation],
-    /// The operation without which the others have a valid order, as an index in `operations`.
+    /// The operation that must be left out for the others to have a valid order, as an index into `operations`.
     pub(super) left_out: Option<usize>,
-    /// The values that this operation could have found.
+    /// The values that the left-out operation could have observed.
     pub(super) could_find: &'a [String],
 }
 
 /// The maximum number of characters of a value that are shown.
 const MAX_VALUE_CHARS: usize = 24;
 
-/// Quotes a value. Only both ends of a long value are shown.
+/// Quotes a value, eliding the middle if it is long.
 pub(super) fn quote(value: &str) -> String {
     let letters: Vec<char> = value.chars().collect();
     if letters.len() <= MAX_VALUE_CHARS {
@@ -37,7 +37,7 @@ pub(super) fn quote(value: &str) -> String {
 }
 
 /// Formats a call without its key: `get`, `put "a"`, `append "a"`, `cas "a" → "b"` or `delete`.
-pub(super) fn call(call: &KvCall) -> String {
+pub(super) fn format_call(call: &KvCall) -> String {
     match call {
         KvCall::Get { .. } => "get".to_owned(),
         KvCall::Put { value, .. } => format!("put {}", quote(value)),
@@ -48,7 +48,7 @@ pub(super) fn call(call: &KvCall) -> String {
 }
 
 /// Names an operation, for example `c1's put of "a"`.
-pub(super) fn whose(operation: &Operation) -> String {
+pub(super) fn operation_name(operation: &Operation) -> String {
     let client = operation.client;
     match &operation.call {
         KvCall::Get { .. } => format!("c{client}'s get"),
@@ -60,7 +60,7 @@ pub(super) fn whose(operation: &Operation) -> String {
 }
 
 impl Case<'_> {
-    /// Iterates over the operations of the smallest set.
+    /// Iterates over the operations in the smallest conflicting set.
     fn needed(&self) -> impl Iterator<Item = &Operation> {
         self.operations.iter().filter(|(_, needed)| *needed).map(|(operation, _)| *operation)
     }
@@ -73,22 +73,22 @@ impl Case<'_> {
 pub(super) fn sentence(case: &Case<'_>) -> String {
     let all = format!(
         "There is no order of {} on {} that is consistent with real time and with their results.",
-        count(case.needed().count() as u64, "operation"),
+        pluralize(case.needed().count() as u64, "operation"),
         case.key
     );
     let Some(left_out) = case.left_out.map(|place| case.operations[place].0) else { return all };
-    let found = claim(case, left_out);
-    let why = alone(case, left_out)
-        .or_else(|| forked(case))
-        .or_else(|| stale(case, left_out))
-        .or_else(|| missing(case, left_out))
-        .or_else(|| taken_twice(case, left_out));
+    let found = describe_result(case, left_out);
+    let why = impossible_result(case, left_out)
+        .or_else(|| diverging_appends(case))
+        .or_else(|| stale_read(case, left_out))
+        .or_else(|| lost_append(case, left_out))
+        .or_else(|| double_swap(case, left_out));
     match (why, case.could_find) {
         (Some(why), _) => why,
         (None, []) => all,
         (None, values) => {
             let values: Vec<String> = values.iter().take(4).map(|value| quote(value)).collect();
-            let held = if case.could_find.len() > 4 { "another value".to_owned() } else { either(&values) };
+            let held = if case.could_find.len() > 4 { "another value".to_owned() } else { join_or(&values) };
             format!(
                 "{found}, but in every valid order of the other operations, the value of {} was {held} at \
                  that point.",
@@ -99,7 +99,7 @@ pub(super) fn sentence(case: &Case<'_>) -> String {
 }
 
 /// Describes the result of an operation, for example `c2's get of x returned "a"`.
-fn claim(case: &Case<'_>, operation: &Operation) -> String {
+fn describe_result(case: &Case<'_>, operation: &Operation) -> String {
     let key = case.key;
     let client = operation.client;
     match (&operation.call, &operation.outcome) {
@@ -115,12 +115,12 @@ fn claim(case: &Case<'_>, operation: &Operation) -> String {
         (KvCall::Cas { from, .. }, _) => {
             format!("c{client}'s cas of {key} did not find {}", quote(from))
         }
-        _ => format!("{} took effect on {key}", whose(operation)),
+        _ => format!("{} took effect on {key}", operation_name(operation)),
     }
 }
 
-/// Returns the value that an operation found, if its result shows it.
-fn found_value(operation: &Operation) -> Option<&str> {
+/// Returns the value that an operation observed, if its result reveals it.
+fn observed_value(operation: &Operation) -> Option<&str> {
     match (&operation.call, &operation.outcome) {
         (KvCall::Get { .. }, KvOutcome::Value { value }) => Some(value),
         (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from),
@@ -129,7 +129,7 @@ fn found_value(operation: &Operation) -> Option<&str> {
 }
 
 /// Returns the value that an operation writes, unless it depends on the previous value.
-fn left_value(operation: &Operation) -> Option<&str> {
+fn written_value(operation: &Operation) -> Option<&str> {
     match &operation.call {
         KvCall::Put { value, .. } => Some(value),
         KvCall::Cas { to, .. } if operation.outcome != (KvOutcome::Swapped { swapped: false }) => Some(to),
@@ -138,40 +138,40 @@ fn left_value(operation: &Operation) -> Option<&str> {
     }
 }
 
-fn before(first: &Operation, second: &Operation) -> bool {
+fn precedes(first: &Operation, second: &Operation) -> bool {
     first.returned.is_some_and(|returned| returned < second.invoked)
 }
 
 /// Describes a result that is wrong regardless of all other results.
-fn alone(case: &Case<'_>, operation: &Operation) -> Option<String> {
-    let value = found_value(operation)?;
+fn impossible_result(case: &Case<'_>, operation: &Operation) -> Option<String> {
+    let value = observed_value(operation)?;
     if case.needed().count() != 1 {
         return None;
     }
-    let claim = claim(case, operation);
-    Some(match case.all().find(|other| left_value(other) == Some(value)) {
-        Some(writer) if before(operation, writer) => {
-            format!("{claim} before {} was invoked.", whose(writer))
+    let claim = describe_result(case, operation);
+    Some(match case.all().find(|other| written_value(other) == Some(value)) {
+        Some(writer) if precedes(operation, writer) => {
+            format!("{claim} before {} was invoked.", operation_name(writer))
         }
         None if case.all().count() == 1 => format!("{claim}, a value that no client had written."),
         _ => format!("{claim}, which no order of the writes can produce."),
     })
 }
 
-/// Describes two results for a key that is only appended to: neither is a prefix of the other, or the later one is
+/// Describes two conflicting results for an append-only key: neither is a prefix of the other, or the later one is
 /// shorter.
-fn forked(case: &Case<'_>) -> Option<String> {
+fn diverging_appends(case: &Case<'_>) -> Option<String> {
     let needed: Vec<&Operation> = case.needed().collect();
     let [first, second] = needed[..] else { return None };
-    let (one, other) = (found_value(first)?, found_value(second)?);
+    let (one, other) = (observed_value(first)?, observed_value(second)?);
     if let (KvOutcome::Swapped { .. }, _) | (_, KvOutcome::Swapped { .. }) = (&first.outcome, &second.outcome)
     {
         return None;
     }
-    let (first_said, whose) = (claim(case, first), whose(second));
+    let (first_said, whose) = (describe_result(case, first), operation_name(second));
     if !one.starts_with(other)
         && !other.starts_with(one)
-        && case.all().all(|other| left_value(other).is_none())
+        && case.all().all(|other| written_value(other).is_none())
     {
         let other = quote(other);
         return Some(format!(
@@ -179,8 +179,8 @@ fn forked(case: &Case<'_>) -> Option<String> {
              values must be a prefix of the other."
         ));
     }
-    (one.starts_with(other) && one != other && before(first, second)).then(|| {
-        let (one, claim, first) = (quote(one), claim(case, second), self::whose(first));
+    (one.starts_with(other) && one != other && precedes(first, second)).then(|| {
+        let (one, claim, first) = (quote(one), describe_result(case, second), self::operation_name(first));
         format!(
             "{claim}, although {first} had returned {one} before it was invoked and no operation had \
              shortened the value."
@@ -188,58 +188,63 @@ fn forked(case: &Case<'_>) -> Option<String> {
     })
 }
 
-/// Describes an outdated result: the value had been overwritten before the operation was invoked.
-fn stale(case: &Case<'_>, operation: &Operation) -> Option<String> {
-    let value = found_value(operation)?;
-    let claim = claim(case, operation);
+/// Describes a stale result: the value had been overwritten before the operation was invoked.
+fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
+    let value = observed_value(operation)?;
+    let claim = describe_result(case, operation);
     let ends = |other: &Operation| matches!(&other.call, KvCall::Append { value: text, .. } if value.ends_with(text.as_str()));
     let appends = case.all().any(ends);
-    let writers: Vec<&Operation> = case.all().filter(|other| left_value(other) == Some(value)).collect();
+    let writers: Vec<&Operation> = case.all().filter(|other| written_value(other) == Some(value)).collect();
     let over = case.needed().find(|other| {
-        let replaces = left_value(other).is_some_and(|left| left != value);
-        replaces && before(other, operation) && writers.iter().all(|writer| before(writer, other))
+        let replaces = written_value(other).is_some_and(|left| left != value);
+        replaces && precedes(other, operation) && writers.iter().all(|writer| precedes(writer, other))
     });
     let overwritten = format!("{} had been overwritten", quote(value));
     if let Some(over) = over.filter(|_| !appends) {
         let and = if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
-        return Some(format!("{claim}, although {} had returned before it was invoked{and}.", whose(over)));
+        return Some(format!(
+            "{claim}, although {} had returned before it was invoked{and}.",
+            operation_name(over)
+        ));
     }
-    // The time of the overwrite is unknown, but another operation had already found a newer value.
+    // The time of the overwrite is unknown, but another operation had already observed a newer value.
     let newer = case.needed().find(|other| {
         let older = || {
-            case.needed().any(|first| found_value(first) == Some(value) && before(first, other))
-                || writers.iter().all(|writer| before(writer, other))
+            case.needed().any(|first| observed_value(first) == Some(value) && precedes(first, other))
+                || writers.iter().all(|writer| precedes(writer, other))
         };
-        found_value(other).is_some_and(|seen| seen != value) && before(other, operation) && older()
+        observed_value(other).is_some_and(|seen| seen != value) && precedes(other, operation) && older()
     })?;
     let gone = !case.could_find.is_empty() && case.could_find.iter().all(|found| found != value);
     (gone && writers.len() <= 1 && !appends).then(|| {
-        let seen = found_value(newer).map(quote).unwrap_or_default();
-        let newer = whose(newer);
+        let seen = observed_value(newer).map(quote).unwrap_or_default();
+        let newer = operation_name(newer);
         format!("{claim}, although {newer} had found {seen} before it was invoked: by then, {overwritten}.")
     })
 }
 
 /// Describes a result that does not contain the text of a completed append.
-fn missing(case: &Case<'_>, operation: &Operation) -> Option<String> {
-    let value = found_value(operation)?;
-    if case.all().any(|other| left_value(other).is_some()) {
+fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
+    let value = observed_value(operation)?;
+    if case.all().any(|other| written_value(other).is_some()) {
         return None;
     }
     let append = case.needed().find_map(|other| match &other.call {
-        KvCall::Append { value: text, .. } if before(other, operation) && !value.contains(text.as_str()) => {
+        KvCall::Append { value: text, .. }
+            if precedes(other, operation) && !value.contains(text.as_str()) =>
+        {
             Some((other, text))
         }
         _ => None,
     });
     append.map(|(append, text)| {
-        let (claim, whose) = (claim(case, operation), whose(append));
+        let (claim, whose) = (describe_result(case, operation), operation_name(append));
         format!("{claim}, although {whose} had returned before it was invoked: {} is missing.", quote(text))
     })
 }
 
 /// Describes two successful cas operations that replaced the same value, which was written only once.
-fn taken_twice(case: &Case<'_>, operation: &Operation) -> Option<String> {
+fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let takes = |operation: &Operation| match (&operation.call, &operation.outcome) {
         (KvCall::Cas { from, to, .. }, KvOutcome::Swapped { swapped: true }) if from != to => {
             Some(from.clone())
@@ -249,15 +254,15 @@ fn taken_twice(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let value = takes(operation)?;
     let takers: Vec<&Operation> =
         case.needed().filter(|other| takes(other).as_ref() == Some(&value)).collect();
-    let writers = case.all().filter(|other| left_value(other) == Some(value.as_str())).count();
+    let writers = case.all().filter(|other| written_value(other) == Some(value.as_str())).count();
     let appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
     let [first, second] = takers[..] else { return None };
     (writers + usize::from(value == case.initial) == 1 && !appends).then(|| {
         format!(
             "{} and {} both found {} in {}, but the key had this value only once, and the first of the two \
              had replaced it.",
-            whose(first),
-            whose(second),
+            operation_name(first),
+            operation_name(second),
             quote(&value),
             case.key
         )

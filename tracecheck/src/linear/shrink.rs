@@ -1,34 +1,34 @@
 //! Finds a few operations that show why a key's history has no valid order.
 //!
 //! An operation is removed by ignoring its outcome: a read then has no result, and a write may have taken effect at any
-//! time after its invocation, or never. A valid order of the whole history would remain valid. So if the rest has no
-//! valid order, the whole history has none either. For the same reason, an operation that is needed in a set is needed
-//! in every smaller set, so it is enough to try each operation once.
+//! time after its invocation, or never. This preserves any valid order, so if the reduced history has no valid order,
+//! neither does the whole history. For the same reason, an operation that is needed in one set is needed in all of its
+//! subsets, so each operation only has to be tried once.
 //!
-//! If values are written again and again, the set would have to include every older write of a value, because with an
-//! ignored outcome it could have produced the value later. So in a long history, only the last operations are
-//! considered, after a moment before which nothing is assumed: operations that had returned by then are removed, and
-//! the key may have had any value.
+//! If the same values are written repeatedly, the set would have to include every older write of a value, because a
+//! write with an ignored outcome could have produced that value later. For a long history, only the operations after a
+//! cutoff are therefore considered: operations that returned before the cutoff are dropped, and the key may have had
+//! any value at that point.
 //!
-//! A search that ends without a result never counts as proof that there is no valid order.
+//! An inconclusive search never counts as proof that no valid order exists.
 
-use super::history::{Compact, History, Kind};
+use super::history::{CompactOperation, History, Kind};
 use super::model::{Mode, Problem};
 use super::search::{Outcome, Strategy, search};
 use super::step::Step;
 use std::collections::BTreeSet;
 
-/// Operations without a valid order.
+/// A set of operations that has no valid order.
 #[derive(Clone, Debug)]
-pub(super) struct Core {
+pub(super) struct ConflictSet {
     /// Their history indexes, in the order of their returns.
     pub(super) needed: Vec<u32>,
     /// The other writes that could matter although their outcomes are ignored.
     pub(super) forgotten: Vec<u32>,
     /// Whether every operation in `needed` is necessary.
     pub(super) minimal: bool,
-    /// The shortest prefix of the history without a valid order, by return. Without its last operation, it has one,
-    /// unless a search ended without a result.
+    /// The shortest prefix of the history, in return order, that has no valid order. Dropping its last operation makes
+    /// it valid, unless a search was inconclusive.
     pub(super) prefix: Vec<u32>,
 }
 
@@ -36,10 +36,10 @@ pub(super) struct Core {
 const STEPS_PER_SET: u64 = 50_000;
 /// Additional steps for each operation in the set.
 const STEPS_PER_OPERATION: u64 = 32;
-/// The maximum number of values that are tried as the result of a get.
+/// The maximum number of values to try as the result of a get.
 const MAX_VALUES: usize = 12;
-/// The maximum number of values that the key may have had before the considered operations.
-const MAX_FIRST_VALUES: usize = 64;
+/// The maximum number of candidate values for the key at the cutoff.
+const MAX_INITIAL_VALUES: usize = 64;
 
 /// Searches for valid orders of subsets of one key's operations.
 pub(super) struct Shrinker<'a> {
@@ -47,48 +47,48 @@ pub(super) struct Shrinker<'a> {
     /// All operations of the key.
     all: &'a [u32],
     /// Operations that had returned by this time are ignored; 0 means that all are considered.
-    pub(super) since: u64,
-    /// The number of remaining steps for all sets.
+    pub(super) cutoff: u64,
+    /// The remaining step budget, shared by all sets.
     steps: u64,
-    /// Whether a search ended without a result.
+    /// Whether any search was inconclusive.
     undecided: bool,
-    /// The operation whose return the last search could not pass.
+    /// The operation at whose return the last search got stuck.
     stuck: u32,
 }
 
 impl<'a> Shrinker<'a> {
     pub(super) fn new(history: &'a History, all: &'a [u32], steps: u64) -> Shrinker<'a> {
-        Shrinker { history, all, since: 0, steps, undecided: false, stuck: 0 }
+        Shrinker { history, all, cutoff: 0, steps, undecided: false, stuck: 0 }
     }
 
-    fn operation(&self, index: u32) -> &'a Compact {
+    fn operation(&self, index: u32) -> &'a CompactOperation {
         &self.history.operations[index as usize]
     }
 
-    /// Creates a problem from the considered operations, in which only `kept` have their outcomes. `first` is the value
-    /// of the key before them.
+    /// Creates a problem from the operations after the cutoff, ignoring all outcomes except those of `kept`. `first` is
+    /// the key's value at the cutoff.
     pub(super) fn problem(&self, kept: &[u32], first: Option<u32>) -> Problem<'a> {
         let mut sorted = kept.to_vec();
         sorted.sort_unstable();
         let end = kept.iter().map(|index| self.operation(*index).returned).max().unwrap_or(0);
         let counts = |index: &&u32| {
             let operation = self.operation(**index);
-            operation.returned > self.since && operation.invoked <= end
+            operation.returned > self.cutoff && operation.invoked <= end
         };
         let mode = |index: &u32| {
             if sorted.binary_search(index).is_ok() { Mode::AsRecorded } else { Mode::OutcomeForgotten }
         };
         let all = self.all.iter().filter(counts).map(|index| (*index, mode(index)));
-        Problem::after(self.history, first, all)
+        Problem::with_initial_value(self.history, first, all)
     }
 
-    /// Returns the values that the key may have had before the considered operations, as far as they matter.
-    pub(super) fn first_values(&self) -> Vec<Option<u32>> {
-        if self.since == 0 {
+    /// Returns the relevant values that the key may have had at the cutoff.
+    pub(super) fn initial_values(&self) -> Vec<Option<u32>> {
+        if self.cutoff == 0 {
             return vec![Some(self.history.initial)];
         }
         let counted = self.all.iter().map(|index| self.operation(*index));
-        let counted = counted.filter(|operation| operation.returned > self.since);
+        let counted = counted.filter(|operation| operation.returned > self.cutoff);
         let found = counted.filter(|operation| matches!(operation.kind, Kind::Get | Kind::Cas));
         let values: BTreeSet<u32> = found.map(|operation| operation.found).collect();
         std::iter::once(None).chain(values.into_iter().map(Some)).collect()
@@ -99,13 +99,13 @@ impl<'a> Shrinker<'a> {
             self.undecided = true;
             return false;
         }
-        let first_values = self.first_values();
-        self.undecided |= first_values.len() > MAX_FIRST_VALUES;
-        first_values.len() <= MAX_FIRST_VALUES
-            && first_values.into_iter().all(|first| self.has_none_after(kept, first))
+        let first_values = self.initial_values();
+        self.undecided |= first_values.len() > MAX_INITIAL_VALUES;
+        first_values.len() <= MAX_INITIAL_VALUES
+            && first_values.into_iter().all(|first| self.has_no_order_from(kept, first))
     }
 
-    fn has_none_after(&mut self, kept: &[u32], first: Option<u32>) -> bool {
+    fn has_no_order_from(&mut self, kept: &[u32], first: Option<u32>) -> bool {
         let problem = self.problem(kept, first);
         let (returned, open): (Vec<&Step>, Vec<&Step>) =
             problem.steps.iter().partition(|step| step.returns());
@@ -117,15 +117,15 @@ impl<'a> Shrinker<'a> {
         let work = (allowed - steps) * weight + self.all.len() as u64 / 8;
         self.steps = self.steps.saturating_sub(work);
         self.undecided |= matches!(outcome, Outcome::OutOfSteps | Outcome::TooWide(_));
-        if let Outcome::Nothing(_, stuck) = outcome {
+        if let Outcome::NoOrder(_, stuck) = outcome {
             self.stuck = stuck;
         }
-        matches!(outcome, Outcome::Nothing(..))
+        matches!(outcome, Outcome::NoOrder(..))
     }
 
-    /// Returns the values that the last operation of a prefix could have found instead, if it is a get. Tries the
-    /// values that were written. Returns nothing if there are too many of them, or any appends.
-    pub(super) fn could_find(&mut self, prefix: &[u32]) -> Vec<u32> {
+    /// If the last operation in a prefix is a get, returns the values that it could have observed instead. Only written
+    /// values are tried. The result is empty if there are too many of them or if the key has appends.
+    pub(super) fn valid_results(&mut self, prefix: &[u32]) -> Vec<u32> {
         let operation = |index: u32| &self.history.operations[index as usize];
         let Some(last) = prefix.last().copied().filter(|index| operation(*index).kind == Kind::Get) else {
             return Vec::new();
@@ -159,41 +159,42 @@ impl<'a> Shrinker<'a> {
         values
     }
 
-    /// Makes a set without a valid order as small as possible.
-    pub(super) fn shrink(&mut self, from: &[u32]) -> Core {
+    /// Minimizes a set that has no valid order.
+    pub(super) fn shrink(&mut self, from: &[u32]) -> ConflictSet {
         let ends = |index: &u32| (self.history.operations[*index as usize].returned, *index);
         let mut needed: Vec<u32> = from.iter().copied().filter(|index| ends(index).0 != u64::MAX).collect();
         needed.sort_unstable_by_key(ends);
         if self.steps == 0 {
-            return Core { needed, forgotten: Vec::new(), minimal: false, prefix: Vec::new() };
+            return ConflictSet { needed, forgotten: Vec::new(), minimal: false, prefix: Vec::new() };
         }
         // First remove the last returns, then the first ones, then long runs, and finally single operations.
         needed.truncate(self.shortest_prefix(&needed));
         let prefix = needed.clone();
-        if let Some(last) = self.last_operations(&needed) {
+        if let Some(last) = self.find_invalid_suffix(&needed) {
             needed = last;
         }
-        let last = self.fewest(needed.len(), |count| needed[needed.len() - count..].to_vec());
+        let last = self.min_invalid_count(needed.len(), |count| needed[needed.len() - count..].to_vec());
         needed.drain(..needed.len() - last);
         let mut size = needed.len() / 2;
         while size > 1 {
-            needed = self.without(needed, size, false);
+            needed = self.remove_unneeded(needed, size, false);
             size = (size / 2).min(needed.len() / 2);
         }
         self.undecided = false;
-        let needed = if needed.len() <= FEW {
-            let (first, second) = (self.without(needed.clone(), 1, false), self.without(needed, 1, true));
+        let needed = if needed.len() <= SMALL_SET_SIZE {
+            let (first, second) =
+                (self.remove_unneeded(needed.clone(), 1, false), self.remove_unneeded(needed, 1, true));
             if second.len() < first.len() { second } else { first }
         } else {
-            self.without(needed, 1, false)
+            self.remove_unneeded(needed, 1, false)
         };
         let steps = self.problem(&needed, None).steps;
         let forgotten = steps.iter().filter(|step| !step.returns()).map(|step| step.index).collect();
-        Core { needed, forgotten, minimal: !self.undecided && self.steps > 0, prefix }
+        ConflictSet { needed, forgotten, minimal: !self.undecided && self.steps > 0, prefix }
     }
 
-    /// Returns the length of the shortest prefix, by returns, without a valid order. A search usually gets stuck at its
-    /// last operation.
+    /// Returns the length of the shortest prefix, in return order, that has no valid order. A search usually gets stuck
+    /// at the last operation of that prefix.
     fn shortest_prefix(&mut self, returned: &[u32]) -> usize {
         let (mut low, mut high) = (0, returned.len());
         let mut tried = high;
@@ -212,30 +213,30 @@ impl<'a> Shrinker<'a> {
         high
     }
 
-    /// Looks for a few operations at the end that have no valid order regardless of the previous value of the key, and
-    /// then considers only those.
-    fn last_operations(&mut self, returned: &[u32]) -> Option<Vec<u32>> {
+    /// Looks for a short suffix that has no valid order regardless of the key's previous value, and moves the cutoff to
+    /// its start.
+    fn find_invalid_suffix(&mut self, returned: &[u32]) -> Option<Vec<u32>> {
         let appends = || self.all.iter().any(|index| self.operation(*index).kind == Kind::Append);
-        if returned.len() <= FEW || appends() {
+        if returned.len() <= SMALL_SET_SIZE || appends() {
             return None;
         }
-        let mut count = FEW / 2;
+        let mut count = SMALL_SET_SIZE / 2;
         while count < returned.len() {
             let (before, last) = returned.split_at(returned.len() - count);
-            self.since = before.last().map_or(0, |index| self.operation(*index).returned);
-            let later = |index: &u32| self.operation(*index).invoked > self.since;
+            self.cutoff = before.last().map_or(0, |index| self.operation(*index).returned);
+            let later = |index: &u32| self.operation(*index).invoked > self.cutoff;
             let last: Vec<u32> = last.iter().copied().filter(later).collect();
             if self.has_no_order(&last) {
                 return Some(last);
             }
             count *= 2;
         }
-        self.since = 0;
+        self.cutoff = 0;
         None
     }
 
     /// Returns the lowest count for which `part` returns a set without a valid order.
-    fn fewest(&mut self, all: usize, part: impl Fn(usize) -> Vec<u32>) -> usize {
+    fn min_invalid_count(&mut self, all: usize, part: impl Fn(usize) -> Vec<u32>) -> usize {
         let (mut low, mut high) = (0, all);
         while low + 1 < high {
             let middle = low.midpoint(high);
@@ -249,7 +250,7 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Removes every run of `size` operations that is not needed.
-    fn without(&mut self, mut kept: Vec<u32>, size: usize, backwards: bool) -> Vec<u32> {
+    fn remove_unneeded(&mut self, mut kept: Vec<u32>, size: usize, backwards: bool) -> Vec<u32> {
         let mut done = 0;
         while done < kept.len() && self.steps > 0 {
             let end = (done + size).min(kept.len());
@@ -266,6 +267,5 @@ impl<'a> Shrinker<'a> {
     }
 }
 
-/// If a set is not larger than this, single operations are removed in two different orders, and the smaller result is
-/// used.
-const FEW: usize = 24;
+/// For sets up to this size, single operations are removed in two different orders and the smaller result is kept.
+const SMALL_SET_SIZE: usize = 24;

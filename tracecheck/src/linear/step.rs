@@ -1,21 +1,21 @@
-//! The effect of one operation on the value of its key, and its time.
+//! An operation's effect on its key, and its timing.
 
-/// A value of the key, as a number. No operation on the key can distinguish strings with the same number.
+/// A numeric ID for a value of the key. Strings share an ID if no operation on the key can tell them apart.
 pub(crate) type Symbol = u32;
 
-/// All values that no operation can observe any more.
+/// The symbol for every value that can no longer be observed.
 pub(crate) const UNOBSERVABLE: Symbol = 0;
 
 /// The effect of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Effect {
-    /// Finds this value and keeps it.
+    /// Observes this value and leaves it unchanged.
     Read(Symbol),
-    /// Finds any value other than this one and keeps it.
+    /// Observes any value other than this one and leaves it unchanged.
     ReadOther(Symbol),
     /// Sets this value, regardless of the previous one.
     Write(Symbol),
-    /// Finds the first value and replaces it with the second, which is different.
+    /// Observes the first value and replaces it with the second, which is different.
     Swap(Symbol, Symbol),
     /// Appends the string with this number in the history.
     Append(u32),

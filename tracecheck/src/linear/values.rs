@@ -8,12 +8,12 @@ use super::history::History;
 use super::step::{Effect, NEVER, Step, Symbol, UNOBSERVABLE};
 use rustc_hash::FxHashMap;
 
-/// If the observed values are longer than this in total, they are not searched for appended strings.
-const LONG: usize = 1 << 20;
+/// The maximum total length of the observed values that is searched for appended strings.
+const MAX_SEARCHED_BYTES: usize = 1 << 20;
 
 /// A prefix of observed values.
 #[derive(Clone, Copy, Debug)]
-struct Beginning {
+struct Prefix {
     /// The range of the observed values with this prefix, by position.
     from: u32,
     to: u32,
@@ -26,14 +26,14 @@ struct Beginning {
 #[derive(Debug)]
 pub(crate) struct Values<'a> {
     history: &'a History,
-    /// The value before the first operation; `None` for a value that no operation finds.
+    /// The value before the first operation; `None` for a value that no operation observes.
     first: Option<u32>,
     has_appends: bool,
     /// The numbers of the observed values in the history, sorted by their text. Position `p` has the symbol `p + 1`.
     observed: Vec<u32>,
     positions: FxHashMap<u32, u32>,
     /// Indexed by symbol. The first is `UNOBSERVABLE`.
-    beginnings: Vec<Beginning>,
+    prefixes: Vec<Prefix>,
     /// The symbols of prefixes, by length and first observed value.
     symbols: FxHashMap<(usize, u32), Symbol>,
     /// The results of appends, by the previous value and the appended string.
@@ -48,7 +48,7 @@ pub(crate) struct Values<'a> {
     before_append: FxHashMap<Symbol, BeforeAppend>,
 }
 
-/// The value before the last append to it.
+/// What a value was before its last append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BeforeAppend {
     /// It does not end with any appended string.
@@ -56,7 +56,7 @@ pub(crate) enum BeforeAppend {
     /// This string was appended to this value.
     By(u32, Symbol),
     /// There are several possibilities.
-    Unclear,
+    Ambiguous,
 }
 
 impl<'a> Values<'a> {
@@ -80,7 +80,7 @@ impl<'a> Values<'a> {
             until: vec![0; observed.len()],
             observed,
             positions,
-            beginnings: vec![Beginning { from: 0, to: 0, length: 0, until: NEVER }],
+            prefixes: vec![Prefix { from: 0, to: 0, length: 0, until: NEVER }],
             symbols: FxHashMap::default(),
             appended: FxHashMap::default(),
             appends: FxHashMap::default(),
@@ -91,7 +91,7 @@ impl<'a> Values<'a> {
             let text = values.text(position);
             let range =
                 if has_appends { values.range(0, values.len(), 0, text) } else { (position, position + 1) };
-            values.add(range, text.len());
+            values.prefix_symbol(range, text.len());
         }
         values
     }
@@ -118,14 +118,14 @@ impl<'a> Values<'a> {
 
     /// Returns the range of the observed values that start with this one, by position.
     pub(crate) fn extensions(&self, symbol: Symbol) -> (u32, u32) {
-        let found = &self.beginnings[symbol as usize];
+        let found = &self.prefixes[symbol as usize];
         (found.from, found.to)
     }
 
     /// Returns the last return of an operation that observes a value with this prefix. After that, the value is
     /// equivalent to `UNOBSERVABLE`.
     pub(crate) fn observed_until(&self, symbol: Symbol) -> u32 {
-        self.beginnings[symbol as usize].until
+        self.prefixes[symbol as usize].until
     }
 
     /// Returns the symbol of a value in the history.
@@ -149,7 +149,7 @@ impl<'a> Values<'a> {
         if self.has_appends && !self.positions.contains_key(&number) {
             let text = self.history.value(number);
             let range = self.range(0, self.len(), 0, text);
-            self.add(range, text.len());
+            self.prefix_symbol(range, text.len());
         }
     }
 
@@ -166,10 +166,10 @@ impl<'a> Values<'a> {
         if let Some(known) = self.appended.get(&(symbol, number)) {
             return *known;
         }
-        let Beginning { from, to, length, .. } = self.beginnings[symbol as usize];
+        let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
         let text = self.history.value(number);
         let range = self.range(from, to, length, text);
-        let result = self.add(range, length + text.len());
+        let result = self.prefix_symbol(range, length + text.len());
         self.appended.insert((symbol, number), result);
         result
     }
@@ -192,9 +192,9 @@ impl<'a> Values<'a> {
         }
         self.append_lengths.sort_unstable();
         self.append_lengths.dedup();
-        for symbol in 1..self.beginnings.len() {
-            let Beginning { from, to, .. } = self.beginnings[symbol];
-            self.beginnings[symbol].until = self.last_observation(from, to);
+        for symbol in 1..self.prefixes.len() {
+            let Prefix { from, to, .. } = self.prefixes[symbol];
+            self.prefixes[symbol].until = self.last_observation(from, to);
         }
     }
 
@@ -202,7 +202,7 @@ impl<'a> Values<'a> {
         if let Some(known) = self.before_append.get(&symbol) {
             return *known;
         }
-        let Beginning { from, to, length, .. } = self.beginnings[symbol as usize];
+        let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
         let mut found = BeforeAppend::Never;
         if from < to {
             let text = self.text(from).get(..length).unwrap_or("");
@@ -215,20 +215,20 @@ impl<'a> Values<'a> {
                 [] => BeforeAppend::Never,
                 [(begin, number)] => {
                     let range = self.range(0, self.len(), 0, &text[..begin]);
-                    BeforeAppend::By(number, self.add(range, begin))
+                    BeforeAppend::By(number, self.prefix_symbol(range, begin))
                 }
-                _ => BeforeAppend::Unclear,
+                _ => BeforeAppend::Ambiguous,
             };
         }
         self.before_append.insert(symbol, found);
         found
     }
 
-    /// For each appended string, returns the last time at which a value that contains it is observed, or `None` if the
-    /// values are too long to search.
+    /// For each appended string, returns the last time that a value containing it is observed, or `None` if the values
+    /// are too long to search.
     pub(crate) fn appended_until(&self) -> Option<FxHashMap<u32, u32>> {
         let size: usize = (0..self.len()).map(|position| self.text(position).len()).sum();
-        if size * self.append_lengths.len() > LONG {
+        if size * self.append_lengths.len() > MAX_SEARCHED_BYTES {
             return None;
         }
         let mut until: FxHashMap<u32, u32> = self.appends.values().map(|number| (*number, 0)).collect();
@@ -251,8 +251,8 @@ impl<'a> Values<'a> {
         self.until[from as usize..to as usize].iter().copied().max().unwrap_or(0)
     }
 
-    /// Returns the subrange of the observed values `from..to` that continue with `text` after `length` bytes, in which
-    /// they all agree.
+    /// Returns the subrange of the observed values `from..to` that continue with `text` after their common prefix of
+    /// `length` bytes.
     fn range(&self, from: u32, to: u32, length: usize, text: &str) -> (u32, u32) {
         let part = &self.observed[from as usize..to as usize];
         let rest = |number: &u32| &self.history.value(*number).as_bytes()[length..];
@@ -262,16 +262,16 @@ impl<'a> Values<'a> {
     }
 
     /// Returns the symbol of the common prefix of these observed values.
-    fn add(&mut self, (from, to): (u32, u32), length: usize) -> Symbol {
+    fn prefix_symbol(&mut self, (from, to): (u32, u32), length: usize) -> Symbol {
         if from == to {
             return UNOBSERVABLE;
         }
         if let Some(symbol) = self.symbols.get(&(length, from)) {
             return *symbol;
         }
-        let symbol = self.beginnings.len() as u32;
+        let symbol = self.prefixes.len() as u32;
         let until = self.last_observation(from, to);
-        self.beginnings.push(Beginning { from, to, length, until });
+        self.prefixes.push(Prefix { from, to, length, until });
         self.symbols.insert((length, from), symbol);
         symbol
     }

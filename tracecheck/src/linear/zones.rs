@@ -1,13 +1,13 @@
-//! Judges gets and puts with zones, if each value was put only once (Gibbons and Korach, *Testing shared memories*,
-//! SIAM J. Comput. 26, 1997), in O(n log n).
+//! The zone algorithm: checks gets and puts of unique values in O(n log n) (Gibbons and Korach, *Testing shared
+//! memories*, SIAM J. Comput. 26, 1997).
 //!
-//! A put and the gets that found its value form a *cluster*: no other write can take effect between them. Its zone
-//! extends from its first return to its last invocation. If they are in that order, the zone is *forward*, and the key
-//! had the value throughout the zone. The history is linearizable if and only if no value is found before it is put, no
-//! two forward zones overlap, and no other zone lies within a forward one.
+//! A put and the gets that returned its value form a *cluster*: no other write can take effect between them. The
+//! cluster's zone lies between its first return and its last invocation. If the return comes first, the zone is
+//! *forward*, and the key held the value throughout the zone. The history is linearizable if and only if no value is
+//! read before it is put, no two forward zones overlap, and no other zone lies within a forward zone.
 //!
-//! A put with an unknown outcome did happen if a get found its value; then it counts as never returning. Otherwise, it
-//! counts as not having happened.
+//! A put with an unknown outcome must have happened if a get returned its value, and is then treated as never
+//! returning. Otherwise, it is treated as not having happened.
 
 use super::history::History;
 use super::keys::{Action, KeyOperation};
@@ -15,7 +15,7 @@ use super::keys::{Action, KeyOperation};
 /// A put and the gets of its value.
 #[derive(Clone, Copy, Debug)]
 struct Cluster {
-    /// The put; `NONE` for the initial value, and before the put is found.
+    /// The put; `NONE` for the initial value, or if the put has not been seen yet.
     put: u32,
     /// Its invocation and its return.
     put_times: (u64, u64),
@@ -41,7 +41,7 @@ pub(super) enum ZoneVerdict {
 /// The clusters of one key. The memory is reused for the next key.
 #[derive(Debug, Default)]
 pub(super) struct Zones {
-    /// For each value, the round in which it got a cluster, and the number of the cluster. Each key is a round.
+    /// For each value, the round in which it was assigned a cluster, and that cluster's index. Each key is one round.
     clusters_of: Vec<(u32, u32)>,
     round: u32,
     clusters: Vec<Cluster>,
@@ -69,7 +69,7 @@ impl Zones {
 
     /// Judges the operations of one key.
     pub(super) fn judge(&mut self, history: &History, operations: &[KeyOperation]) -> ZoneVerdict {
-        self.clusters_of.resize(history.values(), (0, 0));
+        self.clusters_of.resize(history.value_count(), (0, 0));
         self.round += 1;
         self.clusters.clear();
         // The initial value exists before all operations.
@@ -79,10 +79,10 @@ impl Zones {
                 return ZoneVerdict::Inapplicable;
             }
         }
-        if let Some(clash) = self.found_before_put() {
+        if let Some(clash) = self.find_get_before_put() {
             return ZoneVerdict::Violation(clash);
         }
-        self.overlap().map_or(ZoneVerdict::Linearizable, ZoneVerdict::Violation)
+        self.find_overlap().map_or(ZoneVerdict::Linearizable, ZoneVerdict::Violation)
     }
 
     /// Adds an operation. Returns `false` if zones cannot judge it.
@@ -105,7 +105,7 @@ impl Zones {
     }
 
     /// Finds a get of a value that was never put, or that returned before the put was invoked.
-    fn found_before_put(&self) -> Option<Vec<u32>> {
+    fn find_get_before_put(&self) -> Option<Vec<u32>> {
         self.clusters.iter().skip(1).find_map(|cluster| {
             if cluster.put == NONE {
                 return Some(vec![cluster.get]);
@@ -116,7 +116,7 @@ impl Zones {
     }
 
     /// Finds two clusters, each of which would have to end before the other begins.
-    fn overlap(&mut self) -> Option<Vec<u32>> {
+    fn find_overlap(&mut self) -> Option<Vec<u32>> {
         self.forward.clear();
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
             let (from, to) = (cluster.first_return.0, cluster.last_invocation.0);
@@ -133,7 +133,7 @@ impl Zones {
         }
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
             let (first, last) = (cluster.first_return.0, cluster.last_invocation.0);
-            // A put that never returned and whose value was not found may not have happened.
+            // A put that never returned and whose value was never read may not have happened.
             let never = cluster.get == NONE && (cluster.put == NONE || cluster.put_times.1 == u64::MAX);
             if first < last || never {
                 continue;

@@ -1,7 +1,7 @@
 //! When a server may respond to a client (K4).
 
-use super::reads::{Reads, Unsafe};
-use crate::context::{Context, Invoked};
+use super::reads::{Reads, UnsafeRead};
+use crate::context::{Context, Invocation};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, Index, KvOutcome, Op, Record, Server, Stamp};
@@ -32,29 +32,30 @@ error as success.",
         Action::PutResult,
         Action::GetResult,
     ]),
-    make: || Box::new(Answers::default()),
+    make: || Box::new(SafeResponses::default()),
 };
 
 #[derive(Default)]
-struct Answers {
+struct SafeResponses {
     reads: Reads,
-    /// The responses to gets. Never iterated over.
-    given: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
-    /// Whether a disk had a log before this trace started. No record shows what was committed in it.
-    logs_are_older: bool,
+    /// The responses to gets. This map is never iterated.
+    get_responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
+    /// Whether any disk already held a log when this trace started. The trace does not show which of its entries were
+    /// committed.
+    has_preexisting_logs: bool,
 }
 
 /// A response to a put or a get.
-struct Answer<'a> {
+struct Response<'a> {
     server: Server,
     at: Stamp,
     op: Op,
     outcome: &'a KvOutcome,
 }
 
-/// Explains, as the end of a sentence, why no commit justifies the response. Also returns a commit that the server
-/// could not know about.
-fn uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Option<Stamp>) {
+/// Returns a clause that explains why no commit justifies the response, along with any commit that the server could not
+/// have known about.
+fn explain_uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Option<Stamp>) {
     let commit = entries
         .iter()
         .find_map(|(index, operation)| cx.commits.at(*index).find(|commit| commit.operation == *operation));
@@ -70,8 +71,8 @@ fn uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Option<Stamp>
     (why, commit.map(|commit| commit.at))
 }
 
-impl Answer<'_> {
-    /// Whether an entry with the operation was committed and the server could know it.
+impl Response<'_> {
+    /// Whether an entry with the operation was committed and the server could have known about the commit.
     fn is_committed(&self, cx: &Context) -> bool {
         cx.clients.entries(self.op).iter().any(|(index, operation)| {
             let mut commits = cx.commits.at(*index).filter(|commit| commit.operation == *operation);
@@ -79,28 +80,28 @@ impl Answer<'_> {
         })
     }
 
-    /// `why` is the end of the sentence, `shown_by` an earlier record.
+    /// Builds the failure. `why` completes the sentence, and `shown_by` is an earlier witness.
     fn failure(&self, cx: &Context, why: &str, shown_by: Option<(Stamp, &str)>, expected: String) -> Failure {
-        let Answer { server, at, op, outcome } = self;
-        let what = cx.clients.invoked(*op).map_or(String::new(), |invoked| format!(" (`{}`)", invoked.call));
+        let Response { server, at, op, outcome } = self;
+        let what =
+            cx.clients.invocation(*op).map_or(String::new(), |invoked| format!(" (`{}`)", invoked.call));
         let sentence = format!("{server} responded to {op}{what} with {outcome}, {why}.");
         Failure::new(sentence, expected).shown_by_all(shown_by).shown_by(*at, "the response")
     }
 }
 
-impl Answers {
-    /// Whether another server, from which this one may have heard, gave the same response. Then this server forwards
-    /// it.
-    fn is_passed_on(&self, cx: &Context, this: &Answer<'_>) -> bool {
-        let given = self.given.get(&this.op).map_or(&[][..], Vec::as_slice);
+impl SafeResponses {
+    /// Whether another server gave the same response causally earlier, in which case this server is only relaying it.
+    fn is_relayed(&self, cx: &Context, this: &Response<'_>) -> bool {
+        let given = self.get_responses.get(&this.op).map_or(&[][..], Vec::as_slice);
         given.iter().any(|(at, outcome)| outcome == this.outcome && cx.order.happens_before(*at, this.at))
     }
 
-    fn judge_put(&self, cx: &Context, this: &Answer<'_>, tally: &mut Tally) {
+    fn judge_put(&self, cx: &Context, this: &Response<'_>, tally: &mut Tally) {
         if this.is_committed(cx) {
             return tally.met();
         }
-        let (why, commit) = uncommitted(cx, cx.clients.entries(this.op));
+        let (why, commit) = explain_uncommitted(cx, cx.clients.entries(this.op));
         let shown_by = commit.map(|at| (at, "a commit that it could not know about"));
         let expected = format!(
             "{} should have waited for the commit, or reported that the outcome is unknown.",
@@ -109,31 +110,31 @@ impl Answers {
         self.fail(cx, this.failure(cx, &why, shown_by, expected), tally);
     }
 
-    fn judge_get(&mut self, cx: &Context, this: &Answer<'_>, invoked: &Invoked, tally: &mut Tally) {
-        let is_safe = self.is_passed_on(cx, this) || this.is_committed(cx);
+    fn judge_get(&mut self, cx: &Context, this: &Response<'_>, invoked: &Invocation, tally: &mut Tally) {
+        let is_safe = self.is_relayed(cx, this) || this.is_committed(cx);
         let wrong = if is_safe { None } else { self.reads.judge(cx, this.server, invoked.at, this.at) };
         match wrong {
             None => {
-                self.given.entry(this.op).or_default().push((this.at, this.outcome.clone()));
+                self.get_responses.entry(this.op).or_default().push((this.at, this.outcome.clone()));
                 tally.met();
             }
-            Some(Unsafe::Undecided(why)) => tally.unknown(|| why),
-            Some(Unsafe::Because { why, shown_by, expected }) => {
+            Some(UnsafeRead::Undecided(why)) => tally.unknown(|| why),
+            Some(UnsafeRead::Violation { why, shown_by, expected }) => {
                 self.fail(cx, this.failure(cx, &why, shown_by, expected), tally);
             }
         }
     }
 
-    /// Reports the violation, unless the trace may only lack the commit or the confirmation.
+    /// Reports the violation, unless the commit or confirmation may simply be missing from the trace.
     fn fail(&self, cx: &Context, failure: Failure, tally: &mut Tally) {
         let all_is_there = cx.missing().is_none();
-        if all_is_there && self.logs_are_older {
+        if all_is_there && self.has_preexisting_logs {
             return tally.unknown(|| {
                 "servers had logs before this trace started, so it does not show what was committed"
                     .to_owned()
             });
         }
-        // A coordinator that is simulated by the test records nothing.
+        // A scripted coordinator records nothing.
         if all_is_there && cx.has_scripted() {
             return;
         }
@@ -141,7 +142,7 @@ impl Answers {
     }
 }
 
-impl Rule for Answers {
+impl Rule for SafeResponses {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
         let at = record.at;
@@ -149,22 +150,22 @@ impl Rule for Answers {
             Event::PutResult { op, outcome } => (*op, outcome, false),
             Event::GetResult { op, outcome } => (*op, outcome, true),
             Event::Restored { .. } => {
-                self.logs_are_older |= at.inc == 1;
+                self.has_preexisting_logs |= at.inc == 1;
                 return;
             }
-            _ => return self.reads.take(cx, server, record),
+            _ => return self.reads.observe(cx, server, record),
         };
         // Without Raft there are no commits. K5 judges what such a service executes.
         let replicated = cx.server(server).is_some_and(|view| view.state.is_some());
         if !outcome.is_ok() || !replicated {
             return;
         }
-        let this = Answer { server, at, op, outcome };
+        let this = Response { server, at, op, outcome };
         if !cx.is_judged(server) {
-            self.given.entry(op).or_default().push((at, outcome.clone()));
+            self.get_responses.entry(op).or_default().push((at, outcome.clone()));
         } else if !is_get {
             self.judge_put(cx, &this, tally);
-        } else if let Some(invoked) = cx.clients.invoked(op) {
+        } else if let Some(invoked) = cx.clients.invocation(op) {
             self.judge_get(cx, &this, invoked, tally);
         } else {
             tally.unknown(|| format!("the trace does not show when {op} was invoked"));

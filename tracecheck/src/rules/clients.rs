@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, KvKind, Node, Record, Stamp};
 
 /// The events that clients record.
-const ALL: Wants = Wants::Only(&[
+const CLIENT_EVENTS: Wants = Wants::Only(&[
     Action::KvslibStart,
     Action::KvslibStop,
     Action::Invoke,
@@ -17,8 +17,8 @@ const ALL: Wants = Wants::Only(&[
     Action::KvRecv,
 ]);
 
-/// Reports a node that recorded the start or stop of another client.
-fn not_its_own(record: &Record, client: u32) -> Failure {
+/// Reports a node that recorded another client's start or stop.
+fn wrong_client_failure(record: &Record, client: u32) -> Failure {
     let (node, action) = (record.at.node, record.event.action().name());
     let failure = Failure::new(
         format!("{node} recorded the {action} event of client {client}."),
@@ -39,22 +39,22 @@ started twice, servers would mistake the first operation of the second client fo
 Common bugs: recording KvslibStart with the first operation, after its request has been sent, or once per
 server.",
     example: include_str!("examples/K1.jsonl"),
-    wants: ALL,
-    make: || Box::new(Begins::default()),
+    wants: CLIENT_EVENTS,
+    make: || Box::new(ClientStarts::default()),
 };
 
 #[derive(Default)]
-struct Begins {
+struct ClientStarts {
     /// The first record of each client.
     first: BTreeMap<Node, Stamp>,
 }
 
-impl Rule for Begins {
+impl Rule for ClientStarts {
     fn observe(&mut self, _: &Context, record: &Record, tally: &mut Tally) {
         let (node, at) = (record.at.node, record.at);
         let starts = match record.event {
             Event::KvslibStart { client_id } if node != Node::Client(client_id) => {
-                return tally.fail(not_its_own(record, client_id));
+                return tally.fail(wrong_client_failure(record, client_id));
             }
             Event::KvslibStart { .. } => true,
             _ => false,
@@ -103,22 +103,22 @@ A late response to an earlier request is caused by the network and is legal.
 Common bugs: a retry in the background that outlives its operation; returning from stop while the last operation
 is still running; recording no KvslibStop if the client was never used.",
     example: include_str!("examples/K2.jsonl"),
-    wants: ALL,
-    make: || Box::new(Ends::default()),
+    wants: CLIENT_EVENTS,
+    make: || Box::new(ClientStops::default()),
 };
 
 #[derive(Default)]
-struct Ends {
+struct ClientStops {
     /// Each client's last record and its KvslibStop.
     clients: BTreeMap<Node, (Stamp, Option<Stamp>)>,
 }
 
-impl Rule for Ends {
+impl Rule for ClientStops {
     fn observe(&mut self, _: &Context, record: &Record, tally: &mut Tally) {
         let (node, at) = (record.at.node, record.at);
         let stops = match record.event {
             Event::KvslibStop { client_id } if node != Node::Client(client_id) => {
-                return tally.fail(not_its_own(record, client_id));
+                return tally.fail(wrong_client_failure(record, client_id));
             }
             Event::KvslibStop { .. } => true,
             Event::KvRecv { kind: KvKind::Reply, .. } => return,
@@ -152,7 +152,7 @@ impl Rule for Ends {
             return;
         }
         for (node, (last, _)) in self.clients.iter().filter(|(_, (_, stopped))| stopped.is_none()) {
-            if cx.lost_tails && cx.missing_of(*node).is_none() {
+            if cx.lost_tails && cx.missing_from(*node).is_none() {
                 return tally.unknown(|| format!("the last records of {node} may not have been written"));
             }
             let failure = Failure::new(
@@ -160,7 +160,7 @@ impl Rule for Ends {
                 format!("{node} should have recorded KvslibStop when it was stopped."),
             );
             let failure = failure.shown_by(*last, "its last record");
-            tally.fail_unless_missing(cx.missing_of(*node), "its KvslibStop", failure);
+            tally.fail_unless_missing(cx.missing_from(*node), "its KvslibStop", failure);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! A server sends nothing that depends on unsynced data (D1).
 
-use crate::context::{Context, OnDisk, Write};
+use crate::context::{Context, DiskState, Write};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::{message, server_or_none};
+use crate::wording::{message_name, server_or_none};
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Index, Kind, Record, Says, Server, Stamp};
 
@@ -24,46 +24,49 @@ entries: they must be the confirmed entries, not the ones that they replaced. Co
 same as confirming the entries that it covers.",
     example: include_str!("examples/D1.jsonl"),
     wants: Wants::Only(&[Action::Send, Action::Recv]),
-    make: || Box::new(Promises::default()),
+    make: || Box::new(SyncBeforeSend::default()),
 };
 
 #[derive(Default)]
-struct Promises {
-    /// The last index of the snapshot for each chunk that was received and not yet answered, by server, incarnation and
-    /// leader. Replies leave in the order in which the chunks arrived.
+struct SyncBeforeSend {
+    /// The snapshot index of each chunk that was received but not yet answered, by server, incarnation and leader.
+    /// Replies are sent in the order in which the chunks arrived.
     chunks: BTreeMap<(Server, u32, Server), VecDeque<Index>>,
 }
 
-/// Data that a message depends on and that is not on the disk.
-struct Lack {
-    /// The predicate of the sentence.
+/// Data that a message depends on but that is not on disk yet.
+struct UnsyncedData {
+    /// What the server did, as a clause without a subject.
     text: String,
     /// The data that should have been on the disk.
-    enough: String,
+    required: String,
     /// The write of that data, if the server has issued one.
     write: Option<Stamp>,
 }
 
-impl Promises {
-    /// Returns the data that the message depends on and that is not on the disk. `snapshot` is the last index of the
-    /// snapshot that the message confirms.
-    fn lacks(
+impl SyncBeforeSend {
+    /// Returns any data that the message depends on but that is not on disk yet. `snapshot` is the last index of the
+    /// snapshot that the message acknowledges.
+    fn find_unsynced(
         cx: &Context,
         server: Server,
         record: &Record,
-        disk: &OnDisk,
+        disk: &DiskState,
         snapshot: Option<Index>,
-    ) -> Option<Lack> {
+    ) -> Option<UnsyncedData> {
         let Event::Send { kind, term, votes_for, match_index, .. } = record.event else { return None };
         let replica = cx.replica(server);
         let pending =
             |wanted: &dyn Fn(&Write) -> bool| replica.and_then(|replica| replica.pending_write(wanted));
-        // A pre-vote is not binding. A granted pre-vote has the candidate's term, which the voter does not enter.
+        // A pre-vote is not binding. A granted pre-vote carries the candidate's term, which the voter does not adopt.
         if disk.term < term && kind != Kind::PreVoteReply {
-            let text =
-                format!("sent {} in term {term} while its disk still had term {}", message(kind), disk.term);
+            let text = format!(
+                "sent {} in term {term} while its disk still had term {}",
+                message_name(kind),
+                disk.term
+            );
             let write = pending(&|write| matches!(write, Write::Vote((written, _)) if *written >= term));
-            return Some(Lack { text, enough: format!("term {term}"), write });
+            return Some(UnsyncedData { text, required: format!("term {term}"), write });
         }
         // The disk already has a later term. A vote in the earlier term cannot be repeated, and entries that were
         // confirmed in it may have been replaced since.
@@ -82,7 +85,11 @@ impl Promises {
                 format!("sent its vote for {candidate} in term {term} before {on_disk}")
             };
             let write = pending(&|write| *write == Write::Vote((term, Some(candidate))));
-            return Some(Lack { text, enough: format!("the vote for {candidate} in term {term}"), write });
+            return Some(UnsyncedData {
+                text,
+                required: format!("the vote for {candidate} in term {term}"),
+                write,
+            });
         }
         let has = |upto: Index| {
             pending(&|write| match write {
@@ -96,7 +103,11 @@ impl Promises {
                 "confirmed the snapshot up to entry {upto} while its disk had entries only up to {}",
                 disk.last_index
             );
-            return Some(Lack { text, enough: format!("the snapshot up to entry {upto}"), write: has(upto) });
+            return Some(UnsyncedData {
+                text,
+                required: format!("the snapshot up to entry {upto}"),
+                write: has(upto),
+            });
         }
         let matched = match_index.filter(|_| kind.is_reply())?;
         if disk.last_index < matched {
@@ -104,15 +115,20 @@ impl Promises {
                 "confirmed entries up to {matched} while its disk had entries only up to {}",
                 disk.last_index
             );
-            return Some(Lack { text, enough: format!("entry {matched}"), write: has(matched) });
+            return Some(UnsyncedData { text, required: format!("entry {matched}"), write: has(matched) });
         }
-        // The disk has enough entries, but this one must be the confirmed entry, not an entry that was replaced.
+        // The disk has enough entries, but the entry at this index must be the acknowledged one, not an older one that
+        // it replaced.
         let replica = replica.filter(|replica| replica.is_known())?;
         let confirmed = replica.confirmed_term?;
         let held = replica.durable().log.term_at(matched).filter(|held| *held != confirmed)?;
         let text =
             format!("confirmed entries up to {matched} while entry {matched} on its disk had term {held}");
-        Some(Lack { text, enough: format!("entry {matched} of term {confirmed}"), write: has(matched) })
+        Some(UnsyncedData {
+            text,
+            required: format!("entry {matched} of term {confirmed}"),
+            write: has(matched),
+        })
     }
 
     /// Returns the last index of the snapshot that this reply confirms.
@@ -133,7 +149,7 @@ impl Promises {
     }
 }
 
-impl Rule for Promises {
+impl Rule for SyncBeforeSend {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record).filter(|_| cx.real_disks) else { return };
         let snapshot = self.confirmed_snapshot(server, record);
@@ -147,7 +163,9 @@ impl Rule for Promises {
                 format!("the trace does not show what {server} had on its disk when it started")
             });
         };
-        let Some(Lack { text, enough, write }) = Self::lacks(cx, server, record, &disk, snapshot) else {
+        let Some(UnsyncedData { text, required: enough, write }) =
+            Self::find_unsynced(cx, server, record, &disk, snapshot)
+        else {
             return tally.met();
         };
         let answered = view.and_then(|view| view.answered).filter(|_| kind.is_reply());
@@ -168,6 +186,6 @@ impl Rule for Promises {
             .shown_by(disk.at, "the last known state of its disk")
             .shown_by_all(after.map(|at| (at, "written after the answer")))
             .shown_by(record.at, format!("the message to {to} is sent"));
-        tally.fail_unless_missing(cx.missing_of(server), "a Durable", failure);
+        tally.fail_unless_missing(cx.missing_from(server), "a Durable", failure);
     }
 }

@@ -1,9 +1,9 @@
 //! Compares what services execute with a replay of the log (K5).
 
-use super::replay::{Answer, Entry, Replay};
+use super::replay::{Entry, ExpectedOutcome, Replay};
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::{contrast, short};
+use crate::wording::{contrast, ellipsize};
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest};
 
@@ -33,13 +33,12 @@ computing the result again for a duplicate; a state machine that uses the clock 
     make: || Box::new(Executions::default()),
 };
 
-/// The number of applied entries that are remembered before any service has executed anything. Some runs have no
-/// service.
+/// The maximum number of applied entries retained before any service has executed one. Some runs have no service.
 const MAX_UNEXECUTED: usize = 1024;
 
 /// Formats an operation for a sentence and shortens it if necessary.
-fn brief(call: &KvCall) -> String {
-    short(&call.to_string(), 60)
+fn format_call(call: &KvCall) -> String {
+    ellipsize(&call.to_string(), 60)
 }
 
 #[derive(Default)]
@@ -47,7 +46,7 @@ struct Executions {
     servers: PerServer<Progress>,
     replay: Replay,
     /// Whether any service has executed anything.
-    serving: bool,
+    has_service: bool,
 }
 
 /// The progress of the service in one incarnation.
@@ -56,16 +55,17 @@ struct Progress {
     inc: u32,
     /// Entries that Raft applied and the service has not executed: index, digest and Apply record.
     pending: VecDeque<(Index, u64, Stamp)>,
-    /// Whether more entries were applied than are remembered.
-    forgot: bool,
+    /// Whether any applied entries were dropped because of the limit.
+    overflowed: bool,
     /// The last index that it executed or restored.
-    done: Index,
+    last_executed: Index,
     /// The index of the last snapshot that it restored.
     restored: Option<Index>,
 }
 
-/// Reports an execution that is not the next one that Raft applied. A service without Raft may execute anything.
-fn follows(
+/// Reports an execution that does not match the next entry that Raft applied. A service without Raft may execute
+/// anything.
+fn check_apply_order(
     cx: &Context,
     progress: &mut Progress,
     server: Server,
@@ -94,7 +94,7 @@ fn follows(
             );
             Some(failure.shown_by(at, format!("applied but not executed: entry {applied}")))
         }
-        _ if progress.forgot => None,
+        _ if progress.overflowed => None,
         _ => Some(Failure::new(
             format!("{server} executed entry {index} without a matching Apply from Raft."),
             format!("{server} should have executed entry {index} once, when Raft applied it."),
@@ -117,7 +117,7 @@ struct Execution<'a> {
 
 impl Execution<'_> {
     /// Reports a difference from the first execution of the same entry.
-    fn differs(&self, entry: &Entry) -> Option<Failure> {
+    fn check_same_operation(&self, entry: &Entry) -> Option<Failure> {
         let Execution { server, index, operation, op, call, .. } = *self;
         if (entry.operation, entry.op, &entry.call) == (operation, op, call) {
             return None;
@@ -133,23 +133,23 @@ impl Execution<'_> {
     }
 
     /// Reports a wrong result.
-    fn answers(&self, entry: &Entry, replay: &Replay) -> Option<Failure> {
+    fn check_result(&self, entry: &Entry, replay: &Replay) -> Option<Failure> {
         let Execution { server, index, op, call, outcome, restored, .. } = *self;
         let (given, right) = match &entry.answer {
-            answer if answer.fits(outcome) => return None,
-            Answer::Any => return None,
-            Answer::Is(right) => contrast(outcome, right),
-            Answer::Either(one, other) => {
+            answer if answer.accepts(outcome) => return None,
+            ExpectedOutcome::Any => return None,
+            ExpectedOutcome::Exactly(right) => contrast(outcome, right),
+            ExpectedOutcome::Either(one, other) => {
                 let (given, one) = contrast(outcome, one);
                 let other = contrast(outcome, other).1;
                 (given, if one == other { one } else { format!("{one} or {other}") })
             }
         };
-        let call_text = brief(call);
+        let call_text = format_call(call);
         let what = format!("{server} executed entry {index}, {op} (`{call_text}`), and returned {given}");
         if entry.first != index && !call.is_get() {
             let first = entry.first;
-            let after = restored.filter(|(upto, _)| (first..index).contains(upto)).map(after_restoring);
+            let after = restored.filter(|(upto, _)| (first..index).contains(upto)).map(describe_restore);
             let (since, why) = after.unwrap_or_default();
             let failure = Failure::new(
                 format!(
@@ -159,44 +159,44 @@ impl Execution<'_> {
                 format!("{server} should have returned {right} again without changing any data{why}."),
             );
             let first = replay.entry(first).map(|first| (first.at, "executed first"));
-            // The write certainly took effect again if a swap succeeded that had failed the first time, or if a later
-            // result shows it.
+            // The write is known to have taken effect again only if a swap that failed the first time now succeeds, or
+            // if a later result reveals it.
             let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
-            return Some(failure.shown_by_all(first).losing_data(has_effect));
+            return Some(failure.shown_by_all(first).with_data_loss(has_effect));
         }
-        if let Some(again) = replay.executed_again(index - 1, call, outcome) {
+        if let Some(again) = replay.find_reexecuted_write(index - 1, call, outcome) {
             let shown = format!("{op} (`{call_text}`) then returned {given} instead of {right}");
-            return Some(again_failure(server, restored, again, replay, &shown));
+            return Some(repeated_write_failure(server, restored, again, replay, &shown));
         }
         let sentence = format!("{what}, but the correct result at that point of the log is {right}.");
         let failure = Failure::new(sentence, format!("{server} should have returned {right}."));
         // A result of the wrong type, such as "ok" instead of a value, does not show the value of the key.
         let shows_state = matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. });
-        Some(failure.losing_data(shows_state))
+        Some(failure.with_data_loss(shows_state))
     }
 }
 
-/// Describes how the server got the state of the snapshot up to this index, and what the snapshot should have
-/// contained. `inc` is its incarnation.
-fn after_restoring((upto, inc): (Index, u32)) -> (&'static str, String) {
+/// Describes how the server obtained the snapshot up to this index, and what the snapshot should have contained. `inc`
+/// is the server's incarnation.
+fn describe_restore((upto, inc): (Index, u32)) -> (&'static str, String) {
     let since = if inc > 1 { " after the restart" } else { " after it had installed a snapshot" };
     (since, format!(": the snapshot up to entry {upto} should contain the last result of each client"))
 }
 
-/// Reports a server that executed a write again, which a later result has `shown`. `restored` is the snapshot from
-/// which the server has its state.
-fn again_failure(
+/// Reports a server that executed a write twice. `shown` describes the later result that reveals this, and `restored`
+/// is the snapshot that the server's state came from.
+fn repeated_write_failure(
     server: Server,
     restored: Option<(Index, u32)>,
     (again, write): (Index, &Entry),
     replay: &Replay,
     shown: &str,
 ) -> Failure {
-    let (op, call) = (write.op, brief(&write.call));
+    let (op, call) = (write.op, format_call(&write.call));
     let newer = replay.entry(write.first).map(|entry| entry.op).filter(|newer| *newer != op);
-    let first = replay.first_of(op).filter(|(first, _)| *first != again);
+    let first = replay.first_execution(op).filter(|(first, _)| *first != again);
     let restored = restored.filter(|(upto, _)| first.is_some_and(|(first, _)| (first..again).contains(upto)));
-    let (since, why) = restored.map(after_restoring).unwrap_or_default();
+    let (since, why) = restored.map(describe_restore).unwrap_or_default();
     let sentence = match first {
         Some((first, _)) if restored.is_some() => format!(
             "{server} executed {op} (`{call}`) again{since}, as entry {again}, although it had already been \
@@ -226,49 +226,58 @@ fn again_failure(
 }
 
 impl Executions {
-    fn executed(&mut self, cx: &Context, this: &Execution<'_>, tally: &mut Tally) {
+    fn judge_execution(&mut self, cx: &Context, this: &Execution<'_>, tally: &mut Tally) {
         let progress = self.servers.get_mut(this.server);
-        let done = std::mem::replace(&mut progress.done, this.index);
-        let wrong = follows(cx, progress, this.server, (this.index, this.operation));
-        self.serving = true;
+        let done = std::mem::replace(&mut progress.last_executed, this.index);
+        let wrong = check_apply_order(cx, progress, this.server, (this.index, this.operation));
+        self.has_service = true;
         let index = this.index;
         if wrong.is_none() && self.replay.entry(index).is_none() {
-            // A service executes its entries in order, so there is nothing between two consecutive ones. Before its
-            // first execution, only the commits show that nothing is missing.
+            // A service executes its entries in order, so nothing lies between two consecutive executions. Before its
+            // first execution, only the commits can show that nothing is missing.
             let adjacent = done > 0 || cx.has_scripted();
-            let known = self.replay.reaches(cx, index.saturating_sub(1))
-                || (adjacent && self.replay.reaches(cx, done));
+            let known = self.replay.catch_up_to(cx, index.saturating_sub(1))
+                || (adjacent && self.replay.catch_up_to(cx, done));
             if !known || self.replay.upto() >= index {
                 return tally
                     .unknown(|| format!("the trace does not show what was executed before entry {index}"));
             }
-            self.replay.next(index, this.operation, this.op, this.call, this.at);
+            self.replay.replay_entry(index, this.operation, this.op, this.call, this.at);
         }
         let entry = self.replay.entry(index);
-        let wrong = wrong.or_else(|| this.differs(entry?));
-        let wrong = wrong.or_else(|| this.answers(entry?, &self.replay));
+        let wrong = wrong.or_else(|| this.check_same_operation(entry?));
+        let wrong = wrong.or_else(|| this.check_result(entry?, &self.replay));
         report(cx, this.server, wrong.map(|failure| failure.shown_by(this.at, "executed")), tally);
     }
 
-    /// Judges a get that a server answered from its state. The trace does not show from which state, but the log must
-    /// have produced it.
-    fn read(&mut self, cx: &Context, server: Server, op: Op, value: &str, at: Stamp, tally: &mut Tally) {
-        let &mut Progress { inc, done, restored, .. } = self.servers.get_mut(server);
-        let Some(invoked) = cx.clients.invoked(op) else { return };
+    /// Judges a get that a server answered from its local state. The trace does not show which state that was, but it
+    /// must be one that the log produced.
+    fn judge_read(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        op: Op,
+        value: &str,
+        at: Stamp,
+        tally: &mut Tally,
+    ) {
+        let &mut Progress { inc, last_executed: done, restored, .. } = self.servers.get_mut(server);
+        let Some(invoked) = cx.clients.invocation(op) else { return };
         let call = &invoked.call;
-        // Without records of executions there is nothing to compare with.
-        if !self.serving || self.replay.has_held(call.key(), value) || !self.replay.reaches(cx, done) {
+        // Without execution records, there is nothing to compare against.
+        if !self.has_service || self.replay.has_held(call.key(), value) || !self.replay.catch_up_to(cx, done)
+        {
             return;
         }
         let outcome = KvOutcome::Value { value: value.to_owned() };
         let right = KvOutcome::Value { value: self.replay.value(call.key()).to_owned() };
         let (given, right) = contrast(&outcome, &right);
-        let call_text = brief(call);
+        let call_text = format_call(call);
         let restored = restored.map(|index| (index, inc));
-        let failure = match self.replay.executed_again(self.replay.upto(), call, &outcome) {
+        let failure = match self.replay.find_reexecuted_write(self.replay.upto(), call, &outcome) {
             Some(again) => {
                 let shown = format!("{op} (`{call_text}`) then returned {given} instead of {right}");
-                again_failure(server, restored, again, &self.replay, &shown)
+                repeated_write_failure(server, restored, again, &self.replay, &shown)
             }
             None => Failure::new(
                 format!(
@@ -286,7 +295,7 @@ impl Executions {
     }
 
     /// Judges a snapshot that a service created. Its data must be the state after the entry that its index names.
-    fn saved(
+    fn judge_snapshot(
         &mut self,
         cx: &Context,
         server: Server,
@@ -295,8 +304,8 @@ impl Executions {
         at: Stamp,
         tally: &mut Tally,
     ) {
-        let done = self.servers.get_mut(server).done;
-        if !self.replay.reaches(cx, index.max(done)) {
+        let done = self.servers.get_mut(server).last_executed;
+        if !self.replay.catch_up_to(cx, index.max(done)) {
             return tally
                 .unknown(|| format!("the trace does not show what was executed up to entry {index}"));
         }
@@ -313,8 +322,8 @@ impl Executions {
             let expected = match is_of {
                 Some(other) => {
                     format!(
-                        "{server} should have used index {other}, that of the last entry that the \
-                        snapshot includes."
+                        "{server} should have used index {other}, the index of the last entry that the snapshot \
+                         includes."
                     )
                 }
                 None => format!("Restoring the snapshot should yield the state after entry {index}."),
@@ -325,7 +334,7 @@ impl Executions {
         report(cx, server, wrong, tally);
     }
 
-    fn restored(
+    fn judge_restore(
         &mut self,
         cx: &Context,
         server: Server,
@@ -335,12 +344,12 @@ impl Executions {
         tally: &mut Tally,
     ) {
         let progress = self.servers.get_mut(server);
-        progress.done = index;
+        progress.last_executed = index;
         progress.restored = Some(index);
         while progress.pending.front().is_some_and(|(applied, _, _)| *applied <= index) {
             progress.pending.pop_front();
         }
-        if !self.replay.reaches(cx, index) {
+        if !self.replay.catch_up_to(cx, index) {
             return tally
                 .unknown(|| format!("the trace does not show what was executed up to entry {index}"));
         }
@@ -382,28 +391,32 @@ impl Rule for Executions {
         match &record.event {
             Event::Apply { index, operation } => {
                 progress.pending.push_back((*index, *operation, at));
-                if !self.serving && progress.pending.len() > MAX_UNEXECUTED {
+                if !self.has_service && progress.pending.len() > MAX_UNEXECUTED {
                     progress.pending.pop_front();
-                    progress.forgot = true;
+                    progress.overflowed = true;
                 }
             }
             Event::Executed { index, operation, op, call, outcome } => {
                 let restored = progress.restored.map(|index| (index, at.inc));
                 let (index, operation, op) = (*index, *operation, *op);
                 let this = Execution { server, at, index, operation, op, call, outcome, restored };
-                self.executed(cx, &this, tally);
+                self.judge_execution(cx, &this, tally);
             }
             Event::StoreExecuted { index, operation } => {
-                progress.done = *index;
-                let wrong = follows(cx, progress, server, (*index, *operation));
-                self.replay.pass(cx, *index);
+                progress.last_executed = *index;
+                let wrong = check_apply_order(cx, progress, server, (*index, *operation));
+                self.replay.skip(cx, *index);
                 report(cx, server, wrong.map(|failure| failure.shown_by(at, "executed")), tally);
             }
             Event::GetResult { op, outcome: KvOutcome::Value { value } } => {
-                self.read(cx, server, *op, value, at, tally);
+                self.judge_read(cx, server, *op, value, at, tally);
             }
-            Event::StateSaved { index, digest } => self.saved(cx, server, *index, *digest, at, tally),
-            Event::StateRestored { index, digest } => self.restored(cx, server, *index, *digest, at, tally),
+            Event::StateSaved { index, digest } => {
+                self.judge_snapshot(cx, server, *index, *digest, at, tally)
+            }
+            Event::StateRestored { index, digest } => {
+                self.judge_restore(cx, server, *index, *digest, at, tally)
+            }
             _ => {}
         }
     }

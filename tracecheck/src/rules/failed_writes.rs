@@ -1,15 +1,15 @@
 //! Operations that were reported as failed but took effect (for K6).
 //!
-//! A client or server that does not know the outcome of an operation must report it as unknown. If several reported a
-//! failure, the sentence names one that could not know the outcome.
+//! A client or server that does not know an operation's outcome must report it as unknown. If several nodes reported a
+//! failure, the message blames one that could not have known the outcome.
 
 use crate::context::{Context, is_client, op_of};
 use crate::rule::Failure;
-use crate::words::short;
+use crate::wording::ellipsize;
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Event, Index, KvCall, KvKind, KvOutcome, Node, Op, Record, Role, Stamp};
 
-/// The writes that have been invoked and have not succeeded yet. Never iterated over.
+/// The writes that have been invoked but have not succeeded yet. The map is never iterated.
 #[derive(Default)]
 pub(super) struct FailedWrites {
     open: FxHashMap<Op, Write>,
@@ -25,15 +25,15 @@ struct Write {
     call: KvCall,
     /// The first execution that had an effect.
     executed: Option<(Index, Moment)>,
-    /// The requests for it: the client's, and those that servers forwarded.
-    asked: Vec<Asked>,
-    /// The servers that were coordinator when a request for it arrived.
+    /// The requests for this write, from the client and from forwarding servers.
+    requests: Vec<SentRequest>,
+    /// The servers that were the coordinator when a request for this write arrived.
     coordinated: Vec<Node>,
-    /// The nodes that did not report success.
-    said: Vec<Said>,
+    /// The outcomes other than success that nodes reported.
+    reports: Vec<OutcomeReport>,
 }
 
-struct Asked {
+struct SentRequest {
     from: Node,
     to: Node,
     at: Moment,
@@ -42,18 +42,18 @@ struct Asked {
     unknown: bool,
 }
 
-struct Said {
+struct OutcomeReport {
     who: Node,
     at: Moment,
     /// Whether it reported "failed" rather than "unknown".
     failed: bool,
-    /// Whether it was coordinator then, or when a request arrived.
-    coordinated: bool,
+    /// Whether the node was the coordinator when it reported the outcome or when a request arrived.
+    was_coordinator: bool,
 }
 
 impl FailedWrites {
-    /// Takes a record. Reports an operation as soon as it has both failed and taken effect.
-    pub(super) fn take(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
+    /// Processes a record. Reports an operation as soon as it has both been reported as failed and taken effect.
+    pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
         self.now += 1;
         let (who, at) = (record.at.node, (self.now, record.at));
         let op = op_of(&record.event)?;
@@ -62,7 +62,7 @@ impl FailedWrites {
                 let call = KvCall::clone(call);
                 self.open.insert(
                     op,
-                    Write { call, executed: None, asked: vec![], coordinated: vec![], said: vec![] },
+                    Write { call, executed: None, requests: vec![], coordinated: vec![], reports: vec![] },
                 );
             }
             return None;
@@ -72,7 +72,7 @@ impl FailedWrites {
         if state.is_some_and(|(state, _)| state.role == Role::Leader) {
             write.coordinated.push(who);
         }
-        let asked = &mut write.asked;
+        let asked = &mut write.requests;
         match &record.event {
             Event::Return { outcome, .. } if *outcome != (KvOutcome::Failed {}) => {
                 self.open.remove(&op);
@@ -85,7 +85,12 @@ impl FailedWrites {
                     _ => &KvOutcome::Failed {},
                 };
                 let failed = *outcome == (KvOutcome::Failed {});
-                write.said.extend((!outcome.is_ok()).then_some(Said { who, at, failed, coordinated }));
+                write.reports.extend((!outcome.is_ok()).then_some(OutcomeReport {
+                    who,
+                    at,
+                    failed,
+                    was_coordinator: coordinated,
+                }));
             }
             Event::Executed { index, outcome, .. } => {
                 if outcome.is_ok() && *outcome != (KvOutcome::Swapped { swapped: false }) {
@@ -93,10 +98,10 @@ impl FailedWrites {
                 }
             }
             Event::KvSend { kind: KvKind::Request | KvKind::Forward, to, .. } => {
-                asked.push(Asked { from: who, to: *to, at, answered: false, unknown: false });
+                asked.push(SentRequest { from: who, to: *to, at, answered: false, unknown: false });
             }
             Event::KvSend { to, .. } => {
-                let last = write.said.iter().rfind(|said| said.who == who);
+                let last = write.reports.iter().rfind(|said| said.who == who);
                 let open = asked.iter_mut().find(|one| (one.from, one.to) == (*to, who) && !one.answered);
                 if let (Some(one), Some(said)) = (open, last) {
                     one.unknown = !said.failed;
@@ -118,26 +123,26 @@ impl FailedWrites {
 impl Write {
     fn judge(&self, op: Op) -> Option<Failure> {
         let (index, executed) = self.executed?;
-        let returned = self.said.iter().find(|one| is_client(one.who, op))?;
-        // The client comes first: whatever servers reported, it must not report a failure if one of them may have
-        // accepted the operation.
-        let failed = || std::iter::once(returned).chain(self.said.iter().filter(|one| one.failed));
-        let unsure = failed().find_map(|one| Some((one, Some(self.unsure(one)?))));
-        let proposed = || failed().find(|one| one.coordinated).map(|one| (one, None));
-        // A node may report a failure if every server that it asked reported one.
+        let returned = self.reports.iter().find(|one| is_client(one.who, op))?;
+        // Check the client first: regardless of what the servers reported, it must not report a failure if any of them
+        // may have accepted the operation.
+        let failed = || std::iter::once(returned).chain(self.reports.iter().filter(|one| one.failed));
+        let unsure = failed().find_map(|one| Some((one, Some(self.unresolved_request(one)?))));
+        let proposed = || failed().find(|one| one.was_coordinator).map(|one| (one, None));
+        // A node may report a failure if every server that it contacted reported a failure.
         let server = || failed().find(|one| one.who.server().is_some()).map(|one| (one, None));
         let (said, asked) = unsure.or_else(proposed).or_else(server).unwrap_or((returned, None));
         let why = match asked {
-            Some(Asked { to, answered: true, .. }) => {
+            Some(SentRequest { to, answered: true, .. }) => {
                 format!("{to} had responded that the outcome is unknown")
             }
-            Some(Asked { to, .. }) => format!("it had sent a request to {to} and received no response"),
-            None if said.coordinated => {
+            Some(SentRequest { to, .. }) => format!("it had sent a request to {to} and received no response"),
+            None if said.was_coordinator => {
                 "it had proposed the operation, and an entry can still be committed later".to_owned()
             }
             None => "a server had accepted the operation".to_owned(),
         };
-        let (who, call) = (said.who, short(&self.call.to_string(), 60));
+        let (who, call) = (said.who, ellipsize(&self.call.to_string(), 60));
         let executor = if executed.1.node == who { "it".to_owned() } else { executed.1.node.to_string() };
         let failure = Failure::new(
             format!(
@@ -152,9 +157,9 @@ impl Write {
         Some(failure.shown_by_all(shown.into_iter().map(|((_, at), note)| (at, note))))
     }
 
-    /// Returns a request whose outcome its sender could not know when it reported the failure.
-    fn unsure(&self, said: &Said) -> Option<&Asked> {
-        let mut asked = self.asked.iter().filter(|one| one.from == said.who && one.at < said.at);
+    /// Returns a request whose outcome the sender could not have known when it reported the failure.
+    fn unresolved_request(&self, said: &OutcomeReport) -> Option<&SentRequest> {
+        let mut asked = self.requests.iter().filter(|one| one.from == said.who && one.at < said.at);
         asked.find(|one| !one.answered || one.unknown)
     }
 }

@@ -1,8 +1,8 @@
 //! Compares what a server records about requests with the messages on the network (K3).
 
-use crate::context::{Context, PerServer, is_of_real_cluster, op_of};
+use crate::context::{Context, PerServer, is_from_real_cluster, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::{contrast, count};
+use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{Action, Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids};
 
@@ -34,30 +34,30 @@ forwarded requests as well; recording no PutResult on one of several code paths,
         Action::KvRecv,
         Action::Return,
     ]),
-    make: || Box::new(Handling::default()),
+    make: || Box::new(RequestHandling::default()),
 };
 
 #[derive(Default)]
-struct Handling {
+struct RequestHandling {
     servers: PerServer<Incarnation>,
-    /// The distinct responses to an operation that were recorded since it was invoked, or since it returned. Late ones
-    /// stay in the map unused. Never iterated over.
-    answers: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
+    /// The distinct responses recorded for each operation since it was invoked, or since it returned. Late responses
+    /// stay in the map unused. The map is never iterated.
+    responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
 }
 
-/// What one incarnation of a server did. The map is never iterated over.
+/// What one incarnation of a server did. The map is never iterated.
 #[derive(Default)]
 struct Incarnation {
     number: u32,
-    operations: FxHashMap<Op, Handled>,
+    operations: FxHashMap<Op, OperationState>,
 }
 
 /// One operation on one server.
 #[derive(Default)]
-struct Handled {
+struct OperationState {
     /// The requests by sender: the client, and servers that forwarded it.
     senders: Vec<(Node, Requests)>,
-    /// The servers to which this server recorded that it forwards the operation.
+    /// The servers that this server recorded forwarding the operation to.
     forwarded: Vec<Server>,
     /// Whether the server recorded a result.
     has_result: bool,
@@ -72,7 +72,7 @@ struct Requests {
     last_arrival: Option<Stamp>,
 }
 
-impl Handled {
+impl OperationState {
     fn requests(&mut self, sender: Node) -> &mut Requests {
         let place = self.senders.iter().position(|(other, _)| *other == sender).unwrap_or_else(|| {
             self.senders.push((sender, Requests::default()));
@@ -98,7 +98,7 @@ struct Step<'a> {
 
 impl Step<'_> {
     /// Judges a Recvd or FwdRecvd: at least as many requests must have arrived from the sender as were recorded.
-    fn recorded(&self, handled: &mut Handled, sender: Node) -> Option<Failure> {
+    fn check_arrival(&self, handled: &mut OperationState, sender: Node) -> Option<Failure> {
         let Step { server, op, action, .. } = self;
         let requests = handled.requests(sender);
         requests.recorded += 1;
@@ -113,7 +113,7 @@ impl Step<'_> {
                 "{server} recorded {action} for {op} {} times, but only {} for it had arrived from \
                  {sender}.",
                 requests.recorded,
-                count(u64::from(arrived), "request")
+                pluralize(u64::from(arrived), "request")
             ),
         };
         let expected = format!("{server} should record {action} once for each request that arrives.");
@@ -121,8 +121,8 @@ impl Step<'_> {
         Some(Failure::new(sentence, expected).shown_by_all(last))
     }
 
-    /// Judges a response that is sent: the request and the result must have been recorded.
-    fn answered(&self, handled: &mut Handled, to: Node) -> Option<Failure> {
+    /// Judges an outgoing response: the request and the result must have been recorded.
+    fn check_response(&self, handled: &mut OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
         let has_result = handled.has_result;
         let requests = handled.requests(to);
@@ -149,7 +149,7 @@ impl Step<'_> {
     }
 
     /// Judges a Fwd or Result: the server must have recorded the arrival of the operation.
-    fn follows_arrival(&self, handled: &Handled) -> Option<Failure> {
+    fn check_arrival_recorded(&self, handled: &OperationState) -> Option<Failure> {
         let Step { server, op, action, .. } = self;
         (!handled.was_received()).then(|| {
             Failure::new(
@@ -162,8 +162,8 @@ impl Step<'_> {
         })
     }
 
-    /// Judges a message that forwards the operation: the server must have recorded the receiver.
-    fn forwarded(&self, handled: &Handled, to: Node) -> Option<Failure> {
+    /// Judges a message that forwards the operation: the server must have recorded a Fwd to that receiver.
+    fn check_forward(&self, handled: &OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
         let recorded = to.server().is_some_and(|to| handled.forwarded.contains(&to));
         (!recorded).then(|| {
@@ -175,16 +175,16 @@ impl Step<'_> {
     }
 }
 
-/// Whether a real server executes this operation for a program without a session, acting as the client itself. Then no
-/// message delivers the request.
-fn is_own(server: Server, op: Op) -> bool {
+/// Whether a real server is acting as the client for this operation, on behalf of a program that has no session. In
+/// that case, no message delivers the request.
+fn is_own_operation(server: Server, op: Op) -> bool {
     let [_, own] = client_ids(server.0);
     own.contains(&op.client_id)
 }
 
-impl Handling {
-    /// Takes a record of a server. Returns whether the rule applies to it, and the violation if there is one.
-    fn take(&mut self, step: &Step<'_>) -> (bool, Option<Failure>) {
+impl RequestHandling {
+    /// Processes a server's record. Returns whether the rule applies to it, and the violation, if any.
+    fn judge_step(&mut self, step: &Step<'_>) -> (bool, Option<Failure>) {
         let Step { server, op, record, .. } = *step;
         let incarnation = self.servers.get_mut(server);
         if incarnation.number != record.at.inc {
@@ -200,27 +200,27 @@ impl Handling {
             }
             Event::PutRecvd { .. } | Event::GetRecvd { .. } => {
                 let client = Node::Client(op.client_id);
-                if is_of_real_cluster(step.record) && is_own(server, op) {
+                if is_from_real_cluster(step.record) && is_own_operation(server, op) {
                     handled.requests(client).arrived += 1;
                 }
-                step.recorded(handled, client)
+                step.check_arrival(handled, client)
             }
             Event::PutFwdRecvd { from, .. } | Event::GetFwdRecvd { from, .. } => {
-                step.recorded(handled, from.into())
+                step.check_arrival(handled, from.into())
             }
             Event::PutFwd { to, .. } | Event::GetFwd { to, .. } => {
                 if !handled.forwarded.contains(&to) {
                     handled.forwarded.push(to);
                 }
-                step.follows_arrival(handled)
+                step.check_arrival_recorded(handled)
             }
             Event::PutResult { .. } | Event::GetResult { .. } => {
                 handled.has_result = true;
-                step.follows_arrival(handled)
+                step.check_arrival_recorded(handled)
             }
-            Event::KvSend { kind: KvKind::Forward, to, .. } => step.forwarded(handled, to),
+            Event::KvSend { kind: KvKind::Forward, to, .. } => step.check_forward(handled, to),
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, to, .. } => {
-                step.answered(handled, to)
+                step.check_response(handled, to)
             }
             _ => return (false, None),
         };
@@ -228,18 +228,18 @@ impl Handling {
     }
 
     /// Notes a response that a server recorded.
-    fn answers(&mut self, op: Op, outcome: &KvOutcome, at: Stamp) {
-        let answers = self.answers.entry(op).or_default();
+    fn note_response(&mut self, op: Op, outcome: &KvOutcome, at: Stamp) {
+        let answers = self.responses.entry(op).or_default();
         if answers.iter().all(|(_, other)| other != outcome) {
             answers.push((at, outcome.clone()));
         }
     }
 
     /// Judges the result that a client returned: a server must have recorded it as its response.
-    fn returned(&mut self, cx: &Context, op: Op, outcome: &KvOutcome, at: Stamp, tally: &mut Tally) {
-        let answers = self.answers.remove(&op).unwrap_or_default();
-        // If no server recorded a response, the message that delivered it has been judged. A server that is simulated
-        // by the test may respond without a record.
+    fn judge_return(&mut self, cx: &Context, op: Op, outcome: &KvOutcome, at: Stamp, tally: &mut Tally) {
+        let answers = self.responses.remove(&op).unwrap_or_default();
+        // If no server recorded a response, the message that delivered it has already been judged. A scripted server
+        // may respond without recording anything.
         let Some((recorded, other)) = answers.last() else { return };
         if !outcome.is_ok() || cx.has_scripted() {
             return;
@@ -264,8 +264,8 @@ impl Handling {
     }
 }
 
-/// Whether the name of an event implies that its operation is a get; `None` if the name implies nothing.
-fn names_a_get(event: &Event) -> Option<bool> {
+/// Whether the event's name says that its operation is a get; `None` if the name does not say.
+fn is_get_event(event: &Event) -> Option<bool> {
     match event {
         Event::PutRecvd { .. }
         | Event::PutFwd { .. }
@@ -279,26 +279,26 @@ fn names_a_get(event: &Event) -> Option<bool> {
     }
 }
 
-impl Rule for Handling {
+impl Rule for RequestHandling {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         match &record.event {
-            Event::Return { op, outcome } => return self.returned(cx, *op, outcome, record.at, tally),
+            Event::Return { op, outcome } => return self.judge_return(cx, *op, outcome, record.at, tally),
             Event::PutResult { op, outcome } | Event::GetResult { op, outcome } => {
-                self.answers(*op, outcome, record.at);
+                self.note_response(*op, outcome, record.at);
             }
             _ => {}
         }
         let (Some(server), Some(op)) = (cx.judged(record), op_of(&record.event)) else { return };
-        let invoked = cx.clients.invoked(op);
+        let invoked = cx.clients.invocation(op);
         let is_get = invoked.map(|invoked| invoked.call.is_get());
-        let named_get = names_a_get(&record.event);
+        let named_get = is_get_event(&record.event);
         let name = match is_get.or(named_get) {
             Some(true) => "Get",
             Some(false) => "Put",
             None => "Put/Get",
         };
         let action = record.event.action().name();
-        let (applies, mut wrong) = self.take(&Step { server, op, action, name, record });
+        let (applies, mut wrong) = self.judge_step(&Step { server, op, action, name, record });
         let misnamed = named_get.zip(is_get).is_some_and(|(named, is)| named != is);
         if let Some(invoked) = invoked.filter(|_| misnamed) {
             let right = action.replacen(if name == "Get" { "Put" } else { "Get" }, name, 1);
@@ -311,7 +311,7 @@ impl Rule for Handling {
         match wrong {
             Some(failure) => {
                 let failure = failure.shown_by(record.at, format!("the record about {op}"));
-                let missing = cx.missing_of(server);
+                let missing = cx.missing_from(server);
                 tally.fail_unless_missing(missing, format_args!("an event of {server} about {op}"), failure);
             }
             None if applies => tally.met(),

@@ -1,6 +1,6 @@
 //! An operation keeps its number (K7).
 
-use crate::context::{Context, Work, is_client, is_of_real_cluster, op_of};
+use crate::context::{Context, LastOperation, is_client, is_from_real_cluster, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,8 +9,8 @@ use tracecheck_schema::{Action, Event, KvCall, KvKind, Node, Op, Record, Stamp};
 pub(crate) const K7: RuleInfo = RuleInfo {
     id: "K7",
     lab: "1",
-    sentence: "Every operation that a server or a message names was invoked on that client with that \
-        number. A retry keeps the number, and what is executed is what was invoked.",
+    sentence: "Every operation that a server or message refers to was invoked on its client under that number. A \
+        retry keeps the number, and the operation that is executed is the one that was invoked.",
     source: "Raft §8 (clients assign unique serial numbers to every command); course design, ktrace",
     explanation: "\
 A client numbers its operations and resends a request with the same number if it receives no response. Only this
@@ -36,18 +36,18 @@ request after its operation has returned; recording an event for an operation th
         Action::KvSend,
         Action::KvRecv,
     ]),
-    make: || Box::new(Names::default()),
+    make: || Box::new(OperationIds::default()),
 };
 
 #[derive(Default)]
-struct Names {
+struct OperationIds {
     /// The last operation of each client and its Invoke.
     last: BTreeMap<u32, (Op, Stamp)>,
 }
 
-impl Names {
-    /// Judges an Invoke: the operation must have the client's own number, and a new operation number.
-    fn invoked(&mut self, op: Op, record: &Record, tally: &mut Tally) {
+impl OperationIds {
+    /// Judges an Invoke: the operation must carry the client's own ID and a new operation number.
+    fn judge_invoke(&mut self, op: Op, record: &Record, tally: &mut Tally) {
         let (node, at) = (record.at.node, record.at);
         if !is_client(node, op) {
             let failure = Failure::new(
@@ -72,12 +72,14 @@ impl Names {
     }
 }
 
-/// Judges a request or a return of a client, which must concern its current operation. `did` is the verb phrase.
+/// Judges a client's request or return, which must refer to its current operation. `did` is the verb phrase for the
+/// message.
 fn judge_client(cx: &Context, op: Op, client: u32, did: impl Display, record: &Record, tally: &mut Tally) {
     let (node, at) = (record.at.node, record.at);
-    let work = cx.clients.work(client);
+    let work = cx.clients.last_operation(client);
     // The context already includes the Return that is being judged.
-    let works_on_it = |work: &Work| work.op == op && work.returned.is_none_or(|returned| returned == at);
+    let works_on_it =
+        |work: &LastOperation| work.op == op && work.returned.is_none_or(|returned| returned == at);
     if work.as_ref().is_some_and(works_on_it) {
         return tally.met();
     }
@@ -87,7 +89,7 @@ fn judge_client(cx: &Context, op: Op, client: u32, did: impl Display, record: &R
             format!("{node} {did} {op} before any operation had been invoked on it."),
             format!("{node} should have waited until an operation was invoked."),
         ),
-        Some(Work { returned: Some(returned), op: last, .. }) => {
+        Some(LastOperation { returned: Some(returned), op: last, .. }) => {
             let sentence = if last == op {
                 format!("{node} {did} {op}, which had already returned.")
             } else {
@@ -95,28 +97,28 @@ fn judge_client(cx: &Context, op: Op, client: u32, did: impl Display, record: &R
             };
             Failure::new(sentence, silent(last)).shown_by(returned, "returned")
         }
-        Some(Work { op: now, asked, .. }) => Failure::new(
+        Some(LastOperation { op: now, asked, .. }) => Failure::new(
             format!("{node} {did} {op} while its current operation was {now}."),
             format!("{node} should have used the number {now}: a retry keeps the number of its operation."),
         )
         .shown_by(asked, format!("{now} is invoked")),
     };
     let failure = failure.shown_by(at, format!("the record about {op}"));
-    tally.fail_unless_missing(cx.missing_of(node), format_args!("the Invoke of {op}"), failure);
+    tally.fail_unless_missing(cx.missing_from(node), format_args!("the Invoke of {op}"), failure);
 }
 
-/// Judges an operation that a server or a message names: it must have been invoked on its client.
-fn judge_name(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Record, tally: &mut Tally) {
+/// Judges an operation that a server or message refers to: it must have been invoked on its client.
+fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Record, tally: &mut Tally) {
     let (node, at) = (record.at.node, record.at);
-    let Some(invoked) = cx.clients.invoked(op) else {
-        // A peer that is simulated by the test may name any operation, and other servers repeat it. Programs that use a
-        // real cluster need not write a trace.
-        let is_untraced = is_of_real_cluster(record) && cx.clients.work(op.client_id).is_none();
+    let Some(invoked) = cx.clients.invocation(op) else {
+        // A scripted peer can refer to any operation, and other servers will pass it on. Programs that use a real
+        // cluster are not required to write a trace.
+        let is_untraced = is_from_real_cluster(record) && cx.clients.last_operation(op.client_id).is_none();
         if cx.has_scripted() || is_untraced {
             return;
         }
         let client = Node::Client(op.client_id);
-        if cx.lost_tails && cx.missing_of(client).is_none() {
+        if cx.lost_tails && cx.missing_from(client).is_none() {
             return tally.unknown(|| {
                 format!("{client} may have lost records, possibly including the Invoke of {op}")
             });
@@ -129,7 +131,11 @@ fn judge_name(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Record, 
             ),
         );
         let failure = failure.shown_by(at, format!("names {op}"));
-        return tally.fail_unless_missing(cx.missing_of(client), format_args!("the Invoke of {op}"), failure);
+        return tally.fail_unless_missing(
+            cx.missing_from(client),
+            format_args!("the Invoke of {op}"),
+            failure,
+        );
     };
     if let Some(call) = executed.filter(|call| **call != invoked.call) {
         let failure = Failure::new(
@@ -141,14 +147,14 @@ fn judge_name(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Record, 
     tally.met();
 }
 
-impl Rule for Names {
+impl Rule for OperationIds {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if record.server().is_some_and(|server| !cx.is_judged(server)) {
             return;
         }
         let Some(op) = op_of(&record.event) else { return };
         match (&record.event, record.at.node) {
-            (Event::Invoke { .. }, _) => self.invoked(op, record, tally),
+            (Event::Invoke { .. }, _) => self.judge_invoke(op, record, tally),
             (Event::Return { .. }, Node::Client(client)) => {
                 judge_client(cx, op, client, "returned from", record, tally);
             }
@@ -156,8 +162,8 @@ impl Rule for Names {
             (Event::KvSend { kind: KvKind::Request, to, .. }, Node::Client(client)) => {
                 judge_client(cx, op, client, format_args!("sent {to} a request for"), record, tally);
             }
-            (Event::Executed { call, .. }, _) => judge_name(cx, op, Some(call), record, tally),
-            _ => judge_name(cx, op, None, record, tally),
+            (Event::Executed { call, .. }, _) => judge_reference(cx, op, Some(call), record, tally),
+            _ => judge_reference(cx, op, None, record, tally),
         }
     }
 }

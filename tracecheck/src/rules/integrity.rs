@@ -1,11 +1,11 @@
 //! The integrity of the trace itself: sequence numbers, causes and clocks (T1 to T3).
 //!
-//! These rules find errors in the kit or the file, never in the Raft implementation that is judged.
+//! These rules detect errors in the kit or the file, never in the Raft implementation under test.
 
 use crate::context::Context;
-use crate::order::Oddity;
+use crate::order::StampError;
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::count;
+use crate::wording::pluralize;
 use tracecheck_schema::{Event, Node, Record, Stamp};
 
 const EXPECTED: &str = "The trace should be complete and consistent. The recorder or the file is at fault, not the Raft \
@@ -23,17 +23,17 @@ The cause is an error in the kit, or lines were removed from the file. RunEnd co
 missing records at the end are noticed as well.",
     example: include_str!("examples/T1.jsonl"),
     wants: Wants::Everything,
-    make: || Box::new(Numbers),
+    make: || Box::new(SequenceNumbers),
 };
 
-struct Numbers;
+struct SequenceNumbers;
 
-impl Rule for Numbers {
+impl Rule for SequenceNumbers {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let at = record.at;
         let sentence = match cx.now.oddity {
             None => return tally.met(),
-            Some(Oddity::Gap { after }) => {
+            Some(StampError::Gap { after }) => {
                 let missing = if after + 2 == at.seq {
                     format!("record {} is", after + 1)
                 } else {
@@ -41,19 +41,19 @@ impl Rule for Numbers {
                 };
                 format!("In incarnation {} of {}, {missing} missing.", at.inc, at.node)
             }
-            Some(Oddity::MissingIncarnation { .. }) if cx.lost_tails => {
+            Some(StampError::MissingIncarnation { .. }) if cx.lost_tails => {
                 // A process that is killed immediately after its start writes no records.
                 return tally.unknown(|| {
                     format!("there are no records of {} before incarnation {}", at.node, at.inc)
                 });
             }
-            Some(Oddity::MissingIncarnation { after: 0 }) => {
+            Some(StampError::MissingIncarnation { after: 0 }) => {
                 format!("The first records of {} are from incarnation {}, not 1.", at.node, at.inc)
             }
-            Some(Oddity::MissingIncarnation { after }) => {
+            Some(StampError::MissingIncarnation { after }) => {
                 format!("{} skips from incarnation {after} to incarnation {}.", at.node, at.inc)
             }
-            Some(Oddity::Repeated) => {
+            Some(StampError::Repeated) => {
                 format!("{} recorded {at} after a record with the same or a higher number.", at.node)
             }
         };
@@ -67,8 +67,11 @@ impl Rule for Numbers {
         if end == End::Truncated || counted == cx.records || cx.lost_tails {
             return;
         }
-        let sentence =
-            format!("The run counted {}, but the trace contains {}.", count(counted, "record"), cx.records);
+        let sentence = format!(
+            "The run counted {}, but the trace contains {}.",
+            pluralize(counted, "record"),
+            cx.records
+        );
         let killed = cx.order.nodes().into_iter().any(|node| cx.was_killed(Stamp { node, inc: 1, seq: 1 }));
         if counted > cx.records && killed {
             // The killed process may not have written its last records.

@@ -1,10 +1,10 @@
-//! Membership changes: with a joint configuration or one server at a time (M1), one change after the other (M2),
-//! effective when they are in the log (M3), and only after a learner has caught up (M4).
+//! Membership changes use a joint configuration or change one server at a time (M1), never overlap (M2), and take
+//! effect as soon as they are in the log (M3). A learner is promoted only after it has caught up (M4).
 
-use crate::context::{AtIndex, Context, Log, PerServer};
+use crate::context::{Context, EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::list;
+use crate::wording::join_and;
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term};
 
@@ -21,13 +21,13 @@ The same is true if the sets differ by only one server.
 Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
     example: include_str!("examples/M1.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry]),
-    make: || Box::new(Gradual),
+    make: || Box::new(SafeTransitions),
 };
 
-struct Gradual;
+struct SafeTransitions;
 
 /// A configuration that a judged leader is appending, and the one before it.
-struct Appended<'a> {
+struct AppendedConfiguration<'a> {
     leader: Server,
     state: State,
     /// The leader's log without the new entry.
@@ -39,7 +39,7 @@ struct Appended<'a> {
     old: &'a Configuration,
 }
 
-fn appended<'a>(cx: &'a Context, record: &Record) -> Option<Appended<'a>> {
+fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<AppendedConfiguration<'a>> {
     let leader = cx.judged(record)?;
     let Event::ConfigEntry { index, entry_term, ref voters, ref voters_outgoing, ref learners } =
         record.event
@@ -48,43 +48,47 @@ fn appended<'a>(cx: &'a Context, record: &Record) -> Option<Appended<'a>> {
     };
     // Followers copy these entries, and a starting server reads them.
     let state = record.state.filter(|state| state.role == Role::Leader)?;
-    // A leader may rewrite entries that its log already has, and each rewrite is recorded again.
+    // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
     let log = cx.log(leader)?;
     match log.at(index) {
-        AtIndex::Entry(slot) if slot.term == entry_term && !cx.members.replaces() => return None,
-        AtIndex::Covered | AtIndex::Unknown => return None,
-        AtIndex::Entry(_) | AtIndex::Beyond => {}
+        EntryLookup::Entry(slot) if slot.term == entry_term && !cx.members.replaced_entry() => return None,
+        EntryLookup::Covered | EntryLookup::Unknown => return None,
+        EntryLookup::Entry(_) | EntryLookup::Beyond => {}
     }
-    let new = Configuration::of(voters, voters_outgoing, learners);
-    let (before, old) = cx.members.of(leader);
-    Some(Appended { leader, state, log, index, new, before, old })
+    let new = Configuration::from_sets(voters, voters_outgoing, learners);
+    let (before, old) = cx.members.configuration_of(leader);
+    Some(AppendedConfiguration { leader, state, log, index, new, before, old })
 }
 
-fn set(servers: &ServerSet) -> String {
+fn format_servers(servers: &ServerSet) -> String {
     let names: Vec<String> = servers.servers().map(|server| server.to_string()).collect();
-    if names.is_empty() { "none".to_owned() } else { list(&names) }
+    if names.is_empty() { "none".to_owned() } else { join_and(&names) }
 }
 
-impl Rule for Gradual {
+impl Rule for SafeTransitions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(Appended { leader: server, index, new, old, .. }) = appended(cx, record) else { return };
+        let Some(AppendedConfiguration { leader: server, index, new, old, .. }) =
+            appended_configuration(cx, record)
+        else {
+            return;
+        };
         let allowed = match (old.is_joint(), new.is_joint()) {
             (false, true) => new.outgoing == old.voters,
             // Returning to either set is safe: a majority of either one shares a server with every joint quorum.
             (true, false) => new.voters == old.voters || new.voters == old.outgoing,
             (true, true) => new == *old,
-            (false, false) => new.voters.differences(&old.voters) <= 1,
+            (false, false) => new.voters.count_differences(&old.voters) <= 1,
         };
         if allowed {
             return tally.met();
         }
-        let (from, to) = (set(&old.voters), set(&new.voters));
+        let (from, to) = (format_servers(&old.voters), format_servers(&new.voters));
         let failure = if new.is_joint() {
             Failure::new(
                 format!(
                     "{server} appended a joint configuration with the old voters {}, but the voters were \
                      {from}.",
-                    set(&new.outgoing)
+                    format_servers(&new.outgoing)
                 ),
                 format!("The joint configuration should have {from} as its old voters."),
             )
@@ -95,7 +99,7 @@ impl Rule for Gradual {
             )
         };
         let failure = failure.shown_by(record.at, format!("entry {index}: the voters are {to}"));
-        tally.fail_unless_missing(cx.missing_of(server), "a configuration", failure);
+        tally.fail_unless_missing(cx.missing_from(server), "a configuration", failure);
     }
 }
 
@@ -114,14 +118,16 @@ Common bugs: comparing the last change with the lastApplied of an earlier term; 
 two conditions, as the thesis originally did.",
     example: include_str!("examples/M2.jsonl"),
     wants: Wants::Only(&[Action::ConfigEntry]),
-    make: || Box::new(Settled),
+    make: || Box::new(OneChangeAtATime),
 };
 
-struct Settled;
+struct OneChangeAtATime;
 
-impl Rule for Settled {
+impl Rule for OneChangeAtATime {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(Appended { leader: server, state, index, before, .. }) = appended(cx, record) else {
+        let Some(AppendedConfiguration { leader: server, state, index, before, .. }) =
+            appended_configuration(cx, record)
+        else {
             return;
         };
         let (committed, term) = (state.commit_index, state.term);
@@ -146,7 +152,7 @@ impl Rule for Settled {
         };
         let note = format!("entry {index} changes the configuration; the commit index is {committed}");
         tally.fail_unless_missing(
-            cx.missing_of(server),
+            cx.missing_from(server),
             "a configuration",
             failure.shown_by(record.at, note),
         );
@@ -173,45 +179,46 @@ configuration when its entry is replaced.",
         Action::CoordFail,
         Action::TimerFired,
     ]),
-    make: || Box::new(InForce::default()),
+    make: || Box::new(UsesLatestConfiguration::default()),
 };
 
 #[derive(Default)]
-struct InForce {
-    servers: PerServer<Reported>,
+struct UsesLatestConfiguration {
+    servers: PerServer<ReportedConfiguration>,
 }
 
-/// What a server has reported in its running incarnation.
+/// What a server has reported in its current incarnation.
 #[derive(Default)]
-struct Reported {
+struct ReportedConfiguration {
     /// The configuration that it uses, and the record that shows it; `None` for the initial configuration.
     last: Option<(Configuration, Stamp)>,
-    /// Whether it has completed a step. Before that, it need not have reported anything.
+    /// Whether it has completed a step. Until then, it is not required to report anything.
     stepped: bool,
 }
 
-impl Rule for InForce {
+impl Rule for UsesLatestConfiguration {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let reported = self.servers.get_mut(server);
         if cx.now.opens {
-            *reported = Reported::default();
+            *reported = ReportedConfiguration::default();
         }
         let says = match &record.event {
             Event::ServerStart { .. } => return,
             Event::ConfigChange { voters, voters_outgoing, learners } => {
-                reported.last = Some((Configuration::of(voters, voters_outgoing, learners), record.at));
+                reported.last =
+                    Some((Configuration::from_sets(voters, voters_outgoing, learners), record.at));
                 true
             }
-            // The next step begins, so the configuration that the last step wrote must be in use by now.
+            // A new step is starting, so the configuration written by the previous step must be in use by now.
             _ if !std::mem::replace(&mut reported.stepped, true) => return,
             _ => false,
         };
         if !cx.members.ever_changed() {
             return;
         }
-        let (index, latest) = cx.members.of(server);
-        let counts = reported.last.as_ref().map_or(cx.members.first(), |(configuration, _)| configuration);
+        let (index, latest) = cx.members.configuration_of(server);
+        let counts = reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
         if counts == latest {
             if says {
                 tally.met();
@@ -221,14 +228,16 @@ impl Rule for InForce {
         // If the voters are the same, something else differs.
         let is_other = counts.voters != latest.voters;
         let shown = |one: &Configuration| match (is_other, one.is_joint()) {
-            (true, _) => set(&one.voters),
-            (false, false) => format!("{} (learners: {})", set(&one.voters), set(&one.learners)),
+            (true, _) => format_servers(&one.voters),
+            (false, false) => {
+                format!("{} (learners: {})", format_servers(&one.voters), format_servers(&one.learners))
+            }
             (false, true) => {
                 format!(
                     "{} (old voters: {}; learners: {})",
-                    set(&one.voters),
-                    set(&one.outgoing),
-                    set(&one.learners)
+                    format_servers(&one.voters),
+                    format_servers(&one.outgoing),
+                    format_servers(&one.learners)
                 )
             }
         };
@@ -249,7 +258,7 @@ impl Rule for InForce {
         );
         let note = if says { "the configuration that it now uses" } else { "the next step" };
         tally.fail_unless_missing(
-            cx.missing_of(server),
+            cx.missing_from(server),
             "a configuration",
             failure.shown_by(record.at, note),
         );
@@ -277,22 +286,22 @@ little if the log has ten million entries.",
         Action::Restored,
         Action::Send,
     ]),
-    make: || Box::new(Learned::default()),
+    make: || Box::new(LearnersCatchUp::default()),
 };
 
-/// The number of acknowledgements that are remembered per server. Leaders receive them a few messages later.
-const REMEMBERED: usize = 1024;
+/// The maximum number of acknowledgements retained per server. Leaders receive them only a few messages later.
+const MAX_ACKS_PER_SERVER: usize = 1024;
 
 #[derive(Default)]
-struct Learned {
-    servers: PerServer<VecDeque<Has>>,
-    /// The commit index when a leader appended each of these configurations.
+struct LearnersCatchUp {
+    servers: PerServer<VecDeque<LogEnd>>,
+    /// For each configuration entry, the leader's commit index when it appended the entry.
     committed: BTreeMap<(Index, Term), Index>,
 }
 
 /// The end of a server's log at some point.
 #[derive(Clone, Copy)]
-struct Has {
+struct LogEnd {
     index: Index,
     /// Its term, if the trace shows it.
     term: Option<Term>,
@@ -301,32 +310,32 @@ struct Has {
     at: Stamp,
 }
 
-impl Has {
+impl LogEnd {
     /// Whether the server had this leader's entries up to `index`. `now` is the server's current log.
-    fn agrees(&self, leader: &Log, now: Option<&Log>, index: Index) -> bool {
+    fn matches_leader(&self, leader: &Log, now: Option<&Log>, index: Index) -> bool {
         let same = match leader.at(self.index) {
-            AtIndex::Entry(slot) => self.term.is_none_or(|term| term == slot.term),
-            AtIndex::Covered | AtIndex::Unknown => true,
-            AtIndex::Beyond => false,
+            EntryLookup::Entry(slot) => self.term.is_none_or(|term| term == slot.term),
+            EntryLookup::Covered | EntryLookup::Unknown => true,
+            EntryLookup::Beyond => false,
         };
         // The two logs may match up to `index` and differ after it.
         same || now.is_some_and(|now| match now.at(index) {
-            AtIndex::Entry(slot) => leader.term_at(index).is_none_or(|term| term == slot.term),
-            AtIndex::Covered | AtIndex::Unknown => true,
-            AtIndex::Beyond => false,
+            EntryLookup::Entry(slot) => leader.term_at(index).is_none_or(|term| term == slot.term),
+            EntryLookup::Covered | EntryLookup::Unknown => true,
+            EntryLookup::Beyond => false,
         })
     }
 }
 
-impl Learned {
-    /// Takes what a record shows about the end of a server's log.
-    fn hear(&mut self, cx: &Context, server: Server, record: &Record) {
+impl LearnersCatchUp {
+    /// Records the end of a server's log, if this record reveals it.
+    fn note_log_end(&mut self, cx: &Context, server: Server, record: &Record) {
         let index = match record.event {
             Event::AppendConfirm { match_index: index, .. } | Event::SnapshotInstalled { index, .. } => index,
             Event::Restored { snap_index, ref entries, .. } => {
                 entries.last().map_or(snap_index, |EntryId(index, ..)| *index)
             }
-            // There may be no other record of a server that is simulated by the test.
+            // This may be the only record that a scripted server writes.
             Event::Send { kind: Kind::AppendReply, match_index: Some(index), .. }
                 if !cx.is_judged(server) =>
             {
@@ -339,25 +348,28 @@ impl Learned {
         if index == 0 || has.back().is_some_and(|last| (last.index, last.term) == (index, term)) {
             return;
         }
-        if has.len() == REMEMBERED {
+        if has.len() == MAX_ACKS_PER_SERVER {
             has.pop_front();
         }
-        has.push_back(Has { index, term, position: cx.now.position, at: record.at });
+        has.push_back(LogEnd { index, term, position: cx.now.position, at: record.at });
     }
 }
 
-impl Rule for Learned {
+impl Rule for LearnersCatchUp {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if let Some(server) = record.server() {
-            self.hear(cx, server, record);
+            self.note_log_end(cx, server, record);
         }
-        let Some(Appended { leader, state, log, index, new, old, .. }) = appended(cx, record) else { return };
+        let Some(AppendedConfiguration { leader, state, log, index, new, old, .. }) =
+            appended_configuration(cx, record)
+        else {
+            return;
+        };
         self.committed.insert((index, state.term), state.commit_index.min(index.saturating_sub(1)));
         for promoted in new.voters.servers().filter(|server| old.learners.contains(*server)) {
-            let since = cx.members.learns_since(log, promoted);
+            let since = cx.members.learner_since(log, promoted);
             let Some(&before) = since.and_then(|since| self.committed.get(&since)) else {
-                // A server that is simulated by the test may have added the learner. Then it is unknown what was
-                // committed.
+                // A scripted server may have added the learner, in which case the commit index at that time is unknown.
                 if let Some(missing) = cx.missing() {
                     tally.unknown(|| {
                         format!(
@@ -370,11 +382,12 @@ impl Rule for Learned {
             };
             let heard = cx.order.seen(record.at, promoted.into());
             let has = self.servers.get_mut(promoted);
-            if has.len() == REMEMBERED && has.front().is_some_and(|first| first.position > heard) {
+            if has.len() == MAX_ACKS_PER_SERVER && has.front().is_some_and(|first| first.position > heard) {
                 continue;
             }
             let now = cx.log(promoted);
-            let known = has.iter().filter(|has| has.position <= heard && has.agrees(log, now, before));
+            let known =
+                has.iter().filter(|has| has.position <= heard && has.matches_leader(log, now, before));
             let known = known.max_by_key(|has| has.index);
             let upto = known.map_or(0, |has| has.index);
             if upto >= before {

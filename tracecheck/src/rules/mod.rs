@@ -11,7 +11,7 @@ mod failed_writes;
 mod handling;
 mod identity;
 mod integrity;
-mod linearity;
+mod linearizability;
 mod log;
 mod members;
 mod reads;
@@ -64,7 +64,7 @@ static CATALOGUE: [RuleInfo; 42] = [
     handling::K3,
     answers::K4,
     execution::K5,
-    linearity::K6,
+    linearizability::K6,
     identity::K7,
 ];
 

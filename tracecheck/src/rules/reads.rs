@@ -1,20 +1,20 @@
-//! Confirmed reads: the conditions under which a get may be answered without a log entry of its own (for K4).
+//! Confirmed reads: when a get may be answered without being written to the log (for K4).
 //!
 //! A coordinator's ReadPoint record makes a get safe if all of these conditions hold:
-//! - After the get was invoked, a quorum of voters was still in the coordinator's term. Then no other server can have
-//!   been elected and have committed anything before the get was invoked. An AppendReply of that term that was sent
-//!   after the Invoke shows this.
-//! - The coordinator had committed an entry of its own term. Then it knows what its predecessors committed.
-//! - The index of the ReadPoint is at least the coordinator's commit index at the time when it could first know about
+//! - After the get was invoked, a quorum of voters was still in the coordinator's term, so no other server can have
+//!   been elected and committed anything before the get was invoked. The evidence is an AppendReply in that term that
+//!   was sent after the Invoke.
+//! - The coordinator had committed an entry from its own term, so it knows what its predecessors committed.
+//! - The ReadPoint's index is at least the commit index that the coordinator had when it could first have known about
 //!   the get.
 //! - The server that responds has applied the log up to that index.
 
 use crate::context::{Context, PerServer};
 use crate::quorum::ServerSet;
-use crate::words::list;
+use crate::wording::join_and;
 use tracecheck_schema::{Event, Index, Kind, Record, Server, Stamp, Term};
 
-/// A position among the records of a node.
+/// A position in a node's sequence of records.
 type Position = u64;
 
 /// A ReadPoint record.
@@ -23,8 +23,7 @@ struct ReadPoint {
     position: Position,
     term: Term,
     index: Index,
-    /// The servers from which replies of this term had arrived, each with the position at which its last reply was
-    /// sent.
+    /// The servers that had replied in this term, each with the position at which it sent its last reply.
     heard: Box<[(Server, Position)]>,
 }
 
@@ -32,26 +31,26 @@ struct ReadPoint {
 #[derive(Default)]
 struct Coordinator {
     points: Vec<ReadPoint>,
-    /// The current incarnation and term, to which `heard` refers.
+    /// The current incarnation and term. `heard` applies only to them.
     now: (u32, Term),
     heard: Vec<(Server, Position)>,
-    /// The first commit of one of its own entries, for each term that it led.
-    own: Vec<(Term, Index, Position)>,
+    /// For each term that it led, the first commit of an entry from that term.
+    first_own_commits: Vec<(Term, Index, Position)>,
     commits: Vec<(Position, Index)>,
 }
 
-/// The reason why a get is not safe.
-pub(super) enum Unsafe {
-    /// `why` is the end of a sentence.
-    Because { why: String, shown_by: Option<(Stamp, &'static str)>, expected: String },
+/// Why a get is not safe.
+pub(super) enum UnsafeRead {
+    /// A condition is violated. `why` completes the sentence.
+    Violation { why: String, shown_by: Option<(Stamp, &'static str)>, expected: String },
     /// The trace does not contain enough information.
     Undecided(String),
 }
 
 /// For each server, the position of its first record after the get's Invoke, in the happened-before order.
-struct Asked(Vec<(Server, Position)>);
+struct InvokePositions(Vec<(Server, Position)>);
 
-impl Asked {
+impl InvokePositions {
     fn position(&self, server: Server) -> Option<Position> {
         self.0.iter().find(|(other, _)| *other == server).map(|(_, position)| *position)
     }
@@ -64,29 +63,31 @@ pub(super) struct Reads {
 }
 
 impl Reads {
-    /// Takes the replies, commits and confirmations of a coordinator.
-    pub(super) fn take(&mut self, cx: &Context, server: Server, record: &Record) {
+    /// Processes a coordinator's replies, commits and confirmations.
+    pub(super) fn observe(&mut self, cx: &Context, server: Server, record: &Record) {
         let position = cx.now.position;
         match record.event {
             Event::CoordCommit { term, index, entry_term, .. } => {
                 let this = self.servers.get_mut(server);
-                if !cx.clients.any() {
-                    // Of the commits before the first operation of a client, only the last one matters.
+                if !cx.clients.any_invoked() {
+                    // Before the first client operation, only the latest commit matters.
                     this.commits.clear();
                 }
                 this.commits.push((position, index));
-                if entry_term == term && this.own.last().is_none_or(|(last, _, _)| *last != term) {
-                    this.own.push((term, index, position));
+                if entry_term == term
+                    && this.first_own_commits.last().is_none_or(|(last, _, _)| *last != term)
+                {
+                    this.first_own_commits.push((term, index, position));
                 }
             }
-            // Before the first operation of a client, there is nothing to confirm.
+            // Before the first client operation, there is nothing to confirm.
             Event::Recv { kind: Kind::AppendReply | Kind::InstallReply, from, term, .. }
-                if cx.clients.any() =>
+                if cx.clients.any_invoked() =>
             {
                 let sent = record.cause.and_then(|cause| cx.order.position(cause));
                 let own = record.state.map(|state| state.term);
                 if let Some(sent) = sent.filter(|_| own == Some(term)) {
-                    self.servers.get_mut(server).hears((record.at.inc, term), from, sent);
+                    self.servers.get_mut(server).note_reply((record.at.inc, term), from, sent);
                 }
             }
             Event::ReadPoint { index, .. } => {
@@ -105,16 +106,16 @@ impl Reads {
 
     /// Explains why the get that was invoked at `asked` and answered by `server` at `at` is not safe; returns `None` if
     /// it is safe. If there are several ReadPoints, the explanation concerns the one that meets the most conditions.
-    pub(super) fn judge(&self, cx: &Context, server: Server, asked: Stamp, at: Stamp) -> Option<Unsafe> {
+    pub(super) fn judge(&self, cx: &Context, server: Server, asked: Stamp, at: Stamp) -> Option<UnsafeRead> {
         let position = |one: Server| Some((one, cx.order.first_after(asked, one.into())?));
-        let asked = Asked(cx.servers_seen().filter_map(position).collect());
-        let mut nearest: Option<(u32, Unsafe)> = None;
+        let asked = InvokePositions(cx.servers_seen().filter_map(position).collect());
+        let mut nearest: Option<(u32, UnsafeRead)> = None;
         for coordinator in cx.servers_seen() {
             let Some(of) = self.servers.get(coordinator) else { continue };
             let seen = cx.order.seen(at, coordinator.into());
             let known = of.points.partition_point(|point| point.position <= seen);
             let Some(first) = asked.position(coordinator) else { continue };
-            // A ReadPoint recorded before the coordinator could know about the get belongs to another get.
+            // A ReadPoint recorded before the coordinator could have known about the get belongs to a different get.
             for point in of.points[..known].iter().rev().take_while(|point| point.position >= first) {
                 let (conditions, why) = of.judge(cx, coordinator, point, &asked, (server, seen))?;
                 if nearest.as_ref().is_none_or(|(most, _)| *most < conditions) {
@@ -122,7 +123,7 @@ impl Reads {
                 }
             }
         }
-        let none = || Unsafe::Because {
+        let none = || UnsafeRead::Violation {
             why: "but no entry with this operation was committed, and no quorum had confirmed the \
                 coordinator since the get was invoked"
                 .to_owned(),
@@ -137,36 +138,39 @@ impl Reads {
 }
 
 impl Coordinator {
-    fn hears(&mut self, now: (u32, Term), from: Server, sent: Position) {
+    fn note_reply(&mut self, now: (u32, Term), from: Server, sent: Position) {
         if self.now != now {
             self.now = now;
             self.heard.clear();
         }
         match self.heard.iter_mut().find(|(other, _)| *other == from) {
-            // Replies can overtake each other. The one that was sent last counts.
+            // Replies can be reordered, so keep the one that was sent last.
             Some((_, last)) => *last = sent.max(*last),
             None => self.heard.push((from, sent)),
         }
     }
 
-    /// Checks whether a ReadPoint of this coordinator, `me`, makes the response safe. Returns the number of the first
-    /// condition that does not hold, and the reason. The last argument is the server that responded, and how many of
-    /// the coordinator's records it could know about.
+    /// Checks whether a ReadPoint of the coordinator `me` makes the response safe. Returns the number of the first
+    /// condition that fails, and the reason. The last argument holds the responding server and the number of the
+    /// coordinator's records that it could have known about.
     fn judge(
         &self,
         cx: &Context,
         me: Server,
         point: &ReadPoint,
-        asked: &Asked,
+        asked: &InvokePositions,
         (server, seen): (Server, u64),
-    ) -> Option<(u32, Unsafe)> {
+    ) -> Option<(u32, UnsafeRead)> {
         let misses = |condition: u32, why: String, note: &'static str, expected: String| {
-            Some((condition, Unsafe::Because { why, shown_by: Some((point.at, note)), expected }))
+            Some((condition, UnsafeRead::Violation { why, shown_by: Some((point.at, note)), expected }))
         };
-        if let Some((why, expected)) = unconfirmed(cx, me, point, asked) {
+        if let Some((why, expected)) = explain_unconfirmed(cx, me, point, asked) {
             return misses(1, why, "treats its leadership as confirmed", expected);
         }
-        let own = self.own.iter().find(|(term, _, position)| *term == point.term && *position <= seen);
+        let own = self
+            .first_own_commits
+            .iter()
+            .find(|(term, _, position)| *term == point.term && *position <= seen);
         let Some((_, own, _)) = own.filter(|(_, own, _)| *own <= point.index) else {
             let why = format!("but {me} had not committed an entry of its own term {} by then", point.term);
             let expected = format!(
@@ -188,7 +192,7 @@ impl Coordinator {
             let expected = format!("{me} should have confirmed the read up to entry {committed}.");
             return misses(3, why, "confirms the read for an older index", expected);
         }
-        match applied(cx, server, point.index) {
+        match applied_index(cx, server, point.index) {
             Some(applied) if applied >= point.index => None,
             Some(applied) => {
                 let why = format!(
@@ -203,7 +207,7 @@ impl Coordinator {
             None => {
                 let why =
                     format!("the trace does not show what {server} had applied up to entry {}", point.index);
-                Some((5, Unsafe::Undecided(why)))
+                Some((5, UnsafeRead::Undecided(why)))
             }
         }
     }
@@ -211,11 +215,16 @@ impl Coordinator {
 
 /// Checks whether a quorum confirmed the coordinator `me` after the get was invoked. If not, returns the reason and
 /// what should have happened.
-fn unconfirmed(cx: &Context, me: Server, point: &ReadPoint, asked: &Asked) -> Option<(String, String)> {
+fn explain_unconfirmed(
+    cx: &Context,
+    me: Server,
+    point: &ReadPoint,
+    asked: &InvokePositions,
+) -> Option<(String, String)> {
     let confirms =
         |(from, sent): &&(Server, Position)| asked.position(*from).is_some_and(|first| *sent >= first);
     let confirmed = || point.heard.iter().filter(confirms).map(|(from, _)| *from);
-    let mut still = ServerSet::of(&[me]);
+    let mut still = ServerSet::from_slice(&[me]);
     confirmed().for_each(|from| still.insert(from));
     let short = cx.members.shortfall(me, &still)?;
     let names: Vec<String> = std::iter::once(me)
@@ -226,8 +235,8 @@ fn unconfirmed(cx: &Context, me: Server, point: &ReadPoint, asked: &Asked) -> Op
     let why = format!(
         "but since the get was invoked, only {} ({}) had confirmed that {me} is the coordinator of term {}; a \
          quorum is {}",
-        short.counted("server", "servers"),
-        list(&names),
+        short.format_count("server", "servers"),
+        join_and(&names),
         point.term,
         short.need
     );
@@ -239,7 +248,7 @@ fn unconfirmed(cx: &Context, me: Server, point: &ReadPoint, asked: &Asked) -> Op
 
 /// Returns the index up to which a server has applied the log. Leaders' no-ops up to `index` count as applied, because
 /// they are never passed to a service. Returns `None` if the trace does not show which entries are in between.
-fn applied(cx: &Context, server: Server, index: Index) -> Option<Index> {
+fn applied_index(cx: &Context, server: Server, index: Index) -> Option<Index> {
     let mut applied = cx.server(server).map_or(0, |view| view.applied);
     while applied < index {
         match cx.commits.at(applied + 1).next() {

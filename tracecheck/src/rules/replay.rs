@@ -13,21 +13,21 @@ use tracecheck_schema::{Index, KvCall, KvOutcome, Op, Stamp, state_digest};
 
 /// The correct result of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Answer {
-    /// Only this one.
-    Is(KvOutcome),
-    /// One of these two: a repeated get may return the first result or read the key again.
+pub(super) enum ExpectedOutcome {
+    /// Exactly this result.
+    Exactly(KvOutcome),
+    /// Either result: a repeated get may return the first result or read the key again.
     Either(KvOutcome, KvOutcome),
-    /// Any: the client has sent a later operation and no longer waits for this one.
+    /// Any result: the client has sent a later operation and is no longer waiting for this one.
     Any,
 }
 
-impl Answer {
-    pub(super) fn fits(&self, outcome: &KvOutcome) -> bool {
+impl ExpectedOutcome {
+    pub(super) fn accepts(&self, outcome: &KvOutcome) -> bool {
         match self {
-            Answer::Is(one) => outcome == one,
-            Answer::Either(one, other) => outcome == one || outcome == other,
-            Answer::Any => true,
+            ExpectedOutcome::Exactly(one) => outcome == one,
+            ExpectedOutcome::Either(one, other) => outcome == one || outcome == other,
+            ExpectedOutcome::Any => true,
         }
     }
 }
@@ -40,8 +40,8 @@ pub(super) struct Entry {
     pub(super) call: KvCall,
     /// The record of the first execution.
     pub(super) at: Stamp,
-    pub(super) answer: Answer,
-    /// The index of the first entry with the same operation; its own index if it takes effect.
+    pub(super) answer: ExpectedOutcome,
+    /// The index of the first entry with the same operation. For an entry that takes effect, this is its own index.
     pub(super) first: Index,
 }
 
@@ -59,12 +59,12 @@ pub(super) struct Replay {
     /// The last replayed index.
     upto: Index,
     keys: BTreeMap<String, String>,
-    /// Digests of every key with each value that it has had.
-    held: FxHashSet<u64>,
+    /// Digests of every key/value pair that has ever existed.
+    seen_pairs: FxHashSet<u64>,
     sessions: FxHashMap<u32, Session>,
     entries: BTreeMap<Index, Entry>,
     /// The index of the last requested digest, and the state at that index.
-    old: (Index, BTreeMap<String, String>),
+    checkpoint: (Index, BTreeMap<String, String>),
     /// The digests that have been computed, by index.
     digests: BTreeMap<Index, u64>,
 }
@@ -98,7 +98,7 @@ fn perform(keys: &mut BTreeMap<String, String>, call: &KvCall) -> KvOutcome {
     }
 }
 
-fn held(key: &str, value: &str) -> u64 {
+fn pair_digest(key: &str, value: &str) -> u64 {
     let mut digest = FxHasher::default();
     (key, value).hash(&mut digest);
     digest.finish()
@@ -124,7 +124,7 @@ impl Replay {
     }
 
     /// Returns the index of the first entry of an operation, and the record that executed it.
-    pub(super) fn first_of(&self, op: Op) -> Option<(Index, Stamp)> {
+    pub(super) fn first_execution(&self, op: Op) -> Option<(Index, Stamp)> {
         let mut entries = self.entries.iter();
         entries.find(|(_, entry)| entry.op == op).map(|(index, entry)| (*index, entry.at))
     }
@@ -136,11 +136,11 @@ impl Replay {
 
     /// Whether a key has ever had this value.
     pub(super) fn has_held(&self, key: &str, value: &str) -> bool {
-        value.is_empty() || self.held.contains(&held(key, value))
+        value.is_empty() || self.seen_pairs.contains(&pair_digest(key, value))
     }
 
     /// Whether everything up to an index was replayed. Skips leaders' no-ops, which no service executes.
-    pub(super) fn reaches(&mut self, cx: &Context, index: Index) -> bool {
+    pub(super) fn catch_up_to(&mut self, cx: &Context, index: Index) -> bool {
         while self.upto < index
             && cx.commits.at(self.upto + 1).next().is_some_and(|commit| commit.operation == 0)
         {
@@ -150,26 +150,29 @@ impl Replay {
     }
 
     /// Skips the entry at an index, which does not affect the replayed state.
-    pub(super) fn pass(&mut self, cx: &Context, index: Index) {
-        if self.reaches(cx, index.saturating_sub(1)) {
+    pub(super) fn skip(&mut self, cx: &Context, index: Index) {
+        if self.catch_up_to(cx, index.saturating_sub(1)) {
             self.upto = self.upto.max(index);
         }
     }
 
     /// Replays the next entry. `index` follows the last replayed one.
-    pub(super) fn next(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, at: Stamp) {
+    pub(super) fn replay_entry(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, at: Stamp) {
         let (answer, first) = match self.sessions.get(&op.client_id) {
-            Some(session) if session.op_id > op.op_id => (Answer::Any, session.index),
-            Some(session) if session.op_id == op.op_id && call.is_get() => {
-                (Answer::Either(session.answer.clone(), perform(&mut self.keys, call)), session.index)
+            Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
+            Some(session) if session.op_id == op.op_id && call.is_get() => (
+                ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),
+                session.index,
+            ),
+            Some(session) if session.op_id == op.op_id => {
+                (ExpectedOutcome::Exactly(session.answer.clone()), session.index)
             }
-            Some(session) if session.op_id == op.op_id => (Answer::Is(session.answer.clone()), session.index),
             _ => {
                 let answer = perform(&mut self.keys, call);
-                self.held.insert(held(call.key(), self.value(call.key())));
+                self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
                 let session = Session { op_id: op.op_id, answer: answer.clone(), index };
                 self.sessions.insert(op.client_id, session);
-                (Answer::Is(answer), index)
+                (ExpectedOutcome::Exactly(answer), index)
             }
         };
         self.upto = index;
@@ -181,16 +184,16 @@ impl Replay {
         if let Some(digest) = self.digests.get(&index) {
             return *digest;
         }
-        if self.old.0 > index {
-            self.old = (0, BTreeMap::new());
+        if self.checkpoint.0 > index {
+            self.checkpoint = (0, BTreeMap::new());
         }
-        let (from, keys) = (self.old.0.saturating_add(1), &mut self.old.1);
+        let (from, keys) = (self.checkpoint.0.saturating_add(1), &mut self.checkpoint.1);
         if from <= index {
             let effective = self.entries.range(from..=index).filter(|(index, entry)| entry.first == **index);
             effective.for_each(|(_, entry)| drop(perform(keys, &entry.call)));
         }
-        self.old.0 = index;
-        let digest = state_digest(&self.old.1);
+        self.checkpoint.0 = index;
+        let digest = state_digest(&self.checkpoint.1);
         self.digests.insert(index, digest);
         digest
     }

@@ -2,7 +2,7 @@
 
 use crate::context::{Context, Image, OldDisk, PerServer};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::words::server_or_none;
+use crate::wording::server_or_none;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State};
 
 pub(crate) const L9: RuleInfo = RuleInfo {
@@ -36,11 +36,11 @@ appended entries but not the removal of others.",
 
 #[derive(Default)]
 struct Restarts {
-    /// A start, until a record shows what was on the disk.
+    /// Each server's latest start, kept until a record shows what was on its disk.
     started: PerServer<Option<(Stamp, Option<State>)>>,
 }
 
-/// Compares two disks and returns the first difference, as the contents of each.
+/// Compares two disks and returns the first difference, as a description of each side.
 fn difference(was: &Image, is: &Image) -> Option<(String, String)> {
     if was.vote != is.vote {
         let vote =
@@ -56,7 +56,7 @@ fn difference(was: &Image, is: &Image) -> Option<(String, String)> {
     }
     let (from, other) = (was.log.base().max(was.log.snapshot.0), is.log.base().max(is.log.snapshot.0));
     let (old, new) = (was.log.after(from), is.log.after(other));
-    // Logs without entries are equal, regardless of where a snapshot or a compaction ended.
+    // Empty logs are equal, regardless of where a snapshot or compaction ended.
     if old == new && (from == other || old.is_empty()) {
         return None;
     }
@@ -69,8 +69,8 @@ fn difference(was: &Image, is: &Image) -> Option<(String, String)> {
     Some((entry(was), entry(is)))
 }
 
-/// Checks whether a disk may have these contents after a restart: what its last sync covered, possibly followed by the
-/// first few writes after it. Otherwise returns the difference from the last sync.
+/// Checks that a disk could have these contents after a restart: everything up to its last sync, possibly followed by a
+/// prefix of the later writes. If not, returns how the contents differ from the last sync.
 fn compare(old: &OldDisk, held: &Image) -> Result<(), (String, String)> {
     let Some(differs) = difference(&old.image, held) else { return Ok(()) };
     let mut image = old.image.clone();
@@ -85,17 +85,17 @@ fn compare(old: &OldDisk, held: &Image) -> Result<(), (String, String)> {
 
 impl Restarts {
     /// Judges what was on the disk of a new incarnation.
-    fn restored(&mut self, cx: &Context, server: Server, held: &Image, at: Stamp, tally: &mut Tally) {
+    fn judge_restore(&mut self, cx: &Context, server: Server, held: &Image, at: Stamp, tally: &mut Tally) {
         let Some((start, state)) = self.started.get_mut(server).take() else { return };
         let Some(old) = cx.replica(server).and_then(|replica| replica.old_disk.as_deref()) else { return };
         if !old.known || old.image.log.unknown_upto() > 0 {
             return tally.unknown(|| {
-                let missing = old.image.log.what_is_missing();
+                let missing = old.image.log.describe_missing();
                 format!("the trace does not show what {server} had on its disk before {start}: {missing}")
             });
         }
         if let Err((was, is)) = compare(old, held) {
-            if cx.lost_tails && cx.missing_of(server).is_none() {
+            if cx.lost_tails && cx.missing_from(server).is_none() {
                 return tally.unknown(|| {
                     format!("{server} may have lost its last records when it was killed before {start}")
                 });
@@ -111,7 +111,7 @@ impl Restarts {
                 )
                 .shown_by(at, "the disk after the restart");
             return tally.fail_unless_missing(
-                cx.missing_of(server),
+                cx.missing_from(server),
                 format_args!("a write by {server}"),
                 failure,
             );
@@ -155,10 +155,10 @@ impl Rule for Restarts {
             }
             Event::Restored { term, voted_for, snap_index, snap_term, entries } => {
                 let held = Image::restored((*term, *voted_for), (*snap_index, *snap_term), entries);
-                self.restored(cx, server, &held, record.at, tally);
+                self.judge_restore(cx, server, &held, record.at, tally);
             }
             _ if self.started.get_mut(server).is_some_and(|(at, _)| at.inc == record.at.inc) => {
-                self.restored(cx, server, &Image::default(), record.at, tally);
+                self.judge_restore(cx, server, &Image::default(), record.at, tally);
             }
             _ => {}
         }

@@ -81,7 +81,7 @@ impl Rule for Joins {
             let action = record.event.action().name();
             let failure = Failure::new(
                 format!("{server} recorded {action} twice in incarnation {inc}."),
-                format!("{server} should have recorded {action} only once after its start."),
+                format!("{server} should have recorded {action} only once after starting."),
             );
             return tally.fail(failure.shown_by(first, "first").shown_by(record.at, "second"));
         }
@@ -94,16 +94,15 @@ impl Rule for Joins {
             format!("{server} should have recorded ServerJoining first."),
         );
         let failure = failure.shown_by(record.at, "joined");
-        tally.fail_unless_missing(cx.missing_of(server), "its ServerJoining", failure);
+        tally.fail_unless_missing(cx.missing_from(server), "its ServerJoining", failure);
     }
 }
 
 pub(crate) const S3: RuleInfo = RuleInfo {
     id: "S3",
     lab: "2A",
-    sentence: "After an election timeout, a server requests pre-votes or becomes a candidate, unless it \
-        crashes, the run ends, it hears from a leader or of a higher term, grants a vote, or is not a \
-        voter.",
+    sentence: "After an election timeout, a server requests pre-votes or becomes a candidate, unless it crashes, \
+        the run ends, it hears from a leader, sees a higher term, grants a vote, or is not a voter.",
     source: "Raft §5.2 (a follower that receives no communication over the election timeout begins an election)",
     explanation: "\
 A server must react to an election timeout: it requests pre-votes, or becomes a candidate in a new term. If it
@@ -124,12 +123,12 @@ candidate, although this second timeout is what resolves a split vote.",
 
 #[derive(Default)]
 struct Candidacies {
-    /// An election timeout without a reaction so far, and the term in which it occurred.
+    /// An election timeout that the server has not acted on yet, and the term in which it occurred.
     pending: PerServer<Option<(Stamp, Option<Term>)>>,
 }
 
 impl Candidacies {
-    fn timeout(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
+    fn judge_timeout(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
         if !cx.members.is_voter(server, server) {
             return;
         }
@@ -144,7 +143,7 @@ impl Candidacies {
         )
         .shown_by(first, "no election follows this timeout")
         .shown_by(record.at, "the next timeout");
-        tally.fail_unless_missing(cx.missing_of(server), format_args!("a candidacy of {server}"), failure);
+        tally.fail_unless_missing(cx.missing_from(server), format_args!("a candidacy of {server}"), failure);
     }
 }
 
@@ -156,7 +155,7 @@ impl Rule for Candidacies {
         }
         let Some(server) = cx.judged(record) else { return };
         if let Event::CoordFail { .. } = record.event {
-            return self.timeout(cx, server, record, tally);
+            return self.judge_timeout(cx, server, record, tally);
         }
         let pending = self.pending.get_mut(server);
         let Some((at, fired_in)) = *pending else { return };

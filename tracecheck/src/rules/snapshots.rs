@@ -30,31 +30,31 @@ log in one write and storing the snapshot in a later one.",
         Action::SnapshotInstalled,
         Action::LogCompact,
     ]),
-    make: || Box::new(Covers::default()),
+    make: || Box::new(ValidSnapshots::default()),
 };
 
 #[derive(Default)]
-struct Covers {
-    servers: PerServer<Covered>,
-    /// Entries up to this index were committed before the trace started, so no record shows it.
-    before: Index,
+struct ValidSnapshots {
+    servers: PerServer<SnapshotProgress>,
+    /// Entries up to this index were committed before the trace started, so their commits are not recorded.
+    precommitted: Index,
 }
 
 /// The progress of one incarnation of a server.
 #[derive(Default)]
-struct Covered {
+struct SnapshotProgress {
     /// The last index that was delivered to its service, and the record that shows it.
     applied: Option<(Index, Stamp)>,
     /// The last snapshot that it wrote or restored.
     written: Option<(Index, Stamp)>,
 }
 
-impl Covers {
+impl ValidSnapshots {
     /// Checks that a snapshot covers only committed entries.
-    fn committed(&self, cx: &Context, server: Server, index: Index, at: Stamp) -> Option<Failure> {
+    fn check_committed(&self, cx: &Context, server: Server, index: Index, at: Stamp) -> Option<Failure> {
         let played = matches!(cx.step(server).trigger, Trigger::Message { from, .. } if !cx.is_judged(from));
-        let known = cx.commits.cover(index, at, &cx.order);
-        if known || index <= self.before || played || cx.has_scripted() {
+        let known = cx.commits.committed_before(index, at, &cx.order);
+        if known || index <= self.precommitted || played || cx.has_scripted() {
             return None;
         }
         let failure = Failure::new(
@@ -66,8 +66,14 @@ impl Covers {
         Some(failure.shown_by(at, format!("a snapshot up to entry {index}")))
     }
 
-    /// Checks that the later entries remain if the log has the snapshot's last entry.
-    fn suffix(&self, cx: &Context, server: Server, index: Index, record: &Record) -> Option<Failure> {
+    /// Checks that later entries are kept if the log contains the snapshot's last entry.
+    fn check_suffix_kept(
+        &self,
+        cx: &Context,
+        server: Server,
+        index: Index,
+        record: &Record,
+    ) -> Option<Failure> {
         let ((before, _), after) = (cx.step(server).before?, record.state?);
         if before.last_index <= index || after.last_index >= before.last_index {
             return None;
@@ -88,7 +94,7 @@ impl Covers {
     }
 
     /// Checks that installing a snapshot does not move the server backwards.
-    fn backwards(&mut self, server: Server, index: Index, at: Stamp) -> Option<Failure> {
+    fn check_no_rollback(&mut self, server: Server, index: Index, at: Stamp) -> Option<Failure> {
         let before = self.servers.get_mut(server).applied.replace((index, at));
         let (applied, when) = before.filter(|(applied, _)| *applied > index)?;
         let failure = Failure::new(
@@ -103,7 +109,7 @@ impl Covers {
     }
 
     /// Checks that the log is compacted only after the snapshot is written.
-    fn compacts(&self, server: Server, upto: Index, at: Stamp) -> Option<Failure> {
+    fn check_compaction(&self, server: Server, upto: Index, at: Stamp) -> Option<Failure> {
         let written = self.servers.get(server).and_then(|one| one.written);
         if written.is_some_and(|(index, _)| upto <= index) || upto == 0 {
             return None;
@@ -122,21 +128,21 @@ impl Covers {
     }
 }
 
-impl Rule for Covers {
+impl Rule for ValidSnapshots {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
         if cx.now.opens {
-            *self.servers.get_mut(server) = Covered::default();
+            *self.servers.get_mut(server) = SnapshotProgress::default();
         }
         let wrong = match record.event {
             Event::ServerStart { .. } if at.inc == 1 => {
-                self.before = self.before.max(record.state.map_or(0, |state| state.commit_index));
+                self.precommitted = self.precommitted.max(record.state.map_or(0, |state| state.commit_index));
                 return;
             }
             Event::Restored { snap_index, .. } => {
                 if at.inc == 1 {
-                    self.before = self.before.max(snap_index);
+                    self.precommitted = self.precommitted.max(snap_index);
                 }
                 self.servers.get_mut(server).written = Some((snap_index, at)).filter(|_| snap_index > 0);
                 return;
@@ -161,14 +167,15 @@ impl Rule for Covers {
             }
             Event::SnapshotWrite { index, .. } => {
                 self.servers.get_mut(server).written = Some((index, at));
-                self.suffix(cx, server, index, record).or_else(|| self.committed(cx, server, index, at))
+                self.check_suffix_kept(cx, server, index, record)
+                    .or_else(|| self.check_committed(cx, server, index, at))
             }
             Event::SnapshotInstalled { index, .. } => {
-                let wrong = self.backwards(server, index, at);
-                let wrong = wrong.or_else(|| self.suffix(cx, server, index, record));
-                wrong.or_else(|| self.committed(cx, server, index, at))
+                let wrong = self.check_no_rollback(server, index, at);
+                let wrong = wrong.or_else(|| self.check_suffix_kept(cx, server, index, record));
+                wrong.or_else(|| self.check_committed(cx, server, index, at))
             }
-            Event::LogCompact { upto } => self.compacts(server, upto, at),
+            Event::LogCompact { upto } => self.check_compaction(server, upto, at),
             _ => return,
         };
         let Some(failure) = wrong else { return tally.met() };
@@ -196,29 +203,37 @@ of the term of the entry; storing the data of an older snapshot with a new index
         Action::SnapshotWrite,
         Action::SnapshotInstalled,
     ]),
-    make: || Box::new(Same::default()),
+    make: || Box::new(IdenticalSnapshots::default()),
 };
 
 #[derive(Default)]
-struct Same {
+struct IdenticalSnapshots {
     /// The first snapshot at each index: its term, its digest and the record.
     snapshots: BTreeMap<Index, (Term, u64, Stamp)>,
     /// The index and the record of each snapshot that a service created, by digest.
     taken: BTreeMap<u64, (Index, Stamp)>,
 }
 
-impl Same {
-    fn wrong(&self, cx: &Context, index: Index, term: Term, digest: u64, record: &Record) -> Option<Failure> {
+impl IdenticalSnapshots {
+    fn check_snapshot(
+        &self,
+        cx: &Context,
+        index: Index,
+        term: Term,
+        digest: u64,
+        record: &Record,
+    ) -> Option<Failure> {
         let server = record.at.node;
         let origin = self.taken.get(&digest).filter(|(taken, _)| *taken != index).copied();
         let wrong_term = |sentence: String, right: Term, at: Stamp, note: String| {
-            let expected =
-                format!("{server} should have used term {right}, that of entry {index}, for the snapshot.");
+            let expected = format!(
+                "{server} should have used term {right}, the term of entry {index}, for the snapshot."
+            );
             Some(Failure::new(sentence, expected).shown_by(at, note))
         };
         match self.snapshots.get(&index) {
             Some(&(_, known, at)) if known != digest => Some(match origin {
-                Some(origin) => wrong_label(server, index, origin),
+                Some(origin) => wrong_index_failure(server, index, origin),
                 None => Failure::new(
                     format!(
                         "{server} has a snapshot up to entry {index} whose data differs from the one on {}.",
@@ -240,7 +255,7 @@ impl Same {
             None => {
                 let taken_now = matches!(record.event, Event::SnapshotTaken { .. });
                 if let Some(origin) = origin.filter(|_| !taken_now) {
-                    return Some(wrong_label(server, index, origin));
+                    return Some(wrong_index_failure(server, index, origin));
                 }
                 let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;
                 let right = commit.entry_term;
@@ -254,16 +269,16 @@ impl Same {
     }
 }
 
-/// Reports a snapshot whose data is the state after a different entry than its index says.
-fn wrong_label(server: Node, index: Index, (taken, at): (Index, Stamp)) -> Failure {
+/// Reports a snapshot whose data does not correspond to its index.
+fn wrong_index_failure(server: Node, index: Index, (taken, at): (Index, Stamp)) -> Failure {
     let failure = Failure::new(
         format!("{server} has a snapshot with index {index}, but its data is the state after entry {taken}."),
-        format!("{server} should have used index {taken}, that of the last entry in the data."),
+        format!("{server} should have used index {taken}, the index of the last entry in the data."),
     );
     failure.shown_by(at, format!("the state after entry {taken}"))
 }
 
-impl Rule for Same {
+impl Rule for IdenticalSnapshots {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if cx.judged(record).is_none() {
             return;
@@ -284,7 +299,7 @@ impl Rule for Same {
                         record.at.node, at.node
                     ),
                     format!(
-                        "{} should have used term {entry_term}, that of entry {index}, for the snapshot.",
+                        "{} should have used term {entry_term}, the term of entry {index}, for the snapshot.",
                         at.node
                     ),
                 );
@@ -293,7 +308,7 @@ impl Rule for Same {
             }
             _ => return,
         };
-        if let Some(failure) = self.wrong(cx, index, term, digest, record) {
+        if let Some(failure) = self.check_snapshot(cx, index, term, digest, record) {
             let note = format!("a snapshot with index {index} and term {term}");
             return tally.fail(failure.shown_by(record.at, note));
         }

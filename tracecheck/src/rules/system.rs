@@ -2,7 +2,7 @@
 
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::words::role;
+use crate::wording::role_name;
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp};
 
@@ -29,25 +29,25 @@ that have joined; reporting that a server has joined before it has.",
         Action::SystemReady,
         Action::Invoke,
     ]),
-    make: || Box::new(Ready::default()),
+    make: || Box::new(Readiness::default()),
 };
 
 #[derive(Default)]
-struct Ready {
+struct Readiness {
     started: PerServer<bool>,
     joined: PerServer<Option<Stamp>>,
     /// The first CoordElected of each server.
     elected: BTreeMap<Server, Stamp>,
-    /// The record with which each server first reported to the controller that it has joined.
-    told: PerServer<Option<Stamp>>,
+    /// The record in which each server first reported to the controller that it had joined.
+    join_reports: PerServer<Option<Stamp>>,
     ready: Option<Stamp>,
     /// The first Invoke before SystemReady.
-    early: Option<Stamp>,
+    early_invoke: Option<Stamp>,
 }
 
-impl Ready {
-    /// Reports a server that had not joined as far as the controller could know.
-    fn not_joined(&self, cx: &Context) -> Option<Failure> {
+impl Readiness {
+    /// Reports a server that the controller could not have known to have joined.
+    fn check_all_joined(&self, cx: &Context) -> Option<Failure> {
         let expected =
             "The controller should have waited until every server had reported that it had joined.";
         let counts = |server: &Server| {
@@ -56,7 +56,7 @@ impl Ready {
         };
         for server in cx.all_servers.iter().copied().filter(counts) {
             let joined = self.joined.get(server).copied().flatten();
-            let Some(told) = self.told.get(server).copied().flatten() else {
+            let Some(told) = self.join_reports.get(server).copied().flatten() else {
                 let sentence = format!(
                     "The controller recorded SystemReady, but {server} had not reported that it had joined."
                 );
@@ -74,8 +74,8 @@ impl Ready {
         None
     }
 
-    /// Returns what is wrong with the SystemReady record at `at`.
-    fn wrong(&self, cx: &Context, at: Stamp) -> Option<Failure> {
+    /// Checks the SystemReady record at `at`.
+    fn check_ready(&self, cx: &Context, at: Stamp) -> Option<Failure> {
         if at.node != Node::Run {
             let sentence = format!("{} recorded SystemReady.", at.node);
             return Some(Failure::new(sentence, "Only the run's controller should record SystemReady."));
@@ -87,13 +87,14 @@ impl Ready {
             );
         }
         // If several processes wrote the trace, only messages order their records.
-        if let Some(early) = self.early.filter(|early| !cx.lost_tails || cx.order.happens_before(*early, at))
+        if let Some(early) =
+            self.early_invoke.filter(|early| !cx.lost_tails || cx.order.happens_before(*early, at))
         {
             let sentence = format!("An operation was invoked on {} before SystemReady.", early.node);
             let expected = "No operation should be invoked before SystemReady.";
             return Some(Failure::new(sentence, expected).shown_by(early, "the operation is invoked"));
         }
-        if let Some(failure) = self.not_joined(cx) {
+        if let Some(failure) = self.check_all_joined(cx) {
             return Some(failure);
         }
         if cx.has_scripted() || self.elected.values().any(|elected| cx.order.happens_before(*elected, at)) {
@@ -113,7 +114,7 @@ impl Ready {
     }
 }
 
-impl Rule for Ready {
+impl Rule for Readiness {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let at = record.at;
         match (&record.event, record.server()) {
@@ -125,13 +126,13 @@ impl Rule for Ready {
                 self.elected.entry(server).or_insert(at);
             }
             (Event::Told { from, joined: true, .. }, _) if at.node == Node::Run => {
-                self.told.get_mut(*from).get_or_insert(at);
+                self.join_reports.get_mut(*from).get_or_insert(at);
             }
             (Event::Invoke { .. }, _) if self.ready.is_none() => {
-                self.early.get_or_insert(at);
+                self.early_invoke.get_or_insert(at);
             }
             (Event::SystemReady {}, _) => {
-                let wrong = self.wrong(cx, at);
+                let wrong = self.check_ready(cx, at);
                 self.ready.get_or_insert(at);
                 let Some(failure) = wrong else { return tally.met() };
                 let failure = failure.shown_by(at, "SystemReady is recorded");
@@ -171,7 +172,7 @@ impl Rule for ReportsFailures {
             (None, _) => "not a server".to_owned(),
             (Some(_), None) => return tally.unknown(|| stateless(record)),
             (Some(_), Some(state)) if state.role == Role::Leader => return tally.met(),
-            (Some(_), Some(state)) => format!("a {} in term {}", role(state.role), state.term),
+            (Some(_), Some(state)) => format!("a {} in term {}", role_name(state.role), state.term),
         };
         let failure = Failure::new(
             format!("{node} declared that {server_id} had failed, but {node} was {own}."),

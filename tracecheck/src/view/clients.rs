@@ -1,6 +1,6 @@
 //! The clients' operations: an order that explains all results, or the operations that contradict each other.
 //!
-//! The judge has already determined which of the two exists.
+//! The judge has already determined which of the two applies.
 
 use crate::context::op_of;
 use crate::linear::{self, Budget, Explanation, History, orders};
@@ -11,7 +11,7 @@ use serde::Serialize;
 use tracecheck_schema::{Event, Op};
 
 /// The maximum number of steps in the search for an order of a key's operations.
-const STEPS: u64 = 200_000;
+const MAX_SEARCH_STEPS: u64 = 200_000;
 
 /// Collects the operations of the whole run, including parts that the page does not show.
 #[derive(Default)]
@@ -22,9 +22,9 @@ pub(super) struct Clients {
     places: FxHashMap<Op, usize>,
     /// The operation in each log entry, by the entry's digest.
     entries: FxHashMap<u64, Op>,
-    /// The number of records so far.
+    /// The number of records seen so far.
     records: u64,
-    /// Whether any record contradicts the others, for example a return without an invocation. Then no order is shown.
+    /// Whether any record contradicts the others, for example a return without an invocation. If so, no order is shown.
     is_inconsistent: bool,
 }
 
@@ -63,21 +63,21 @@ pub(super) struct Contradiction {
 #[serde(rename_all = "camelCase")]
 pub(super) struct ClientData {
     operations: Vec<ShownOperation>,
-    /// The sets of operations to which records refer.
+    /// The sets of operations that records refer to.
     sets: Vec<Vec<u32>>,
     contradiction: Option<Contradiction>,
     /// Why some or all operations have no order.
     note: Option<String>,
 }
 
-/// The operations to which records on the page refer, numbered in order of appearance.
+/// The operations that the page's records refer to, numbered in order of appearance.
 #[derive(Default)]
-pub(super) struct Mentioned {
+pub(super) struct MentionedOperations {
     operations: IndexSet<Op, FxBuildHasher>,
     sets: IndexSet<Vec<u32>, FxBuildHasher>,
 }
 
-impl Mentioned {
+impl MentionedOperations {
     fn number(&mut self, op: Op) -> u32 {
         u32::try_from(self.operations.insert_full(op).0).unwrap_or(u32::MAX)
     }
@@ -105,8 +105,8 @@ impl Clients {
         }
     }
 
-    /// Returns the number of the set of operations to which an event refers, starting at 1, or 0 if there are none.
-    pub(super) fn about(&self, event: &Event, mentioned: &mut Mentioned) -> u32 {
+    /// Returns the one-based number of the set of operations that an event refers to, or 0 if it refers to none.
+    pub(super) fn operation_set(&self, event: &Event, mentioned: &mut MentionedOperations) -> u32 {
         let mut ops: Vec<Op> = match event {
             Event::AppendEntry { entries, .. } | Event::LogWrite { entries, .. } => {
                 entries.iter().filter_map(|entry| self.entries.get(&entry.2)).copied().collect()
@@ -128,7 +128,7 @@ impl Clients {
     /// `before` and `shown` are the numbers of records before and on the page.
     pub(super) fn data(
         &self,
-        mut mentioned: Mentioned,
+        mut mentioned: MentionedOperations,
         verdict: Option<&Verdict>,
         (before, shown): (u64, u64),
     ) -> ClientData {
@@ -147,11 +147,13 @@ impl Clients {
                 }
             }
             _ => {
-                for order in orders(&self.history, STEPS) {
+                for order in orders(&self.history, MAX_SEARCH_STEPS) {
                     match order {
                         Some(order) => numbers.extend(order.into_iter().zip(1..)),
                         None => {
-                            note = Some(format!("No order was found for some keys within {STEPS} steps."))
+                            note = Some(format!(
+                                "No order was found for some keys within {MAX_SEARCH_STEPS} steps."
+                            ))
                         }
                     }
                 }
@@ -162,10 +164,12 @@ impl Clients {
         }
         let place = |record: u64| record.checked_sub(before + 1).filter(|place| *place < shown);
         let row = |op: &Op| {
-            let Some(&number) = self.places.get(op) else { return ShownOperation::unknown(*op) };
+            let Some(&number) = self.places.get(op) else {
+                return ShownOperation::placeholder_operation(*op);
+            };
             let (Some(operation), Some(records)) = (self.history.get(number), self.operations.get(number))
             else {
-                return ShownOperation::unknown(*op);
+                return ShownOperation::placeholder_operation(*op);
             };
             ShownOperation {
                 key: operation.call.key().to_owned(),
@@ -174,14 +178,14 @@ impl Clients {
                 from: place(records.1),
                 to: records.2.and_then(place),
                 order: numbers.get(&number).copied(),
-                ..ShownOperation::unknown(*op)
+                ..ShownOperation::placeholder_operation(*op)
             }
         };
         let operations = mentioned.operations.iter().map(row).collect();
         ClientData { operations, sets: mentioned.sets.into_iter().collect(), contradiction, note }
     }
 
-    fn contradiction(&self, why: &Explanation, mentioned: &mut Mentioned) -> Contradiction {
+    fn contradiction(&self, why: &Explanation, mentioned: &mut MentionedOperations) -> Contradiction {
         let ops: Vec<u32> = why
             .numbers
             .iter()
@@ -204,7 +208,7 @@ impl Clients {
 
 impl ShownOperation {
     /// Creates an operation whose invocation is not in the trace.
-    fn unknown(op: Op) -> ShownOperation {
+    fn placeholder_operation(op: Op) -> ShownOperation {
         ShownOperation {
             name: op.to_string(),
             client: op.client_id,

@@ -2,9 +2,9 @@
 //!
 //! Phrases, fields and states repeat often, so each is stored once and the columns contain its number.
 
-use super::clients::{Clients, Mentioned};
+use super::clients::{Clients, MentionedOperations};
 use super::messages::Heartbeats;
-use crate::columns::{Place, place};
+use crate::columns::{Placement, placement};
 use crate::phrase::phrase;
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -16,21 +16,21 @@ use tracecheck_schema::{Node, Record, Role, Server, Stamp, State};
 
 /// Distinct values, numbered in order of appearance.
 #[derive(Debug)]
-pub(super) struct Table<T>(IndexSet<T, FxBuildHasher>);
+pub(super) struct Interner<T>(IndexSet<T, FxBuildHasher>);
 
-impl<T> Default for Table<T> {
+impl<T> Default for Interner<T> {
     fn default() -> Self {
-        Table(IndexSet::default())
+        Interner(IndexSet::default())
     }
 }
 
-impl<T: Hash + Eq> Table<T> {
-    pub(super) fn number(&mut self, value: T) -> u32 {
+impl<T: Hash + Eq> Interner<T> {
+    pub(super) fn intern(&mut self, value: T) -> u32 {
         u32::try_from(self.0.insert_full(value).0).unwrap_or(u32::MAX)
     }
 }
 
-impl<T: Serialize> Serialize for Table<T> {
+impl<T: Serialize> Serialize for Interner<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(&self.0)
     }
@@ -53,7 +53,7 @@ impl From<State> for Belief {
     }
 }
 
-/// All nodes that record events or to which events belong.
+/// All nodes that record events or have events attributed to them.
 #[derive(Debug, Serialize)]
 pub(super) struct Nodes {
     /// The nodes with a lane: clients, then servers.
@@ -63,9 +63,9 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(records: &[Record], servers: &[Server]) -> Nodes {
-        let seen = records.iter().flat_map(|record| match place(record) {
-            Place::Column(node) => [node, record.at.node],
-            Place::Row => [record.at.node; 2],
+        let seen = records.iter().flat_map(|record| match placement(record) {
+            Placement::Column(node) => [node, record.at.node],
+            Placement::Row => [record.at.node; 2],
         });
         let all: BTreeSet<Node> = seen.chain(servers.iter().map(|server| Node::from(*server))).collect();
         let of = |wanted: fn(&Node) -> bool| all.iter().copied().filter(wanted);
@@ -98,17 +98,17 @@ pub(super) struct Columns {
     body: Vec<u32>,
     /// The server's view at that time, as an index into `beliefs` starting at 1, or 0 if the record has none.
     belief: Vec<u32>,
-    /// The distance to its cause in records, or 0 if the cause is not on the page.
+    /// The number of records back to its cause, or 0 if the cause is not on the page.
     cause: Vec<u32>,
-    /// The operations to which it refers, as an index into the `sets` of `ClientData` starting at 1, or 0 for none.
+    /// The operations that it refers to, as a one-based index into the `sets` of `ClientData`, or 0 for none.
     about: Vec<u32>,
     /// 1 if it belongs to a heartbeat.
     heartbeat: Vec<u8>,
-    places: Table<(usize, Option<usize>)>,
-    phrases: Table<String>,
-    bodies: Table<String>,
-    beliefs: Table<Belief>,
-    /// Records whose stamps do not follow their node's previous one: index, incarnation and number.
+    places: Interner<(usize, Option<usize>)>,
+    phrases: Interner<String>,
+    bodies: Interner<String>,
+    beliefs: Interner<Belief>,
+    /// Records whose stamps do not directly follow their node's previous stamp: index, incarnation and sequence number.
     jumps: Vec<(usize, u32, u64)>,
 }
 
@@ -127,28 +127,28 @@ impl Columns {
         records: &[Record],
         causes: &[Option<usize>],
         nodes: &Nodes,
-        (clients, mentioned): (&Clients, &mut Mentioned),
+        (clients, mentioned): (&Clients, &mut MentionedOperations),
     ) -> Columns {
         let mut columns = Columns::default();
         let (mut heartbeats, mut marks) = (Heartbeats::default(), vec![false; records.len()]);
         let (mut last, mut now) = (BTreeMap::new(), 0);
         for (index, (record, cause)) in records.iter().zip(causes).enumerate() {
             let Stamp { node, inc, seq } = record.at;
-            let lane = match place(record) {
-                Place::Column(node) => nodes.lane(node),
-                Place::Row => None,
+            let lane = match placement(record) {
+                Placement::Column(node) => nodes.lane(node),
+                Placement::Row => None,
             };
-            columns.place.push(columns.places.number((nodes.number(node), lane)));
+            columns.place.push(columns.places.intern((nodes.number(node), lane)));
             columns.time.push(record.t_ns.cast_signed().wrapping_sub(now));
             now = record.t_ns.cast_signed();
             columns.action.push(record.event.action() as u8);
-            columns.phrase.push(columns.phrases.number(phrase(record)));
-            columns.body.push(columns.bodies.number(fields(record)));
-            let belief = record.state.map(|state| columns.beliefs.number(state.into()) + 1);
+            columns.phrase.push(columns.phrases.intern(phrase(record)));
+            columns.body.push(columns.bodies.intern(fields(record)));
+            let belief = record.state.map(|state| columns.beliefs.intern(state.into()) + 1);
             columns.belief.push(belief.unwrap_or(0));
             let distance = cause.map_or(0, |cause| index - cause);
             columns.cause.push(u32::try_from(distance).unwrap_or(0));
-            columns.about.push(clients.about(&record.event, mentioned));
+            columns.about.push(clients.operation_set(&record.event, mentioned));
             heartbeats.mark(index, record, *cause, &mut marks);
             if last.insert(node, (inc, seq)) != Some((inc, seq.wrapping_sub(1))) {
                 columns.jumps.push((index, inc, seq));
@@ -160,7 +160,7 @@ impl Columns {
 
     /// Returns the number of a state, as in the column `belief`.
     pub(super) fn belief(&mut self, state: State) -> u32 {
-        self.beliefs.number(state.into()) + 1
+        self.beliefs.intern(state.into()) + 1
     }
 }
 
@@ -175,8 +175,8 @@ struct Fields(String);
 
 impl<'de> Deserialize<'de> for Fields {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Lines;
-        impl<'de> Visitor<'de> for Lines {
+        struct FieldsVisitor;
+        impl<'de> Visitor<'de> for FieldsVisitor {
             type Value = Fields;
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("an object")
@@ -190,6 +190,6 @@ impl<'de> Deserialize<'de> for Fields {
                 Ok(Fields(lines))
             }
         }
-        deserializer.deserialize_map(Lines)
+        deserializer.deserialize_map(FieldsVisitor)
     }
 }

@@ -1,7 +1,7 @@
 //! The data of a page as one JSON object.
 
 use super::View;
-use super::clients::{ClientData, Mentioned};
+use super::clients::{ClientData, MentionedOperations};
 use super::columns::{Columns, Nodes, causes};
 use super::faults::FaultPeriod;
 use super::logs::Change;
@@ -23,7 +23,7 @@ pub(super) struct Data {
     nodes: Nodes,
     /// The lanes of servers that are simulated by the test.
     scripted: Vec<usize>,
-    /// The number of events that are omitted before and after these.
+    /// The number of events omitted before and after the ones on the page.
     left_out: (u64, u64),
     /// Why the trace could not be read completely.
     cut: Option<String>,
@@ -33,14 +33,15 @@ pub(super) struct Data {
     verdict: Summary,
     actions: Vec<(&'static str, &'static str)>,
     records: Columns,
-    /// Messages that never arrived: the indexes of the records that send and lose each, and the receiver's lane.
+    /// Messages that never arrived: the index of the send record, the index of the loss record, and the receiver's
+    /// lane.
     gone: Vec<(usize, Option<usize>, Option<usize>)>,
     /// By lane: the server's view before the first event, numbered as in the records' `belief`.
     before: Vec<u32>,
-    /// By lane: the changes of its log.
+    /// By lane: the changes to the server's log.
     logs: Vec<Vec<Change>>,
-    /// The contents of logs, to which changes refer by number: the start and term of each run of entries with the same
-    /// term.
+    /// The log contents that changes refer to by number. Each lists the first index and the term of every run of
+    /// entries with the same term.
     runs: Vec<Vec<(Index, Term)>>,
     faults: Vec<(usize, FaultPeriod)>,
     clients: ClientData,
@@ -56,7 +57,7 @@ impl Data {
             servers.add(place, record);
         }
         let causes = causes(&records);
-        let mut mentioned = Mentioned::default();
+        let mut mentioned = MentionedOperations::default();
         let mut columns = Columns::new(&records, &causes, &nodes, (&clients, &mut mentioned));
         let gone = |message: &LostMessage| (message.sent, message.lost, nodes.lane(message.to));
         let before = nodes.lanes.iter().map(|node| servers.states.get(node));

@@ -1,6 +1,6 @@
 //! The periods in which servers were down, paused or partitioned.
 
-use crate::words::list;
+use crate::wording::join_and;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck_schema::{Event, Record, Server};
@@ -14,7 +14,7 @@ pub(super) enum Fault {
     Cut,
 }
 
-/// A fault between the events with the indexes `from` and `to`; `None` if it lasts to the end.
+/// A fault between the events at indexes `from` and `to`. `to` is `None` if the fault lasts until the end.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct FaultPeriod {
     #[serde(skip)]
@@ -70,13 +70,13 @@ impl Faults {
 
     fn update_links(&mut self, now: (usize, u64), ends: [Server; 2]) {
         for server in ends {
-            let text = self.cut_off(server);
+            let text = self.describe_cuts(server);
             self.set(now, (server, Fault::Cut), text);
         }
     }
 
     /// Describes a server's cut links; `None` if there are none.
-    fn cut_off(&self, server: Server) -> Option<String> {
+    fn describe_cuts(&self, server: Server) -> Option<String> {
         let others = || self.servers.iter().copied().filter(|other| *other != server);
         let unheard: Vec<Server> = others().filter(|other| self.cut.contains(&(*other, server))).collect();
         let unreached: Vec<Server> = others().filter(|other| self.cut.contains(&(server, *other))).collect();
@@ -85,7 +85,7 @@ impl Faults {
             if servers.len() > 1 && servers.len() == others().count() {
                 "all".to_owned()
             } else {
-                list(&names)
+                join_and(&names)
             }
         };
         match (&unheard[..], &unreached[..]) {
@@ -99,7 +99,7 @@ impl Faults {
         }
     }
 
-    /// Sets the description of a server's fault from now on. `None` ends the fault.
+    /// Sets the current description of a server's fault. `None` ends the fault.
     fn set(&mut self, (place, time): (usize, u64), of: (Server, Fault), text: Option<String>) {
         if let Some(period) = self.current.get_mut(&of) {
             match text {

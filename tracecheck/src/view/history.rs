@@ -1,6 +1,6 @@
-//! Converts a history in another format to a run that consists only of clients.
+//! Converts a third-party history to a run that consists only of clients.
 //!
-//! The records are in real-time order, and the time of each is its line.
+//! The records are in real-time order, and each uses its line number as its time.
 
 use crate::linear::{History, Operation};
 use crate::rule::End;
@@ -9,7 +9,7 @@ use crate::{Judge, rules};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Durability, Event, Header, Node, Op, Record, RunId, SCHEMA, Stamp};
 
-/// Returns the header and the records of such a run. `name` is the name of the history.
+/// Returns the header and records of the equivalent run. `name` is the name of the history.
 pub fn records(name: &str, history: &History) -> (Header, Vec<Record>) {
     let header = Header {
         schema: SCHEMA,
@@ -44,7 +44,7 @@ pub fn records(name: &str, history: &History) -> (Header, Vec<Record>) {
     (header, events.into_iter().map(record).collect())
 }
 
-/// Judges such a run with the only rule that concerns just clients. `whole` means that the history is complete.
+/// Judges a converted run against the one rule that involves only clients. `whole` means that the history is complete.
 pub fn judge(header: &Header, records: &[Record], whole: bool) -> Verdicts {
     let others = rules().iter().filter(|rule| rule.id != "K6");
     let mut judge = others.fold(Judge::new(header), |judge, rule| judge.without(rule.id));

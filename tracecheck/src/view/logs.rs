@@ -1,7 +1,7 @@
 //! The contents of every server's log after each event.
 //!
-//! A log is stored as runs of entries with the same term, which is all that a page shows. So a log with a million
-//! entries, or with an extremely high index, takes only a few numbers. Each change contains the complete state of the
+//! A log is stored as runs of entries with the same term, which is all that a page shows. Even a log with a million
+//! entries or an extremely high index therefore needs only a few numbers. Each change holds the complete state of the
 //! log, so the page can look it up without replaying anything.
 
 use indexmap::IndexSet;
@@ -33,8 +33,8 @@ struct Log {
     changes: Vec<Change>,
 }
 
-/// A log after an event: the event's index; the last index, and the last indexes that are in the snapshot, applied and
-/// on the disk; and the number of its runs.
+/// The state of a log after an event. The fields are the event's index, the last log index, the snapshot index, the
+/// last applied index, the last durable index, and the number that identifies its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Change(usize, Index, Index, Index, Index, usize);
 
@@ -44,7 +44,7 @@ impl Log {
         run.filter(|_| index <= self.last).map(|(_, term)| *term)
     }
 
-    /// Replaces all entries from an index on with these.
+    /// Replaces the log with these entries, starting at index `from`.
     fn write(&mut self, from: Index, entries: &[EntryId]) {
         let from = from.max(1);
         let before = from - 1;
@@ -62,7 +62,7 @@ impl Log {
         }
     }
 
-    /// Installs a snapshot. It replaces a log that does not match it.
+    /// Installs a snapshot, discarding the log if the two do not match.
     fn install(&mut self, index: Index, term: Term) {
         if self.term_at(index) != Some(term) {
             (self.runs, self.last) = (Vec::new(), index);
@@ -117,7 +117,7 @@ impl Logs {
         }
     }
 
-    /// Returns every server's changes, and the runs to which they refer.
+    /// Returns every server's changes, and the runs that they refer to.
     pub(super) fn finish(self) -> (BTreeMap<Server, Vec<Change>>, Vec<Runs>) {
         let changes = self.servers.into_iter().map(|(server, log)| (server, log.changes)).collect();
         (changes, self.runs.into_iter().collect())

@@ -1,4 +1,4 @@
-//! Finds messages that never arrived, and heartbeats. Both affect only how a page draws a run.
+//! Detects lost messages and heartbeats. Both only affect how a page draws a run.
 
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Term};
@@ -8,13 +8,12 @@ use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Term};
 pub(super) struct LostMessage {
     /// The index of the record that sends it.
     pub(super) sent: usize,
-    /// The index of the record of its loss, if there is one.
+    /// The index of the record that reports the loss, if there is one.
     pub(super) lost: Option<usize>,
     pub(super) to: Node,
 }
 
-/// The kind of a lost message according to the record of the loss, which does not distinguish the kinds of service
-/// messages.
+/// The kind of a lost message as given by its loss record, which does not distinguish between kinds of service message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum MessageKind {
     Raft(Kind),
@@ -22,13 +21,13 @@ enum MessageKind {
 }
 
 /// The index and time of a sent message.
-type Sent = (usize, u64);
+type SentMessage = (usize, u64);
 
 /// Returns the messages that never arrived. `causes` contains the index of each record's cause.
 pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec<LostMessage> {
     let mut arrived = vec![false; records.len()];
     causes.iter().flatten().for_each(|cause| arrived[*cause] = true);
-    let mut under_way: BTreeMap<(Node, Node, MessageKind), VecDeque<Sent>> = BTreeMap::new();
+    let mut under_way: BTreeMap<(Node, Node, MessageKind), VecDeque<SentMessage>> = BTreeMap::new();
     let mut all = Vec::new();
     for (place, record) in records.iter().enumerate() {
         let (to, what) = match record.event {
@@ -36,7 +35,7 @@ pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
             Event::KvSend { to, .. } => (to, MessageKind::Service),
             Event::Lost { kind, from, to, .. } => {
                 let way = (from.into(), to.into(), kind.map_or(MessageKind::Service, MessageKind::Raft));
-                if let Some((sent, _)) = under_way.get_mut(&way).and_then(|way| take(way, record.t_ns)) {
+                if let Some((sent, _)) = under_way.get_mut(&way).and_then(|way| take_lost(way, record.t_ns)) {
                     all.push(LostMessage { sent, lost: Some(place), to: to.into() });
                 }
                 continue;
@@ -54,27 +53,27 @@ pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
     all
 }
 
-/// Removes the message whose loss is recorded now: the one sent at this time, or else the oldest.
-fn take(way: &mut VecDeque<Sent>, now: u64) -> Option<Sent> {
+/// Removes the message that a loss record refers to: the one sent at time `now`, or else the oldest.
+fn take_lost(way: &mut VecDeque<SentMessage>, now: u64) -> Option<SentMessage> {
     let sent_now = way.iter().position(|(_, sent)| *sent == now);
     way.remove(sent_now.unwrap_or(0))
 }
 
-/// Finds the records of heartbeats: AppendEntries without entries that change nothing, the replies to them, and the
-/// records of creating and handling both.
+/// Identifies heartbeat records: empty AppendEntries that change nothing, their replies, and the records for creating
+/// and handling both.
 #[derive(Default)]
 pub(super) struct Heartbeats {
-    /// By link: whether each AppendEntries that was created but not sent yet has no entries.
-    made: BTreeMap<(Node, Server), VecDeque<bool>>,
-    /// By server: the leader and the entries of its last confirmation. The reply to a heartbeat confirms no others.
+    /// By link: for each AppendEntries that has been created but not yet sent, whether it is empty.
+    unsent: BTreeMap<(Node, Server), VecDeque<bool>>,
+    /// By server: the leader, term and index of its last acknowledgement. A heartbeat reply acknowledges nothing new.
     confirmed: BTreeMap<Node, (Server, Term, Index)>,
     /// By server: the heartbeat that it is handling, with the indexes at which it was sent and received, and the time.
     handled: BTreeMap<Node, (usize, usize, u64)>,
 }
 
 impl Heartbeats {
-    /// Marks the record at index `place` if it belongs to a heartbeat. If the record shows that a message was not only
-    /// a heartbeat, removes that message's marks.
+    /// Marks the record at index `place` if it is part of a heartbeat. If the record reveals that a message was more
+    /// than a heartbeat, clears that message's marks.
     pub(super) fn mark(&mut self, place: usize, record: &Record, cause: Option<usize>, marks: &mut [bool]) {
         let node = record.at.node;
         if self.handled.get(&node).is_some_and(|(_, _, time)| *time != record.t_ns) {
@@ -82,11 +81,11 @@ impl Heartbeats {
         }
         let is_heartbeat = match &record.event {
             Event::AppendEntry { to, entries, .. } => {
-                self.made.entry((node, *to)).or_default().push_back(entries.is_empty());
+                self.unsent.entry((node, *to)).or_default().push_back(entries.is_empty());
                 entries.is_empty()
             }
             Event::Send { kind: Kind::AppendRequest, to, .. } => {
-                self.made.get_mut(&(node, *to)).and_then(VecDeque::pop_front).unwrap_or(false)
+                self.unsent.get_mut(&(node, *to)).and_then(VecDeque::pop_front).unwrap_or(false)
             }
             Event::Send { kind: Kind::AppendReply, .. } => self.handled.contains_key(&node),
             Event::AppendConfirm { to, term, match_index } => {

@@ -3,14 +3,13 @@
 //! The page is a single file that works offline. The same records produce the same bytes, nothing in a trace becomes
 //! markup or code, and a page states what it omits. The verdicts are an input; this module does not judge.
 //!
-//! The rows are events in causal order, each below its cause, and a long silence is shown as a gap with its length.
-//! This way, each event is readable. A time axis was rejected because bursts would overlap and quiet periods would be
-//! empty.
+//! Rows are events in causal order, each below its cause, and a long idle period is shown as a gap labelled with its
+//! length. This keeps every event readable; on a time axis, bursts would overlap and idle periods would waste space.
 //!
-//! Measured with the example `view`, in Chromium without a graphics card on two busy cores: a run of 10,000 records is
-//! a page of 0.7 MB that loads in 0.8 s; one of 100,000 records has 6.5 MB and takes 1.0 s. While it scrolls and zooms
-//! with a row for every record, the median time between frames is 17 ms, the maximum frame rate of a screen, and the
-//! 95th percentile is 34 ms.
+//! Measured with the `view` example in Chromium, without a GPU and on two busy cores: a run of 10,000 records produces
+//! a 0.7 MB page that loads in 0.8 s, and a run of 100,000 records produces a 6.5 MB page that loads in 1.0 s. When
+//! scrolling and zooming with one row per record, the median frame time is 17 ms (the display's refresh interval) and
+//! the 95th percentile is 34 ms.
 
 mod clients;
 mod columns;
@@ -54,7 +53,7 @@ pub struct Page {
     pub html: String,
     /// The number of events on the page.
     pub events: usize,
-    /// The number of events that are omitted before and after them.
+    /// The number of events omitted before and after the ones on the page.
     pub left_out: (u64, u64),
 }
 
@@ -114,7 +113,7 @@ impl View {
         self.clients.add(&record.event);
         let limit = self.options.limit;
         if self.records.is_empty() && self.options.from.is_some_and(|from| record.t_ns < from) {
-            return self.leave_out(&record);
+            return self.omit(&record);
         }
         if self.records.len() >= limit && self.awaited.is_none() {
             self.left_out.1 += 1;
@@ -124,15 +123,15 @@ impl View {
             self.awaited = None;
         }
         self.records.push_back(record);
-        // Most of the page is for the events that led to the violation, and an eighth for those after it.
+        // Reserve most of the page for the events leading up to the violation, and an eighth for those after it.
         let room = if self.awaited.is_some() { limit - limit / 8 } else { limit };
         while self.records.len() > room {
             let Some(first) = self.records.pop_front() else { break };
-            self.leave_out(&first);
+            self.omit(&first);
         }
     }
 
-    fn leave_out(&mut self, record: &Record) {
+    fn omit(&mut self, record: &Record) {
         self.left_out.0 += 1;
         self.servers.add(0, record);
         if let Some(state) = record.state {

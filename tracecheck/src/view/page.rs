@@ -7,13 +7,17 @@ use super::data::Data;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use hmac_sha256::Hash;
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::LOOK;
+
 const MARKUP: &str = include_str!("page/page.html");
-/// The colours and symbols that all pages of the course share.
-pub const LOOK: &str = include_str!("page/look.css");
-/// The functions that create elements on these pages.
+/// The colours and symbols shared by all of the course's pages.
+pub const THEME_CSS: &str = include_str!("page/look.css");
+/// The JavaScript helpers that create elements on those pages.
 pub const ELEMENTS: &str = include_str!("page/elements.js");
 const STYLE: &str = concat!(include_str!("page/look.css"), include_str!("page/page.css"));
-/// The complete script. Later parts use earlier ones.
+/// The complete script. Later parts depend on earlier ones.
 const SCRIPT: &str = concat!(
     include_str!("page/elements.js"),
     include_str!("page/model.js"),
@@ -40,7 +44,7 @@ pub struct Parts<'a> {
     pub style: &'a str,
     /// The script.
     pub script: &'a str,
-    /// Whether the script may send requests to the server of the page.
+    /// Whether the script may send requests to the server that served the page.
     pub asks: bool,
 }
 
@@ -59,9 +63,9 @@ impl Parts<'_> {
             match (number % 2, part) {
                 (0, markup) => page += markup,
                 (_, "POLICY") => page += &self.policy(),
-                (_, "TITLE") => page += &text(title),
+                (_, "TITLE") => page += &escape_html(title),
                 (_, "STYLE") => page += style,
-                (_, "DATA") => page += &quoted(data),
+                (_, "DATA") => page += &escape_json(data),
                 (_, "SCRIPT") => page += script,
                 (_, other) => unreachable!("unknown placeholder in the markup: {other}"),
             }
@@ -82,11 +86,11 @@ impl Parts<'_> {
 }
 
 /// Escapes text between tags.
-fn text(text: &str) -> String {
+fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 /// Escapes JSON for a script element. `<` occurs only within strings, where `\u003c` has the same meaning.
-fn quoted(json: &str) -> String {
+fn escape_json(json: &str) -> String {
     json.replace('<', "\\u003c").replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
 }

@@ -14,7 +14,7 @@ pub(super) struct Summary {
     held: usize,
     /// The total number of obligations that were met.
     obligations: u64,
-    broken: Vec<Broken>,
+    broken: Vec<ViolatedRule>,
     /// Rules that could not be judged, with the reason.
     unknown: Vec<(&'static str, String)>,
 }
@@ -22,7 +22,7 @@ pub(super) struct Summary {
 /// A violated rule.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Broken {
+struct ViolatedRule {
     rule: &'static str,
     says: &'static str,
     source: &'static str,
@@ -39,7 +39,7 @@ impl Summary {
         } else {
             records.iter().enumerate().map(|(place, record)| (record.at, place)).collect()
         };
-        let broken = |violation: &Violation| Broken {
+        let broken = |violation: &Violation| ViolatedRule {
             rule: violation.rule.id,
             says: violation.rule.sentence,
             source: violation.rule.source,

@@ -1,43 +1,47 @@
-//! K4.
+//! Test cases for K4.
 
 use super::Cases;
 use crate::script::{Script, c, done, get, put, s, value};
 use tracecheck::schema::{KvCall, KvKind, KvOutcome, Op};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![wrong(), legal(), undecided()]
+    vec![violations(), legal(), undecided()]
 }
 
 /// A put, and the get that follows it.
 const PUT: Op = Op { client_id: 1, op_id: 1 };
 const GET: Op = Op { client_id: 1, op_id: 2 };
 
-fn call() -> KvCall {
+fn put_call() -> KvCall {
     put("x", "a")
 }
 
-fn read() -> KvCall {
+fn get_call() -> KvCall {
     get("x")
 }
 
 /// s1 is the leader. It has executed a client's put as entry 2, but has not responded yet.
-fn written() -> Script {
+fn put_executed() -> Script {
     let mut script = Script::coordinated();
-    script.asks(PUT, &call(), 1).commits((2, 1, 12)).executes(1, (2, 12), PUT, &call(), done()).clone()
+    script
+        .asks(PUT, &put_call(), 1)
+        .commits((2, 1, 12))
+        .executes(1, (2, 12), PUT, &put_call(), done())
+        .clone()
 }
 
-fn answered() -> Script {
-    written().answers(PUT, &call(), 1, done()).clone()
+fn put_answered() -> Script {
+    put_executed().answers(PUT, &put_call(), 1, done()).clone()
 }
 
 /// s1 has responded to a put, and has received the client's get of the same key.
-fn reading() -> Script {
-    answered().asks(GET, &read(), 1).clone()
+fn get_received() -> Script {
+    put_answered().asks(GET, &get_call(), 1).clone()
 }
 
 impl Script {
-    /// The client's request reaches a second server.
-    fn also_asks(&mut self, op: Op, call: &KvCall, server: u8) -> &mut Script {
+    /// Delivers the client's request to a second server as well.
+    fn resend_to(&mut self, op: Op, call: &KvCall, server: u8) -> &mut Script {
         self.request(op, server).received(server, op, call)
     }
 
@@ -47,28 +51,28 @@ impl Script {
     }
 
     fn answers_get(&mut self, server: u8, found: &str) -> Script {
-        self.answers(GET, &read(), server, value(found)).closed()
+        self.answers(GET, &get_call(), server, value(found)).closed()
     }
 
     /// The response is in flight when the client gives up, so K6 reports nothing.
     fn answer_lost(&mut self, server: u8, found: &str) -> Script {
-        self.result(server, GET, &read(), value(found)).back(GET, KvOutcome::Unknown {}).closed()
+        self.result(server, GET, &get_call(), value(found)).back(GET, KvOutcome::Unknown {}).closed()
     }
 }
 
 /// s2 is the leader of term 2 and has not committed an entry of this term.
 fn new_coordinator() -> Script {
-    let mut script = reading();
-    script.election(2, 3, 2).write(2, &[(3, 2, 0)]).also_asks(GET, &read(), 2);
+    let mut script = get_received();
+    script.election(2, 3, 2).write(2, &[(3, 2, 0)]).resend_to(GET, &get_call(), 2);
     script.replicate(2, 3, 2, (0, 0), &[]).read_point(2, 1).clone()
 }
 
 #[rustfmt::skip]
-fn wrong() -> Cases {
-    let call = call();
+fn violations() -> Cases {
+    let call = put_call();
     let proposed = || Script::coordinated().asks(PUT, &call, 1).write(1, &[(2, 1, 12)]).clone();
     let behind = || {
-        reading().also_asks(GET, &read(), 2).forward(2, 1, GET, &read()).still_leads(2).read_point(1, 2)
+        get_received().resend_to(GET, &get_call(), 2).forward(2, 1, GET, &get_call()).still_leads(2).read_point(1, 2)
             .s2_learns(&[(1, 1, 0)]).clone()
     };
     Cases::of("K4")
@@ -77,32 +81,32 @@ fn wrong() -> Cases {
              this operation.",
             &["s1#18 the response"])
         .fail("a server that could not know about the commit",
-            written().also_asks(PUT, &call, 3).answers(PUT, &call, 3, done()).closed(),
+            put_executed().resend_to(PUT, &call, 3).answers(PUT, &call, 3, done()).closed(),
             "s3 responded to c1/1 (`put x = \"a\"`) with ok, before it could know that s1 had committed it as entry 2.",
             &["s1#21 a commit that it could not know about", "s3#4 the response"])
-        .fail("a coordinator answers a get without a confirmation", reading().answer_lost(1, "a"),
+        .fail("a coordinator answers a get without a confirmation", get_received().answer_lost(1, "a"),
             "s1 responded to c1/2 (`get x`) with \"a\", but no entry with this operation was committed, and \
              no quorum had confirmed the coordinator since the get was invoked.",
             &["s1#28 the response"])
         .fail("a confirmation older than the get",
-            answered().still_leads(2).asks(GET, &read(), 1).read_point(1, 2).answer_lost(1, "a"),
+            put_answered().still_leads(2).asks(GET, &get_call(), 1).read_point(1, 2).answer_lost(1, "a"),
             "s1 responded to c1/2 (`get x`) with \"a\", but since the get was invoked, only 1 of 3 servers (its \
              own) had confirmed that s1 is the coordinator of term 1; a quorum is 2.",
             &["s1#31 treats its leadership as confirmed", "s1#32 the response"])
         .fail("a confirmation of an older get",
-            answered().still_leads(2).read_point(1, 2).asks(GET, &read(), 1).answer_lost(1, "a"),
+            put_answered().still_leads(2).read_point(1, 2).asks(GET, &get_call(), 1).answer_lost(1, "a"),
             "s1 responded to c1/2 (`get x`) with \"a\", but no entry with this operation was committed, and \
              no quorum had confirmed the coordinator since the get was invoked.",
             &["s1#32 the response"])
         .fail("a follower answers a get without a confirmation",
-            reading().also_asks(GET, &read(), 3).still_leads(2).read_point(1, 2).answer_lost(3, ""),
+            get_received().resend_to(GET, &get_call(), 3).still_leads(2).read_point(1, 2).answer_lost(3, ""),
             "s3 responded to c1/2 (`get x`) with \"\", but no entry with this operation was committed, and \
              no quorum had confirmed the coordinator since the get was invoked.",
             &["s3#4 the response"])
         .fail("a new coordinator without an entry of its own term", new_coordinator().answer_lost(2, ""),
             "s2 responded to c1/2 (`get x`) with \"\", but s2 had not committed an entry of its own term 2 by then.",
             &["s2#27 confirms the read too early", "s2#28 the response"])
-        .fail("a confirmed index older than the get", reading().still_leads(2).read_point(1, 1).answer_lost(1, ""),
+        .fail("a confirmed index older than the get", get_received().still_leads(2).read_point(1, 1).answer_lost(1, ""),
             "s1 responded to c1/2 (`get x`) with \"\", but s1 confirmed the read only up to entry 1, \
              although it had committed entries up to 2 when the get was invoked.",
             &["s1#31 confirms the read for an older index", "s1#32 the response"])
@@ -113,8 +117,8 @@ fn wrong() -> Cases {
 }
 
 /// A put and a get are sent to s2, which forwards them.
-fn through_s2() -> Script {
-    let (call, read) = (call(), read());
+fn forwarded_by_s2() -> Script {
+    let (call, read) = (put_call(), get_call());
     let mut script = Script::coordinated();
     script.asks(PUT, &call, 2).forward(2, 1, PUT, &call).commits((2, 1, 12));
     script.executes(1, (2, 12), PUT, &call, done()).result(1, PUT, &call, done()).answer_forward(1, 2, PUT);
@@ -126,24 +130,24 @@ fn through_s2() -> Script {
 fn read_confirmed_with_no_op() -> Script {
     let no_op = [(1, 1, 0)];
     let mut script = Script::led();
-    script.begin(1).asks(PUT, &read(), 1).write(1, &no_op).set(1, |state| state.commit_index = 1);
+    script.begin(1).asks(PUT, &get_call(), 1).write(1, &no_op).set(1, |state| state.commit_index = 1);
     script.replicate(1, 2, 1, (0, 0), &no_op).read_point(1, 1).commit(1, 1, &no_op);
-    script.answers(PUT, &read(), 1, value("")).closed()
+    script.answers(PUT, &get_call(), 1, value("")).closed()
 }
 
 #[rustfmt::skip]
 fn legal() -> Cases {
-    let (call, read) = (call(), read());
+    let (call, read) = (put_call(), get_call());
     let followed = || {
-        reading().also_asks(GET, &read, 2).still_leads(2).read_point(1, 2).s2_learns(&[(1, 1, 0), (2, 1, 12)])
+        get_received().resend_to(GET, &read, 2).still_leads(2).read_point(1, 2).s2_learns(&[(1, 1, 0), (2, 1, 12)])
             .apply(2, 2, 12).executes(2, (2, 12), PUT, &call, done()).clone()
     };
     Cases::of("K4")
-        .pass("a put and a get through another server", through_s2(), 4)
+        .pass("a put and a get through another server", forwarded_by_s2(), 4)
         .pass("a get in the step that commits the no-op", read_confirmed_with_no_op(), 1)
         .pass("a follower that has applied all entries", followed().answers_get(2, "a"), 2)
         .pass("a get through the log",
-            reading().commits((3, 1, 13)).executes(1, (3, 13), GET, &read, value("a")).answers_get(1, "a"), 2)
+            get_received().commits((3, 1, 13)).executes(1, (3, 13), GET, &read, value("a")).answers_get(1, "a"), 2)
         .vacuous("a response with an unknown outcome",
             Script::coordinated().asks(PUT, &call, 1).answers(PUT, &call, 1, KvOutcome::Unknown {}).closed())
         .vacuous("a service without Raft", Script::clerk().asks(PUT, &call, 1).answers(PUT, &call, 1, done()).closed())
@@ -151,7 +155,7 @@ fn legal() -> Cases {
 
 #[rustfmt::skip]
 fn undecided() -> Cases {
-    let call = call();
+    let call = put_call();
     let before = || {
         Script::of(1).start_with(1, 1, &[(1, 1, 11)]).begin(1).asks(PUT, &call, 1).answers(PUT, &call, 1, done()).closed()
     };
@@ -160,8 +164,8 @@ fn undecided() -> Cases {
             .answer_forward(2, 3, PUT).closed()
     };
     let lost = || {
-        Script::coordinated().kv_send(c(1), KvKind::Request, s(1), PUT).kv_recv(s(1), c(1)).received(1, PUT, &read())
-            .result(1, PUT, &read(), value("a")).skip(c(1), 1).finish(1).end()
+        Script::coordinated().kv_send(c(1), KvKind::Request, s(1), PUT).kv_recv(s(1), c(1)).received(1, PUT, &get_call())
+            .result(1, PUT, &get_call(), value("a")).skip(c(1), 1).finish(1).end()
     };
     Cases::of("K4")
         .unknown("the commit is missing",

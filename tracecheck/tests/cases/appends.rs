@@ -1,4 +1,4 @@
-//! Cases of L1, L2 and L11.
+//! Test cases for L1, L2 and L11.
 
 use super::Cases;
 use crate::script::{Entry, Script};
@@ -36,19 +36,19 @@ fn append_only() -> Cases {
             "s1#11 (LogWrite) has no state")
 }
 
-/// Three entries of term 1, which s2 has while s1 is the leader of term 3.
-const OLD: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
+/// Three entries from term 1, which s2 holds while s1 is the leader of term 3.
+const OLD_ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
 
 /// s1 is the leader of term 3, and s2 has the old entries.
-fn behind() -> Script {
+fn stale_follower() -> Script {
     let mut script = Script::of(3);
-    script.start(1).start_with(2, 1, &OLD).start(3);
+    script.start(1).start_with(2, 1, &OLD_ENTRIES).start(3);
     script.set(1, |state| (state.term, state.role) = (3, Role::Leader)).clone()
 }
 
 /// s1 sends `entries` after `prev`. s2 writes nothing and acknowledges entries up to `matched`.
 fn acknowledged(prev: (u64, u64), entries: &[Entry], matched: u64) -> Script {
-    behind().append(1, 2, 3, prev, entries).appended(1, 2, 3).agree(2, 1, 3, matched).clone()
+    stale_follower().append(1, 2, 3, prev, entries).appended(1, 2, 3).agree(2, 1, 3, matched).clone()
 }
 
 /// New entries, the same message again, and a message without entries.
@@ -70,7 +70,7 @@ fn reordered() -> Script {
 }
 
 /// s2 has a snapshot up to entry 5, and acknowledges an entry that it covers.
-fn covered() -> Script {
+fn covered_by_snapshot() -> Script {
     let mut script = Script::of(3);
     script.start(1).term(2, 3).log(2, 5, 3).start(2).restored(2, (3, None), (5, 3), &[]);
     script.set(1, |state| (state.term, state.role) = (3, Role::Leader));
@@ -88,11 +88,11 @@ fn confirms() -> Cases {
             "s2 confirmed entries up to 5, but its own log ended at entry 3.",
             &["s1#2 the request, with entries up to 5", "s2#4 confirms entries up to 5"])
         .fail("an entry of another leader", acknowledged((3, 2), &[], 3).end(),
-            "s2 confirmed entries up to 3, but its entry 3 has term 1, and that of s1 has term 2.",
+            "s2 confirmed entries up to 3, but its entry 3 has term 1, while s1's has term 2.",
             &["s1#2 the request, with entries up to 3", "s2#4 confirms entries up to 3"])
         .pass("new entries, the same entries again, and no entries", acknowledged_again(), 3)
         .pass("reordered messages", reordered(), 2)
-        .pass("an entry covered by the snapshot", covered(), 1)
+        .pass("an entry covered by the snapshot", covered_by_snapshot(), 1)
         .vacuous("a heartbeat without entries",
             Script::led().append(1, 2, 1, (0, 0), &[]).appended(1, 2, 1).agree(2, 1, 1, 0).end())
         .vacuous("a leader simulated by the test", played())
@@ -101,9 +101,9 @@ fn confirms() -> Cases {
 }
 
 /// s1 sends `entries` after `prev`. s2 writes `written`, starting at index `from`.
-fn cut(prev: (u64, u64), entries: &[Entry], from: u64, written: &[Entry]) -> Script {
+fn overwritten(prev: (u64, u64), entries: &[Entry], from: u64, written: &[Entry]) -> Script {
     let end = written.last().map_or((from - 1, 1), |(index, term, _)| (*index, *term));
-    let mut script = behind();
+    let mut script = stale_follower();
     script
         .append(1, 2, 3, prev, entries)
         .log(2, end.0, end.1)
@@ -115,18 +115,18 @@ fn cut(prev: (u64, u64), entries: &[Entry], from: u64, written: &[Entry]) -> Scr
 /// s1 is simulated by the test, so no record shows the contents of its message.
 fn truncated_after_simulated_leader(written: Entry) -> Script {
     let mut script = Script::of(3).scripted(1);
-    script.start_with(2, 1, &OLD).send(1, Kind::AppendRequest, 2, 3).log(2, written.0, written.1);
+    script.start_with(2, 1, &OLD_ENTRIES).send(1, Kind::AppendRequest, 2, 3).log(2, written.0, written.1);
     script.appended(1, 2, 3).write(2, &[written]).end()
 }
 
 #[rustfmt::skip]
 fn conflicts() -> Cases {
-    let has_old = || Script::of(3).start_with(2, 1, &OLD).clone();
+    let has_old = || Script::of(3).start_with(2, 1, &OLD_ENTRIES).clone();
     Cases::of("L11")
-        .fail("an old message truncates the log", cut((1, 1), &[(2, 1, 12)], 2, &[(2, 1, 12)]),
+        .fail("an old message truncates the log", overwritten((1, 1), &[(2, 1, 12)], 2, &[(2, 1, 12)]),
             "s2 removed entry 3 although the request that it handled does not cover entry 3.",
             &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
-        .fail("truncated beyond the entries of the message", cut((1, 1), &[(2, 1, 12)], 3, &[]),
+        .fail("truncated beyond the entries of the message", overwritten((1, 1), &[(2, 1, 12)], 3, &[]),
             "s2 removed entry 3 although the request that it handled does not cover entry 3.",
             &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
         .fail("truncated without a message",
@@ -136,14 +136,14 @@ fn conflicts() -> Cases {
         .fail("truncated after a message of a simulated leader", truncated_after_simulated_leader((2, 1, 12)),
             "s2 removed entry 3 without a new entry from the leader at that index.",
             &["s2#4 removed entry 3"])
-        .pass("a conflict", cut((1, 1), &[(2, 3, 32)], 2, &[(2, 3, 32)]), 1)
-        .pass("a conflict after matching entries", cut((1, 1), &[(2, 1, 12), (3, 3, 33)], 3, &[(3, 3, 33)]), 1)
+        .pass("a conflict", overwritten((1, 1), &[(2, 3, 32)], 2, &[(2, 3, 32)]), 1)
+        .pass("a conflict after matching entries", overwritten((1, 1), &[(2, 1, 12), (3, 3, 33)], 3, &[(3, 3, 33)]), 1)
         .pass("all entries of the message are written again",
-            cut((1, 1), &[(2, 1, 12), (3, 3, 33)], 2, &[(2, 1, 12), (3, 3, 33)]), 1)
-        .pass("truncated first, appended later", cut((1, 1), &[(2, 3, 32)], 2, &[]), 1)
-        .pass("a conflict at the previous entry", cut((3, 2), &[], 3, &[]), 1)
+            overwritten((1, 1), &[(2, 1, 12), (3, 3, 33)], 2, &[(2, 1, 12), (3, 3, 33)]), 1)
+        .pass("truncated first, appended later", overwritten((1, 1), &[(2, 3, 32)], 2, &[]), 1)
+        .pass("a conflict at the previous entry", overwritten((3, 2), &[], 3, &[]), 1)
         .pass("a conflict with a simulated leader", truncated_after_simulated_leader((3, 3, 33)), 1)
-        .vacuous("no truncation", cut((3, 1), &[(4, 3, 34)], 4, &[(4, 3, 34)]))
+        .vacuous("no truncation", overwritten((3, 1), &[(4, 3, 34)], 4, &[(4, 3, 34)]))
         .unknown("the request is missing",
             has_old().send(1, Kind::AppendRequest, 2, 3).log(2, 1, 1).appended(1, 2, 3).write_from(2, 2, &[]).end(),
             "the request that s2 handled at s2#4 is missing")

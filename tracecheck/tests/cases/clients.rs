@@ -1,15 +1,15 @@
-//! Cases of K1 and K2.
+//! Test cases for K1 and K2.
 
 use super::Cases;
 use crate::script::{Script, c, done, op, put, s};
 use tracecheck::schema::{Event, KvOutcome};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![begins(), ends()]
+    vec![client_starts(), client_stops()]
 }
 
 #[rustfmt::skip]
-fn begins() -> Cases {
+fn client_starts() -> Cases {
     let (one, two, call) = (op(1, 1), op(2, 1), put("x", "a"));
     Cases::of("K1")
         .fail("an operation is invoked before the start", Script::started(1).invoke(one, &call).begin(1).closed(),
@@ -37,7 +37,7 @@ fn begins() -> Cases {
 }
 
 #[rustfmt::skip]
-fn ends() -> Cases {
+fn client_stops() -> Cases {
     let (one, call) = (op(1, 1), put("x", "a"));
     let late_answer = || {
         Script::clerk().asks(one, &call, 1).result(1, one, &call, done()).back(one, KvOutcome::Unknown {}).finish(1)

@@ -1,11 +1,11 @@
-//! Cases of L3 and L4.
+//! Test cases for L3 and L4.
 
 use super::Cases;
 use crate::script::{Entry, Script};
 use tracecheck::schema::{Action, Event, Kind, Role};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![counted(), learned()]
+    vec![leader_commits(), follower_commits()]
 }
 
 /// Figure 8 (c): s1 is the leader again, in term 4. Its entry 2 of term 2 is on s1, s2 and s3; only s1 has entry 3.
@@ -21,7 +21,7 @@ fn figure_8() -> Script {
 const FIRST: Entry = (1, 1, 0);
 
 /// With real disks, s1 commits an entry that is on the disk of s2 and, if `own` is set, also on its own disk.
-fn on_disks(own: bool) -> Script {
+fn commit_with_real_disks(own: bool) -> Script {
     let mut script = Script::started(3).real();
     script.election(1, 2, 1).write(1, &[FIRST]).replicate(1, 2, 1, (0, 0), &[FIRST]);
     if own {
@@ -41,7 +41,7 @@ fn old_entry_on_simulated_server() -> Script {
 }
 
 #[rustfmt::skip]
-fn counted() -> Cases {
+fn leader_commits() -> Cases {
     let leader = || Script::led().write(1, &[FIRST]).clone();
     let played = || {
         Script::started(3).scripted(2).election(1, 2, 1).write(1, &[FIRST]).append(1, 2, 1, (0, 0), &[FIRST])
@@ -64,12 +64,12 @@ fn counted() -> Cases {
             leader().copy(1, 2, 1, (0, 0), &[FIRST]).commit(1, 1, &[FIRST]).end(),
             "s1 committed entry 1 in term 1 when 1 of 3 servers had it (its own); a quorum is 2.",
             &["s1#10 copy 1: entry 1 of term 1", "s2#6 entry 1, which s1 could not know about", "s1#13 committed"])
-        .fail("the leader's own copy is not on disk", on_disks(false),
+        .fail("the leader's own copy is not on disk", commit_with_real_disks(false),
             "s1 committed entry 1 in term 1 when 1 of 3 servers had it (s2); a quorum is 2.",
             &["s2#9 copy 1: entry 1 of term 1", "s1#15 committed"])
         .pass("two of three servers",
             Script::committed(&[FIRST, (2, 1, 12), (3, 1, 13)]).replicate(1, 3, 1, (0, 0), &[FIRST]).end(), 3)
-        .pass("the leader's own copy is on disk", on_disks(true), 1)
+        .pass("the leader's own copy is on disk", commit_with_real_disks(true), 1)
         .pass("entries of earlier terms with one of the current term",
             figure_8().replicate(1, 3, 4, (2, 2), &[(3, 4, 43)]).replicate(1, 2, 4, (2, 2), &[(3, 4, 43)])
                 .commit(1, 4, &[(1, 1, 11), (2, 2, 22), (3, 4, 43)]).end(), 3)
@@ -108,7 +108,7 @@ fn received_commit(commit: u64, taken: &[Entry]) -> Script {
 }
 
 #[rustfmt::skip]
-fn learned() -> Cases {
+fn follower_commits() -> Cases {
     let known = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn(2, 1, &ENTRIES).clone();
     let played = || {
         Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).log(2, 1, 1).appended(1, 2, 1)
@@ -126,7 +126,7 @@ fn learned() -> Cases {
             "s3 treated its entry 2 of term 2 as committed, but s1 had committed a different entry 2, of term 1.",
             &["s1#15 entry 2 of term 1", "s3#5 treats entry 2 as committed"])
         .fail("beyond the last new entry of a simulated leader", received_commit(2, &[(1, 1, 11), (2, 1, 12)]),
-            "s2 treated entry 2 as committed, but had checked its log against that of s1 only up to entry 1.",
+            "s2 treated entry 2 as committed, but had checked its log against s1's only up to entry 1.",
             &["s1#1 entries up to 1, leaderCommit 2", "s2#6 treats entry 2 as committed"])
         .fail("beyond the leaderCommit of a simulated leader", received_commit(0, &[(1, 1, 11)]),
             "s2 treated entry 1 as committed, but the highest leaderCommit that it had received from s1 was 0.",

@@ -1,11 +1,11 @@
-//! D1.
+//! Test cases for D1.
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};
 use tracecheck::schema::{Action, Event, Kind, Role, Says, State};
 
-/// s1 requests the vote of s2 in term 4. Then the disk of s2 is synced.
-fn asked() -> Script {
+/// s1 requests s2's vote in term 4, and then s2 syncs its disk.
+fn vote_requested() -> Script {
     Script::started(3).real().campaign(1, 4).asked(1, 2, 4).clone()
 }
 
@@ -80,13 +80,13 @@ fn writes_late() -> Script {
 #[rustfmt::skip]
 pub(super) fn cases() -> Vec<Cases> {
     let real = || Script::started(3).real();
-    let voted = || asked().vote(2, 4, 1).sync(2).send_vote(2, 1, 4).clone();
+    let voted = || vote_requested().vote(2, 4, 1).sync(2).send_vote(2, 1, 4).clone();
     let restored = State { term: 4, voted_for: Some(s(1)), ..FRESH };
     let cases = Cases::of("D1")
-        .fail("a vote before its sync", asked().sync(2).vote(2, 4, 1).send_vote(2, 1, 4).end(),
+        .fail("a vote before its sync", vote_requested().sync(2).vote(2, 4, 1).send_vote(2, 1, 4).end(),
             "s2 sent its vote for s1 in term 4 before that vote was on its disk.",
             &["s2#3 the last known state of its disk", "s2#4 the message to s1 is sent"])
-        .fail("a term before its sync", asked().send(2, Kind::VoteReply, 1, 4).end(),
+        .fail("a term before its sync", vote_requested().send(2, Kind::VoteReply, 1, 4).end(),
             "s2 sent a RequestVote reply in term 4 while its disk still had term 0.",
             &["s2#1 the last known state of its disk", "s2#3 the message to s1 is sent"])
         .fail("a vote request before the candidate's own vote is synced",
@@ -118,8 +118,8 @@ pub(super) fn cases() -> Vec<Cases> {
             real().term(2, 7).send(2, Kind::PreVoteReply, 1, 5).end(), 1)
         .pass("restored state counts as synced",
             real().campaign(1, 4).vote(2, 4, 1).sync(2).restart(2, restored).send_vote(2, 1, 4).end(), 1)
-        // A single sync covers an acknowledgement in term 1 and the entries with which a leader of term 2 replaced
-        // them.
+        // A single sync covers both the entries acknowledged in term 1 and the entries from the leader of term 2 that
+        // replaced them.
         .pass("entries that were replaced in a later term",
             real().log(2, 3, 1).term(2, 2).sync(2).reply(2, 1, 1, 7).end(), 1)
         .vacuous("assumed durability", Script::started(3).send(1, Kind::AppendReply, 2, 0).end())

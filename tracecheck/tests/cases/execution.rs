@@ -1,4 +1,4 @@
-//! K5.
+//! Test cases for K5.
 
 use super::Cases;
 use crate::script::{FRESH, Script, append, cas, done, get, op, put, s, swapped, value};
@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use tracecheck::schema::{Event, KvCall, KvOutcome, Op, State, state_digest};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![answers(), log(), states()]
+    vec![results(), log(), states()]
 }
 
-/// The services execute these entries, starting at index 1, of a client on which they were invoked.
+/// One client invokes these operations, and the services execute them, starting at index 1.
 fn executed(entries: &[(u8, u64, KvCall, KvOutcome)]) -> Script {
     let mut script = Script::clerk();
     let (mut indexes, mut asked) = (BTreeMap::<u8, u64>::new(), 0);
@@ -47,7 +47,7 @@ fn every_operation() -> Script {
 }
 
 #[rustfmt::skip]
-fn answers() -> Cases {
+fn results() -> Cases {
     Cases::of("K5")
         .fail("a retry is executed again",
             executed(&[
@@ -137,12 +137,12 @@ fn two_puts() -> Script {
 }
 
 impl Script {
-    /// The service of a server executes the first put as entry 2.
+    /// A server's service executes the first put as entry 2.
     fn executes_first(&mut self, server: u8) -> &mut Script {
         self.executes(server, (2, 12), OP, &put("x", "a"), done())
     }
 
-    /// The service of a server executes the second put.
+    /// A server's service executes the second put.
     fn executes_second(&mut self, server: u8, entry: (u64, u64)) -> &mut Script {
         self.executes(server, entry, op(1, 2), &put("x", "b"), done())
     }

@@ -1,11 +1,11 @@
-//! Cases of E7 and E10.
+//! Test cases for E7 and E10.
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};
 use tracecheck::schema::{Action, Kind, RejectReason, State};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![up_to_date(), true_reasons()]
+    vec![up_to_date(), valid_refusals()]
 }
 
 /// s2 votes for s1 in term 4. Their logs end with these entries.
@@ -101,7 +101,7 @@ fn refused_after_restart() -> Script {
 }
 
 #[rustfmt::skip]
-fn true_reasons() -> Cases {
+fn valid_refusals() -> Cases {
     use RejectReason::{HigherTerm, LogBehind, NotVoter, OtherVote};
     let nothing: fn(&mut Script) = |_| {};
     let same: fn(&mut State) = |_| {};
@@ -130,7 +130,7 @@ fn true_reasons() -> Cases {
         .fail("a vote for the same candidate",
             Script::started(3).campaign(1, 4).grant(1, 2, 4).asked(1, 2, 4).refuse(2, 1, 4, Some(OtherVote)).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
-             another candidate in that term, but it had voted for s1 itself.",
+             another candidate in that term, but it had voted for s1, the same candidate.",
             &["s2#3 its only vote in that term", "s2#6 the refusal"])
         .fail("equal logs", refused(Some(LogBehind), nothing, same).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that the \
@@ -144,7 +144,7 @@ fn true_reasons() -> Cases {
             refused_for_leader(|script| { script.term(3, 3).heartbeat(3, 2, 3).timeout(2); }),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
              leader (s3), but it had not heard from a leader in term 3 since its election timeout.",
-            &["s2#3 no message from a leader since", "s2#5 the refusal"])
+            &["s2#3 no message from a leader since then", "s2#5 the refusal"])
         .fail("the server is a voter", refused(Some(NotVoter), nothing, same).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that it is \
              not a voter, but it is one.",

@@ -1,11 +1,11 @@
-//! K3.
+//! Test cases for K3.
 
 use super::Cases;
 use crate::script::{FRESH, Script, c, cas, done, get, op, put, s, swapped, value};
 use tracecheck::schema::{Event, KvCall, KvKind, KvOutcome, Op};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![forgotten(), told(), forged(), legal()]
+    vec![unrecorded(), returned_responses(), forged(), legal()]
 }
 
 const OP: Op = Op { client_id: 1, op_id: 1 };
@@ -15,13 +15,13 @@ fn call() -> KvCall {
 }
 
 /// A put is invoked on a client.
-fn asked() -> Script {
+fn invoked() -> Script {
     Script::clerk().invoke(OP, &call()).clone()
 }
 
 /// The client's request arrives at s1.
 fn arrived() -> Script {
-    asked().request(OP, 1).clone()
+    invoked().request(OP, 1).clone()
 }
 
 /// s1 also records the request.
@@ -34,9 +34,9 @@ fn forwarded() -> Script {
     received().forward(1, 2, OP, &call()).clone()
 }
 
-/// A record about an event is missing.
+/// Cases in which an event was not recorded.
 #[rustfmt::skip]
-fn forgotten() -> Cases {
+fn unrecorded() -> Cases {
     let call = call();
     let again = || {
         received().request(OP, 1).result(1, OP, &call, done()).answer(1, OP).result(1, OP, &call, done()).answer(1, OP)
@@ -79,9 +79,9 @@ fn forgotten() -> Cases {
             &["s1#2 the request arrives", "s1#7 the record about c1/1"])
 }
 
-/// A client returns the response that a server recorded.
+/// Cases that compare what a client returns with the response that a server recorded.
 #[rustfmt::skip]
-fn told() -> Cases {
+fn returned_responses() -> Cases {
     let call = cas("x", "a", "b");
     let asked = || Script::clerk().asks(OP, &call, 1).clone();
     let answered = |mut script: Script, recorded: &[KvOutcome], returned: KvOutcome| {
@@ -102,12 +102,12 @@ fn told() -> Cases {
             "may include a response to c1/1")
 }
 
-/// A record describes an event that did not happen, or has the wrong name.
+/// Cases in which a record describes an event that did not happen, or has the wrong name.
 #[rustfmt::skip]
 fn forged() -> Cases {
     let call = call();
     Cases::of("K3")
-        .fail("an arrival without a message", asked().received(1, OP, &call).closed(),
+        .fail("an arrival without a message", invoked().received(1, OP, &call).closed(),
             "s1 recorded PutRecvd for c1/1, but no request for it had arrived from c1.",
             &["s1#2 the record about c1/1"])
         .fail("one message is recorded twice", received().received(1, OP, &call).closed(),
@@ -124,10 +124,10 @@ fn forged() -> Cases {
         .fail("a forwarded request is recorded as a client's", forwarded().received(2, OP, &call).closed(),
             "s2 recorded PutRecvd for c1/1, but no request for it had arrived from c1.",
             &["s2#4 the record about c1/1"])
-        .fail("a forwarding without an arrival", asked().tell(s(2), Event::PutFwd { op: OP, to: s(1) }).closed(),
+        .fail("a forwarding without an arrival", invoked().tell(s(2), Event::PutFwd { op: OP, to: s(1) }).closed(),
             "s2 recorded PutFwd for c1/1, but had not recorded the arrival of a request for it.",
             &["s2#2 the record about c1/1"])
-        .fail("a result without an arrival", asked().result(3, OP, &call, done()).closed(),
+        .fail("a result without an arrival", invoked().result(3, OP, &call, done()).closed(),
             "s3 recorded PutResult for c1/1, but had not recorded the arrival of a request for it.",
             &["s3#2 the record about c1/1"])
         .fail("a put is recorded as a get", arrived().received(1, OP, &get("x")).closed(),
@@ -158,6 +158,6 @@ fn legal() -> Cases {
             arrived().request(OP, 2).received(2, OP, &call).forward(2, 1, OP, &call).closed(), 4)
         .pass("repeated requests, forwarded twice and answered three times", repeated(), 20)
         .vacuous("only an arrival", arrived().closed())
-        .unknown("the message is missing", asked().skip(s(1), 1).received(1, OP, &call).closed(),
+        .unknown("the message is missing", invoked().skip(s(1), 1).received(1, OP, &call).closed(),
             "may include an event of s1 about c1/1")
 }

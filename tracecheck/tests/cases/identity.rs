@@ -1,4 +1,4 @@
-//! K7.
+//! Test cases for K7.
 
 use super::Cases;
 use crate::script::{Script, c, done, get, op, put, s, value};

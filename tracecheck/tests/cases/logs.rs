@@ -1,4 +1,4 @@
-//! Cases of L5 to L8.
+//! Test cases for L5 to L8.
 
 use super::Cases;
 use crate::script::{Entry, FRESH, Script, s};
@@ -6,7 +6,7 @@ use tracecheck::schema::{Action, State};
 use tracecheck_schema::Event;
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![matching(), complete(), one_operation(), in_order()]
+    vec![matching(), leader_completeness(), state_machine_safety(), in_order()]
 }
 
 /// s1 and s2 start with these logs.
@@ -14,7 +14,7 @@ fn logs(first: &[Entry], second: &[Entry]) -> Script {
     Script::of(2).start_with(1, 3, first).start_with(2, 3, second).end()
 }
 
-/// s1 is the leader of a log with three entries. It sends s2 these entries after `prev`, at consecutive indexes.
+/// s1 is the leader and has three entries. It sends s2 these entries after `prev`, at consecutive indexes.
 fn sends(prev: (u64, u64), entries: &[Entry]) -> Script {
     let placed: Vec<Entry> =
         entries.iter().zip(prev.0 + 1..).map(|(one, index)| (index, one.1, one.2)).collect();
@@ -52,17 +52,17 @@ fn matching() -> Cases {
             "1 record of s2 before s2#2")
 }
 
-const TWO: [Entry; 2] = [(1, 1, 0), (2, 1, 12)];
+const TWO_ENTRIES: [Entry; 2] = [(1, 1, 0), (2, 1, 12)];
 
 #[rustfmt::skip]
-fn complete() -> Cases {
-    let committed = || Script::committed(&TWO);
-    let copied = || Script::led().write(1, &TWO).replicate(1, 2, 1, (0, 0), &TWO).clone();
-    let late = || copied().election(2, 3, 2).commit(1, 1, &TWO).clone();
+fn leader_completeness() -> Cases {
+    let committed = || Script::committed(&TWO_ENTRIES);
+    let copied = || Script::led().write(1, &TWO_ENTRIES).replicate(1, 2, 1, (0, 0), &TWO_ENTRIES).clone();
+    let late = || copied().election(2, 3, 2).commit(1, 1, &TWO_ENTRIES).clone();
     let forgot = State { term: 1, ..FRESH };
     let good = || {
-        committed().election(2, 3, 2).write(2, &[(3, 2, 0)]).replicate(2, 3, 2, (0, 0), &[TWO[0], TWO[1], (3, 2, 0)])
-            .commit(2, 2, &[TWO[0], TWO[1], (3, 2, 0)]).election(3, 1, 3).end()
+        committed().election(2, 3, 2).write(2, &[(3, 2, 0)]).replicate(2, 3, 2, (0, 0), &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)])
+            .commit(2, 2, &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)]).election(3, 1, 3).end()
     };
     Cases::of("L6")
         .fail("elected without a committed entry", committed().restart(2, forgot).election(3, 2, 2).end(),
@@ -70,7 +70,7 @@ fn complete() -> Cases {
              log has no entry 1.",
             &["s1#14 commits entry 1 of term 1", "s3#9 elected without it"])
         .fail("committed after the election",
-            copied().restart(2, forgot).election(3, 2, 2).commit(1, 1, &TWO[..1]).end(),
+            copied().restart(2, forgot).election(3, 2, 2).commit(1, 1, &TWO_ENTRIES[..1]).end(),
             "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term 1: its \
              log has no entry 1.",
             &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
@@ -83,7 +83,7 @@ fn complete() -> Cases {
 }
 
 #[rustfmt::skip]
-fn one_operation() -> Cases {
+fn state_machine_safety() -> Cases {
     let one = || Script::committed(&[(1, 1, 11)]);
     Cases::of("L7")
         .fail("two servers apply different operations",
@@ -94,15 +94,17 @@ fn one_operation() -> Cases {
             "s1 applied one operation at index 1, but it had committed a different one there.",
             &["s1#14 committed first", "s1#15 applied: a different operation"])
         .pass("one operation for each index",
-            Script::committed(&TWO).apply(1, 2, 12).heartbeat(1, 2, 1).learn(2, 1, &TWO).apply(2, 2, 12).end(), 6)
+            Script::committed(&TWO_ENTRIES).apply(1, 2, 12).heartbeat(1, 2, 1).learn(2, 1, &TWO_ENTRIES).apply(2, 2, 12).end(), 6)
         .unknown("a gap", one().skip(s(1), 1).apply(1, 1, 11).end(), "1 record of s1 before s1#16")
 }
 
-const FOUR: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
+const FOUR_ENTRIES: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
 
 /// s1 has committed four entries, the first of which is a no-op, and applies the entries at these indexes.
 fn applies(indexes: &[u64]) -> Script {
-    Script::committed(&FOUR).each(indexes, |script, index| script.apply(1, *index, 10 + index)).clone()
+    Script::committed(&FOUR_ENTRIES)
+        .each(indexes, |script, index| script.apply(1, *index, 10 + index))
+        .clone()
 }
 
 /// s1 has committed three entries, the second of which contains this operation. It compacts all of them, and applies
@@ -122,7 +124,7 @@ fn followed_by_heartbeats(indexes: &[u64], count: u32) -> Script {
 fn in_order() -> Cases {
     let knows = |commit_index| State { term: 1, commit_index, last_index: 4, last_term: 1, ..FRESH };
     let restarted = || {
-        applies(&[2, 3]).restart(1, State { term: 1, ..FRESH }).restored(1, (1, None), (0, 0), &FOUR)
+        applies(&[2, 3]).restart(1, State { term: 1, ..FRESH }).restored(1, (1, None), (0, 0), &FOUR_ENTRIES)
             .set(1, |state| *state = knows(4))
             .each(2..=4, |script, index| script.apply(1, index, 10 + index)).end()
     };
@@ -134,11 +136,11 @@ fn in_order() -> Cases {
             "s1 applied entry 3 again, although it had already applied all entries up to 3.",
             &["s1#19 applied up to 3", "s1#20 applies 3"])
         .fail("an entry is applied before it is committed",
-            Script::committed(&FOUR[..2]).write(1, &FOUR[2..]).apply(1, 2, 12).apply(1, 3, 13).end(),
+            Script::committed(&FOUR_ENTRIES[..2]).write(1, &FOUR_ENTRIES[2..]).apply(1, 2, 12).apply(1, 3, 13).end(),
             "s1 applied entry 3, although its commit index was only 2.",
             &["s1#17 applied up to 2", "s1#18 applies 3"])
         .fail("the commit index decreases",
-            Script::committed(&FOUR).set(1, |state| state.commit_index = 3).timeout(1).end(),
+            Script::committed(&FOUR_ENTRIES).set(1, |state| state.commit_index = 3).timeout(1).end(),
             "s1 moved its commit index back from 4 to 3.",
             &["s1#17 commit index 4", "s1#18 a lower commit index"])
         .fail("the last committed entry is never applied", followed_by_heartbeats(&[2, 3], 30).end(),
@@ -153,6 +155,6 @@ fn in_order() -> Cases {
         .pass("after a snapshot", applies(&[2]).installed(1, 3, 1, 7).apply(1, 4, 14).end(), 2)
         .unknown("no state", applies(&[2]).strip_state(Action::Apply).end(), "s1#18 (Apply) has no state")
         .unknown("the previous entries are not known",
-            Script::committed(&FOUR).restart_bare(1, knows(4)).apply(1, 2, 12).end(),
+            Script::committed(&FOUR_ENTRIES).restart_bare(1, knows(4)).apply(1, 2, 12).end(),
             "does not show which entries s1 had before index 2")
 }

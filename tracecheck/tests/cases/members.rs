@@ -1,11 +1,11 @@
-//! Cases of M1 to M4.
+//! Test cases for M1 to M4.
 
 use super::Cases;
 use crate::script::{Entry, Script, s};
 use tracecheck::schema::{Action, Event, Kind, State};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![gradual(), settled(), in_force(), learned()]
+    vec![safe_transitions(), one_change_at_a_time(), uses_latest_configuration(), learners_catch_up()]
 }
 
 const FIRST: Entry = (1, 1, 11);
@@ -20,7 +20,7 @@ fn leader() -> Script {
 /// s1 has committed a joint configuration as entry 2.
 fn joint() -> Script {
     let mut script = leader();
-    script.configure(1, SECOND, &[1], &[1, 2, 3], &[]).replicate(1, 2, 1, FIRST.place(), &[SECOND]);
+    script.configure(1, SECOND, &[1], &[1, 2, 3], &[]).replicate(1, 2, 1, FIRST.index_and_term(), &[SECOND]);
     script.act(
         2,
         Event::ConfigChange { voters: vec![s(1)], voters_outgoing: vec![s(1), s(2), s(3)], learners: vec![] },
@@ -28,18 +28,18 @@ fn joint() -> Script {
     script.commit(1, 1, &[SECOND]).clone()
 }
 
-/// The index and term of an entry, as scripts use them for the previous entry.
-trait Place {
-    fn place(self) -> (u64, u64);
+/// Returns an entry's index and term, which is how scripts refer to the previous entry.
+trait IndexAndTerm {
+    fn index_and_term(self) -> (u64, u64);
 }
 
-impl Place for Entry {
-    fn place(self) -> (u64, u64) {
+impl IndexAndTerm for Entry {
+    fn index_and_term(self) -> (u64, u64) {
         (self.0, self.1)
     }
 }
 
-/// Since entry 3, s1 is the only voter. It makes s2 a voter with a write that repeats its whole log.
+/// s1 has been the only voter since entry 3. It promotes s2 with a write that rewrites its whole log.
 fn rewritten() -> Script {
     let mut script = joint().configure(1, THIRD, &[1], &[], &[]).commit(1, 1, &[THIRD]).clone();
     let log = [FIRST, SECOND, THIRD, (4, 1, 0)];
@@ -54,7 +54,7 @@ fn rewritten() -> Script {
 }
 
 #[rustfmt::skip]
-fn gradual() -> Cases {
+fn safe_transitions() -> Cases {
     let foreign = leader().configure(1, SECOND, &[1, 2], &[1, 2], &[]).end();
     let lost = joint().then(|script| { script.skip(s(1), 1); }).configure(1, THIRD, &[2], &[], &[]).end();
     Cases::of("M1")
@@ -76,7 +76,7 @@ fn gradual() -> Cases {
 }
 
 #[rustfmt::skip]
-fn settled() -> Cases {
+fn one_change_at_a_time() -> Cases {
     let twice = || leader().configure(1, SECOND, &[1, 2], &[], &[]).clone();
     let twice_there = || twice().configure(1, SECOND, &[1], &[], &[]).end();
     let new_leader = || {
@@ -100,7 +100,7 @@ fn settled() -> Cases {
 }
 
 #[rustfmt::skip]
-fn in_force() -> Cases {
+fn uses_latest_configuration() -> Cases {
     let deaf_to = |missing: u64, voters: &[u8], learners: &[u8]| {
         let mut script = leader();
         let [voters, learners]: [Vec<_>; 2] = [voters, learners].map(|all| all.iter().copied().map(s).collect());
@@ -108,13 +108,13 @@ fn in_force() -> Cases {
             Event::ConfigChange { voters: voters.clone(), voters_outgoing: vec![], learners: learners.clone() };
         let entry = Event::ConfigEntry { index: 2, entry_term: 1, voters, voters_outgoing: Vec::new(), learners };
         script.act(1, entry).write(1, &[SECOND]).skip(s(1), missing);
-        script.copy(1, 2, 1, FIRST.place(), &[SECOND]).act(2, counts).recv(1, 2).end()
+        script.copy(1, 2, 1, FIRST.index_and_term(), &[SECOND]).act(2, counts).recv(1, 2).end()
     };
     let deaf = |missing| deaf_to(missing, &[1, 2], &[]);
     let back = || {
         let mut script = leader();
         script.configure(1, SECOND, &[1, 2], &[], &[]).campaign(2, 2).grant(2, 3, 2).recv(2, 3).wins(2, 2);
-        script.write(2, &[(2, 2, 0)]).copy(2, 1, 2, FIRST.place(), &[(2, 2, 0)]);
+        script.write(2, &[(2, 2, 0)]).copy(2, 1, 2, FIRST.index_and_term(), &[(2, 2, 0)]);
         script.act(1, Event::ConfigChange { voters: vec![s(1), s(2), s(3)], voters_outgoing: vec![], learners: vec![] });
         script.heartbeat(2, 1, 2).end()
     };
@@ -132,14 +132,14 @@ fn in_force() -> Cases {
 }
 
 /// This leader replicates these entries to s2 and commits them.
-fn shared<'a>(script: &'a mut Script, leader: u8, entries: &[Entry]) -> &'a mut Script {
+fn replicate_and_commit<'a>(script: &'a mut Script, leader: u8, entries: &[Entry]) -> &'a mut Script {
     let State { last_index, last_term, .. } = script.state(2);
     script.write(leader, entries).replicate(leader, 2, 1, (last_index, last_term), entries);
     script.commit(leader, 1, entries)
 }
 
-/// Like `shared`, for a configuration.
-fn changed<'a>(
+/// Like `replicate_and_commit`, for a configuration.
+fn commit_configuration<'a>(
     script: &'a mut Script,
     leader: u8,
     entry: Entry,
@@ -149,17 +149,22 @@ fn changed<'a>(
     let State { last_index, last_term, .. } = script.state(2);
     script.configure(leader, entry, voters, &[], learners);
     script.replicate(leader, 2, 1, (last_index, last_term), &[entry]);
-    counts(script, 2, voters, learners).commit(leader, 1, &[entry])
+    use_configuration(script, 2, voters, learners).commit(leader, 1, &[entry])
 }
 
 /// A server records that it uses this configuration.
-fn counts<'a>(script: &'a mut Script, server: u8, voters: &[u8], learners: &[u8]) -> &'a mut Script {
+fn use_configuration<'a>(
+    script: &'a mut Script,
+    server: u8,
+    voters: &[u8],
+    learners: &[u8],
+) -> &'a mut Script {
     let [voters, learners] = [voters, learners].map(|all| all.iter().copied().map(s).collect());
     script.act(server, Event::ConfigChange { voters, voters_outgoing: vec![], learners })
 }
 
 #[rustfmt::skip]
-fn learned() -> Cases {
+fn learners_catch_up() -> Cases {
     let begin = || {
         let mut script = Script::started(4);
         script.header.voters.truncate(3);
@@ -167,8 +172,8 @@ fn learned() -> Cases {
     };
     let learning = || {
         let mut script = begin();
-        shared(&mut script, 1, &[FIRST]);
-        changed(&mut script, 1, SECOND, &[1, 2, 3], &[4]).clone()
+        replicate_and_commit(&mut script, 1, &[FIRST]);
+        commit_configuration(&mut script, 1, SECOND, &[1, 2, 3], &[4]).clone()
     };
     let taught = || {
         let mut script = learning();
@@ -180,28 +185,28 @@ fn learned() -> Cases {
     // s4 receives nothing after the change that makes it a learner.
     let knows_before = |uncommitted: &[Entry]| {
         let mut script = begin();
-        shared(&mut script, 1, &[FIRST]).replicate(1, 4, 1, (0, 0), &[FIRST]);
+        replicate_and_commit(&mut script, 1, &[FIRST]).replicate(1, 4, 1, (0, 0), &[FIRST]);
         uncommitted.iter().for_each(|entry| { script.write(1, &[*entry]); });
         let learns = uncommitted.len() as u64 + 2;
         script.configure(1, (learns, 1, 0), &[1, 2, 3], &[], &[4]);
         let all: Vec<Entry> = uncommitted.iter().copied().chain([(learns, 1, 0)]).collect();
         script.replicate(1, 2, 1, (1, 1), &all);
-        counts(&mut script, 2, &[1, 2, 3], &[4]).commit(1, 1, &all);
+        use_configuration(&mut script, 2, &[1, 2, 3], &[4]).commit(1, 1, &all);
         script.configure(1, (learns + 1, 1, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
     let played = || {
         let mut script = learning().scripted(4);
         script.append(1, 4, 1, (0, 0), &[FIRST, SECOND]).appended(1, 4, 1).reply(4, 1, 1, 2).recv(1, 4).clone()
     };
-    // s4 was a learner up to entry 2, was removed by entry 3, and is a learner again since entry 5.
+    // s4 was a learner up to entry 2, was removed by entry 3, and became a learner again with entry 5.
     let twice = |taught_again: bool| {
         let mut script = taught();
-        changed(&mut script, 1, THIRD, &[1, 2, 3], &[]);
-        shared(&mut script, 1, &[(4, 1, 14)]);
-        changed(&mut script, 1, (5, 1, 0), &[1, 2, 3], &[4]);
+        commit_configuration(&mut script, 1, THIRD, &[1, 2, 3], &[]);
+        replicate_and_commit(&mut script, 1, &[(4, 1, 14)]);
+        commit_configuration(&mut script, 1, (5, 1, 0), &[1, 2, 3], &[4]);
         if taught_again {
-            script.replicate(1, 4, 1, SECOND.place(), &[THIRD, (4, 1, 14)]);
-            counts(&mut script, 4, &[1, 2, 3], &[]);
+            script.replicate(1, 4, 1, SECOND.index_and_term(), &[THIRD, (4, 1, 14)]);
+            use_configuration(&mut script, 4, &[1, 2, 3], &[]);
         }
         script.configure(1, (6, 1, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
@@ -209,23 +214,23 @@ fn learned() -> Cases {
     let by_the_next = || {
         let mut script = taught().configure(1, THIRD, &[1, 2, 3, 4], &[], &[]).clone();
         let noop = (3, 2, 0);
-        script.election(2, 3, 2).write(2, &[noop]).replicate(2, 4, 2, SECOND.place(), &[noop]);
+        script.election(2, 3, 2).write(2, &[noop]).replicate(2, 4, 2, SECOND.index_and_term(), &[noop]);
         script.replicate(2, 3, 2, (0, 0), &[FIRST, SECOND, noop]);
-        counts(&mut script, 3, &[1, 2, 3], &[4]).commit(2, 2, &[FIRST, SECOND, noop]);
+        use_configuration(&mut script, 3, &[1, 2, 3], &[4]).commit(2, 2, &[FIRST, SECOND, noop]);
         let again = (4, 2, 0);
-        script.configure(2, again, &[1, 2, 3], &[], &[4]).replicate(2, 3, 2, noop.place(), &[again]);
+        script.configure(2, again, &[1, 2, 3], &[], &[4]).replicate(2, 3, 2, noop.index_and_term(), &[again]);
         script.commit(2, 2, &[again]).configure(2, (5, 2, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
-    // s4 has three entries from a leader without followers.
+    // s4 has three entries from a leader that had no followers.
     let orphans = || {
         let mut script = Script::of(4);
         script.header.voters.truncate(3);
         script.start(1).start(2).start(3).start_with(4, 1, &[FIRST, (2, 1, 12), (3, 1, 13)]).election(1, 2, 2);
         let (noop, learns) = ((1, 2, 0), (2, 2, 0));
         script.write(1, &[noop]).replicate(1, 2, 2, (0, 0), &[noop]).commit(1, 2, &[noop]);
-        script.configure(1, learns, &[1, 2, 3], &[], &[4]).replicate(1, 2, 2, noop.place(), &[learns]);
-        counts(&mut script, 2, &[1, 2, 3], &[4]).commit(1, 2, &[learns]);
-        script.append(1, 4, 2, noop.place(), &[learns]).appended(1, 4, 2);
+        script.configure(1, learns, &[1, 2, 3], &[], &[4]).replicate(1, 2, 2, noop.index_and_term(), &[learns]);
+        use_configuration(&mut script, 2, &[1, 2, 3], &[4]).commit(1, 2, &[learns]);
+        script.append(1, 4, 2, noop.index_and_term(), &[learns]).appended(1, 4, 2);
         script.act(4, Event::AppendReject { to: s(1), term: 2 }).send(4, Kind::AppendReply, 1, 2).recv(1, 4);
         script.configure(1, (3, 2, 0), &[1, 2, 3, 4], &[], &[]).end()
     };

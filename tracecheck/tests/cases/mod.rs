@@ -11,12 +11,12 @@ mod execution;
 mod grants;
 mod handling;
 mod identity;
-mod linearity;
+mod integrity;
+mod linearizability;
 mod logs;
 mod members;
 mod restarts;
 mod servers;
-mod shape;
 mod snapshots;
 mod system;
 mod terms;
@@ -33,7 +33,7 @@ pub(crate) enum Expect {
     Vacuous,
     /// The sentence, and the witnesses in the form `s1#2 note`.
     Fail(&'static str, &'static [&'static str]),
-    /// A part of the reason.
+    /// A substring of the reason.
     Unknown(&'static str),
 }
 
@@ -93,7 +93,7 @@ impl Cases {
 /// Returns every case of every rule.
 pub(crate) fn all() -> Vec<Case> {
     let groups = [
-        shape::cases(),
+        integrity::cases(),
         servers::cases(),
         terms::cases(),
         votes::cases(),
@@ -111,14 +111,14 @@ pub(crate) fn all() -> Vec<Case> {
         handling::cases(),
         answers::cases(),
         execution::cases(),
-        linearity::cases(),
+        linearizability::cases(),
         identity::cases(),
     ];
     groups.into_iter().flatten().flat_map(|cases| cases.all).collect()
 }
 
 /// Returns the first trace that violates the rule.
-pub(crate) fn broken(rule: &str) -> Script {
+pub(crate) fn violating_trace(rule: &str) -> Script {
     let found = all().into_iter().find(|case| case.rule == rule && case.fails());
     found.expect("every rule has a failing trace").script
 }

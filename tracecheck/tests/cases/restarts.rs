@@ -1,4 +1,4 @@
-//! L9.
+//! Test cases for L9.
 
 use super::Cases;
 use crate::script::{Entry, FRESH, Script, s};
@@ -7,19 +7,19 @@ use tracecheck::schema::{Role, Server, State};
 /// A term and a vote.
 type Vote = (u64, Option<Server>);
 
-const ALL: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
-const SECOND: Vote = (2, None);
+const ALL_ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
+const SECOND_TERM: Vote = (2, None);
 
 /// s2 has synced term 1, a vote for s1 and two entries. It then writes a third entry and term 2, and crashes before the
 /// next sync.
 fn crashed() -> Script {
     let mut script = Script::started(3).real();
-    script.vote(2, 1, 1).write_vote(2).write(2, &ALL[..2]).sync(2).write(2, &ALL[2..]);
-    script.set(2, |state| (state.term, state.voted_for) = SECOND).write_vote(2).clone()
+    script.vote(2, 1, 1).write_vote(2).write(2, &ALL_ENTRIES[..2]).sync(2).write(2, &ALL_ENTRIES[2..]);
+    script.set(2, |state| (state.term, state.voted_for) = SECOND_TERM).write_vote(2).clone()
 }
 
 /// s2 restarts with these contents on its disk, and restores them.
-fn back(vote: Vote, entries: &[Entry]) -> Script {
+fn restarted(vote: Vote, entries: &[Entry]) -> Script {
     let (last_index, last_term, _) = entries.last().copied().unwrap_or_default();
     restarted_with_state(
         vote,
@@ -41,25 +41,29 @@ fn with_snapshot(covered: (u64, u64), entries: &[Entry]) -> Script {
         .snapshot(2, 2, 1, 7)
         .compact(2, 2)
         .restart_bare(2, believed)
-        .restored(2, SECOND, covered, entries)
+        .restored(2, SECOND_TERM, covered, entries)
         .end()
 }
 
-/// A write that was not synced replaced an entry, and reached the disk.
+/// An unsynced write replaced an entry and reached the disk anyway.
 fn replaced() -> Script {
     let mut script = Script::started(3).real();
-    script.write(2, &ALL[..2]).sync(2).set(1, |state| (state.term, state.role) = (2, Role::Leader)).sync(1);
+    script
+        .write(2, &ALL_ENTRIES[..2])
+        .sync(2)
+        .set(1, |state| (state.term, state.role) = (2, Role::Leader))
+        .sync(1);
     script.append(1, 2, 2, (1, 1), &[(2, 2, 22)]).log(2, 2, 2).appended(1, 2, 2);
     script.write_vote(2).write(2, &[(2, 2, 22)]);
     script.restart_bare(2, State { term: 2, last_index: 2, last_term: 2, ..FRESH });
-    script.restored(2, SECOND, (0, 0), &[(1, 1, 11), (2, 2, 22)]).end()
+    script.restored(2, SECOND_TERM, (0, 0), &[(1, 1, 11), (2, 2, 22)]).end()
 }
 
 #[rustfmt::skip]
 pub(super) fn cases() -> Vec<Cases> {
     let first = (1, Some(s(1)));
     let unclear = || {
-        Script::of(3).real().log(2, 2, 1).start(2).restart_bare(2, FRESH).restored(2, (0, None), (0, 0), &ALL).end()
+        Script::of(3).real().log(2, 2, 1).start(2).restart_bare(2, FRESH).restored(2, (0, None), (0, 0), &ALL_ENTRIES).end()
     };
     const LATER_WRITES: &[&str] = &[
         "s2#4 the last known state of its disk",
@@ -69,22 +73,22 @@ pub(super) fn cases() -> Vec<Cases> {
     ];
     let cases = Cases::of("L9")
         .fail("the log is restored, but not the vote",
-            restarted_with_state(first, &ALL, State { term: 1, last_index: 3, last_term: 1, ..FRESH }),
+            restarted_with_state(first, &ALL_ENTRIES, State { term: 1, last_index: 3, last_term: 1, ..FRESH }),
             "s2 restarted with term 1, votedFor none and a log up to entry 3 of term 1, but its disk \
              contained term 1, votedFor s1 and a log up to entry 3 of term 1.",
             &["s2.2#1 the state with which it started", "s2.2#2 what its disk contained"])
-        .fail("a durable entry is lost", back(first, &ALL[..1]),
+        .fail("a durable entry is lost", restarted(first, &ALL_ENTRIES[..1]),
             "s2 restarted with no entry 2 on its disk, but the disk had contained entry 2 of term 1.", LATER_WRITES)
-        .fail("a later write without an earlier one", back(SECOND, &ALL[..2]),
+        .fail("a later write without an earlier one", restarted(SECOND_TERM, &ALL_ENTRIES[..2]),
             "s2 restarted with term 2 and votedFor none on its disk, but the disk had contained term 1 and \
              votedFor s1.",
             LATER_WRITES)
-        .pass("the synced state", back(first, &ALL[..2]), 1)
-        .pass("the synced state and one later write", back(first, &ALL), 1)
-        .pass("the synced state and both later writes", back(SECOND, &ALL), 1)
+        .pass("the synced state", restarted(first, &ALL_ENTRIES[..2]), 1)
+        .pass("the synced state and one later write", restarted(first, &ALL_ENTRIES), 1)
+        .pass("the synced state and both later writes", restarted(SECOND_TERM, &ALL_ENTRIES), 1)
         .pass("an entry replaced by an unsynced write", replaced(), 1)
-        .pass("a snapshot and the entries after it", with_snapshot((2, 1), &ALL[2..]), 1)
-        .pass("the snapshot did not reach the disk", with_snapshot((0, 0), &ALL), 1)
+        .pass("a snapshot and the entries after it", with_snapshot((2, 1), &ALL_ENTRIES[2..]), 1)
+        .pass("the snapshot did not reach the disk", with_snapshot((0, 0), &ALL_ENTRIES), 1)
         .vacuous("assumed durability", Script::started(3).restart(2, FRESH).end())
         .unknown("the previous contents are not known", unclear(), "what s2 had on its disk before s2.2#1")
         .fail("the disk is empty", crashed().restart_bare(2, FRESH).joining(2).end(),

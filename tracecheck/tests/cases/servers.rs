@@ -1,4 +1,4 @@
-//! Cases of S1 to S3.
+//! Test cases for S1 to S3.
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};

@@ -1,4 +1,4 @@
-//! Cases of L10 and L12.
+//! Test cases for L10 and L12.
 
 use super::Cases;
 use crate::script::{Entry, FRESH, Script, s};
@@ -7,11 +7,11 @@ use tracecheck::schema::{Action, Kind, State};
 const ENTRIES: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![covers(), same()]
+    vec![valid_snapshots(), identical_snapshots()]
 }
 
 /// s1 is the leader, and s2 has its four entries.
-fn copied() -> Script {
+fn replicated() -> Script {
     Script::led().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).clone()
 }
 
@@ -24,7 +24,7 @@ fn installs(script: &mut Script, index: u64, last: u64) -> Script {
 }
 
 /// s2 has entries that conflict with the snapshot, so all of them are removed.
-fn over_another_log() -> Script {
+fn over_conflicting_log() -> Script {
     let mine = [(1, 3, 31), (2, 3, 32)];
     let mut script = Script::of(3);
     script.start(1).start_with(2, 2, &[(1, 2, 21), (2, 2, 22), (3, 2, 23), (4, 2, 24)]).start(3);
@@ -48,16 +48,16 @@ fn while_entries_are_replaced() -> Script {
 
 /// s2 clears its log, and then installs a snapshot that matched the log.
 fn cleared_first() -> Script {
-    let mut script = copied();
+    let mut script = replicated();
     script.commit(1, 1, &ENTRIES[..1]).send(1, Kind::InstallRequest, 2, 1);
     script.set(2, |state| (state.last_index, state.commit_index) = (1, 1)).appended(1, 2, 1);
     script.write_from(2, 1, &[]).snapshot(2, 1, 1, 7).end()
 }
 
 #[rustfmt::skip]
-fn covers() -> Cases {
+fn valid_snapshots() -> Cases {
     let committed = || Script::committed(&ENTRIES);
-    let install = |committed: usize, index, last| installs(copied().commit(1, 1, &ENTRIES[..committed]), index, last);
+    let install = |committed: usize, index, last| installs(replicated().commit(1, 1, &ENTRIES[..committed]), index, last);
     let taken = || committed().taken(1, 3, 1, 7).snapshot(1, 3, 1, 7).compact(1, 3).clone();
     let after = State { term: 1, commit_index: 3, last_index: 4, last_term: 1, ..FRESH };
     let applied = || {
@@ -88,14 +88,14 @@ fn covers() -> Cases {
         .pass("restored after a restart",
             taken().restart(1, after).restored(1, (1, None), (3, 1), &ENTRIES[3..]).installed(1, 3, 1, 7).end(), 4)
         .pass("installed, and the matching suffix is kept", install(2, 2, 4), 2)
-        .pass("installed over a different log", over_another_log(), 2)
+        .pass("installed over a different log", over_conflicting_log(), 2)
         .pass("taken when a longer log was replaced", while_entries_are_replaced(), 2)
         .pass("from a leader simulated by the test", installs(&mut Script::started(3).scripted(1), 2, 2), 2)
         .unknown("no state", taken().strip_state(Action::SnapshotTaken).end(), "(SnapshotTaken) has no state")
 }
 
 #[rustfmt::skip]
-fn same() -> Cases {
+fn identical_snapshots() -> Cases {
     let known = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn(2, 1, &ENTRIES).clone();
     let good = || known().taken(1, 3, 1, 7).snapshot(1, 3, 1, 7).taken(2, 3, 1, 7).taken(2, 4, 1, 7).clone();
     Cases::of("L12")

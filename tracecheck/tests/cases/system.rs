@@ -1,4 +1,4 @@
-//! Cases of C1 and C2.
+//! Test cases for C1 and C2.
 
 use super::Cases;
 use crate::script::{Script, c, op, put, s};
@@ -10,7 +10,7 @@ pub(super) fn cases() -> Vec<Cases> {
 
 impl Script {
     /// A server reports to the controller, after its last record, that it has joined.
-    fn told(&mut self, from: u8) -> &mut Script {
+    fn report_joined(&mut self, from: u8) -> &mut Script {
         let cause = self.last().at;
         let event = Event::Told { from: s(from), joined: true, coord_term: Some(1) };
         self.push(Node::Run, event, None, Some(cause))
@@ -26,7 +26,7 @@ impl Script {
     }
 
     fn joins(&mut self, numbers: &[u8]) -> &mut Script {
-        self.each(numbers, |script, number| script.joining(*number).joined(*number).told(*number))
+        self.each(numbers, |script, number| script.joining(*number).joined(*number).report_joined(*number))
     }
 }
 
@@ -39,7 +39,7 @@ fn ready() -> Cases {
         .fail("one server did not report", told_by(&[1, 2]).joining(3).joined(3).ready().end(),
             "The controller recorded SystemReady, but s3 had not reported that it had joined.",
             &["s3#3 not reported to the controller", "run#3 SystemReady is recorded"])
-        .fail("one server had not joined", told_by(&[1, 2]).joining(3).told(3).joined(3).ready().end(),
+        .fail("one server had not joined", told_by(&[1, 2]).joining(3).report_joined(3).joined(3).ready().end(),
             "The controller recorded SystemReady, but s3 had reported that it had joined before it actually did.",
             &["run#3 the report", "run#4 SystemReady is recorded"])
         .fail("no coordinator", leaderless().ready().end(),

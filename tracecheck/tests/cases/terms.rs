@@ -1,4 +1,4 @@
-//! E1, E8, E9.
+//! Test cases for E1, E8 and E9.
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};
@@ -99,7 +99,7 @@ fn receives(kind: Kind, term: u64, armed: &[Timer], change: fn(&mut State)) -> S
     script.term(1, 5).timeout(1).send(2, kind, 1, term).set(1, change).recv_arming(1, 2, armed).clone()
 }
 
-/// s2, in term 3, refuses a request that s1 sent in that term. s1, now in term 5, gives up its candidacy.
+/// s2, in term 3, refuses a request that s1 sent in term `asked`. s1, now in term 5, abandons its candidacy.
 fn refused(asked: u64) -> Script {
     Script::started(3)
         .scripted(2)
@@ -175,5 +175,5 @@ fn stale() -> Cases {
         .vacuous("a granted pre-vote", receives(Kind::PreVoteReply, 4, &[], nothing).end())
         .unknown("no state", receives(Kind::AppendRequest, 2, &[], nothing).strip_state(Action::Recv).end(),
             "s1#3 (Recv) has no state")
-        .unknown("no previous state", blind(), "no record before s1#2 has the state of s1")
+        .unknown("no previous state", blind(), "no record before s1#2 shows the state of s1")
 }

@@ -1,15 +1,15 @@
-//! Cases of E2 and E3.
+//! Test cases for E2 and E3.
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};
 use tracecheck::schema::{Action, Kind, RejectReason, State};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![answers(), one_vote()]
+    vec![requested_votes(), one_vote()]
 }
 
 #[rustfmt::skip]
-fn answers() -> Cases {
+fn requested_votes() -> Cases {
     let started = || Script::started(3);
     let in_a_gap = || {
         started().campaign(1, 1).send(1, Kind::VoteRequest, 2, 1).vote(2, 1, 1).recv(2, 1).confirm(2, 1, 1)
@@ -21,10 +21,10 @@ fn answers() -> Cases {
     };
     Cases::of("E2")
         .fail("a vote before the request arrives", started().campaign(1, 1).vote(2, 1, 1).confirm(2, 1, 1).end(),
-            "s2 answered a RequestVote of s1 for term 1 before it received one.",
+            "s2 answered a RequestVote from s1 for term 1 before it received one.",
             &["s1#5 a request that s2 had not received yet", "s2#2 the reply"])
         .fail("a vote that was never requested", started().vote(2, 1, 1).confirm(2, 1, 1).stopped(),
-            "s2 answered a RequestVote of s1 for term 1, but s1 never sent one.",
+            "s2 answered a RequestVote from s1 for term 1, but s1 never sent one.",
             &["s2#2 the reply"])
         .pass("a vote and a refusal",
             started().election(1, 2, 1).asked(1, 3, 1).term(3, 2)

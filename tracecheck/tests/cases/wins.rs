@@ -1,4 +1,4 @@
-//! Cases of E4 to E6.
+//! Test cases for E4 to E6.
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};
@@ -88,7 +88,7 @@ fn one_leader() -> Cases {
                 .send(2, Kind::AppendReply, 1, 3).recv(1, 2)
                 .append_record(1, 2, 3, (0, 0), &[]).end(),
             "s1 sent s2 an AppendEntries RPC in term 3, although it was not the leader.",
-            &["s1#12 sent although not the leader"])
+            &["s1#12 sent by a non-leader"])
         .pass("two terms", elected().election(3, 2, 4).end(), 2)
         .unknown("no end", elected().election(3, 2, 4).clone(), "2 obligations were met up to that point")
 }

@@ -1,4 +1,4 @@
-//! The checker agrees with a plain search over permutations on small random histories.
+//! The checker agrees with a brute-force search on small random histories.
 
 use super::compare::compare;
 use super::maker::{Plan, history, make};

@@ -1,4 +1,4 @@
-//! Checks small random histories with the checker and with a plain search over permutations.
+//! Compares the checker with a brute-force search on small random histories.
 
 use super::maker::{Plan, history, make};
 use super::reference::is_linearizable;
@@ -30,7 +30,8 @@ fn plan(seed: u64) -> Plan {
     }
 }
 
-/// Returns how many of these histories are linearizable, and how many are not. Panics if the two results differ.
+/// Returns how many of these histories are linearizable and how many are not. Panics if the checker and the brute-force
+/// search disagree.
 pub(crate) fn compare(seeds: std::ops::Range<u64>) -> (u64, u64) {
     let (mut good, mut bad) = (0, 0);
     for seed in seeds {

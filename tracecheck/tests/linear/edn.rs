@@ -28,7 +28,7 @@ fn random_value(random: &mut Pcg64Mcg, depth: u32) -> (String, String) {
             match kind {
                 7 => (format!("({})", written(&items)), format!("[{}]", short(&items))),
                 8 => (format!("[{}]", written(&items)), format!("[{}]", short(&items))),
-                // Sets are sorted when they are read, so a single item has only one order.
+                // Sets are sorted when parsed, so use a single item to keep the order fixed.
                 9 => {
                     items.truncate(1);
                     (format!("#{{{}}}", written(&items)), format!("#{{{}}}", short(&items)))
@@ -53,12 +53,12 @@ fn random_value(random: &mut Pcg64Mcg, depth: u32) -> (String, String) {
 fn formatting_does_not_change_values() {
     for seed in 0..3_000 {
         let (written, short) = random_value(&mut Pcg64Mcg::seed_from_u64(seed), 4);
-        // The list keeps strings and words apart.
+        // Wrapping the value in a list keeps strings distinct from words.
         assert_eq!(value(&format!("[{written}]")), format!("[{short}]"), "seed {seed}: {written}");
     }
 }
 
-/// Whatever the bytes are, the result is a history or an error of one line.
+/// Any input yields either a history or a one-line error.
 #[test]
 fn damaged_histories_never_panic() {
     let histories = [

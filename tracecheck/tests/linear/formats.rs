@@ -1,6 +1,6 @@
 //! History files: each format, the errors for invalid files, and the command's output.
 
-use crate::command::{Cli, Ran};
+use crate::command::{Cli, CliOutput};
 use crate::script::{Script, append, done, get, op, put, value};
 use std::fmt::Write;
 
@@ -41,34 +41,39 @@ fn jepsen(found: &str) -> String {
 }
 
 /// A line from a tracing server.
-fn traced(tracer: &str, clock: &str, tag: &str, body: &str) -> String {
+fn tracing_line(tracer: &str, clock: &str, tag: &str, body: &str) -> String {
     format!(
         "{{\"TracerIdentity\":\"{tracer}\",\"TraceID\":7,\"Tag\":\"{tag}\",\"Body\":{body},\"VectorClock\":{{{clock}}}}}\n"
     )
 }
 
-/// client1 puts 1, then 2; client2 then gets `found`. `heard` determines whether client2 has received a message from
-/// client1 before.
+/// client1 puts 1, then 2; client2 then gets `found`. `heard` determines whether client2 first receives a message from
+/// client1.
 fn tracing(found: &str, heard: bool) -> Vec<String> {
     let put = |count: u64, op: u64| {
         let invoke = format!("{{\"ClientId\":\"client1\",\"OpId\":{op},\"Key\":\"x\",\"Value\":\"{op}\"}}");
         let clock = |count: u64| format!("\"client1\":{count}");
         [
-            traced("client1", &clock(count), "kvslib.Put", &invoke),
-            traced("client1", &clock(count + 1), "GenerateTokenTrace", "{\"Token\":\"x\"}"),
-            traced(
+            tracing_line("client1", &clock(count), "kvslib.Put", &invoke),
+            tracing_line("client1", &clock(count + 1), "GenerateTokenTrace", "{\"Token\":\"x\"}"),
+            tracing_line(
                 "server1",
                 &format!("\"client1\":{},\"server1\":{count}", count + 1),
                 "PutResult",
                 "{\"OpId\":1}",
             ),
-            traced("client1", &clock(count + 2), "kvslib.PutResultRecvd", &format!("{{\"OpId\":{op}}}")),
+            tracing_line(
+                "client1",
+                &clock(count + 2),
+                "kvslib.PutResultRecvd",
+                &format!("{{\"OpId\":{op}}}"),
+            ),
         ]
     };
     let seen = if heard { "\"client1\":7," } else { "" };
     let get = [
-        traced("client2", &format!("{seen}\"client2\":1"), "KvslibGet", "{\"OpId\":1,\"Key\":\"x\"}"),
-        traced(
+        tracing_line("client2", &format!("{seen}\"client2\":1"), "KvslibGet", "{\"OpId\":1,\"Key\":\"x\"}"),
+        tracing_line(
             "client2",
             &format!("{seen}\"client2\":2"),
             "KvslibGetResult",
@@ -79,7 +84,7 @@ fn tracing(found: &str, heard: bool) -> Vec<String> {
 }
 
 /// c1 puts 1, then 2; c2 then gets `found`. c3's append gets no response.
-fn own(found: &str) -> Script {
+fn raftlab_trace(found: &str) -> Script {
     let mut script = Script::started(3);
     for (number, written) in [(1, "1"), (2, "2")] {
         script.invoke(op(1, number), &put("x", written)).back(op(1, number), done());
@@ -88,14 +93,14 @@ fn own(found: &str) -> Script {
 }
 
 /// Returns the exit code and the single line that `linearizable --quiet` prints, without the file name.
-fn quiet(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
+fn run_quiet(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
     let path = cli.file(name, text);
-    let Ran { code, out, err } = cli.run(&["linearizable", "--quiet", &path]);
+    let CliOutput { code, out, err } = cli.run(&["linearizable", "--quiet", &path]);
     (code, format!("{out}{err}").replace(&format!("{path}: "), ""))
 }
 
 /// Returns the exit code and the verdict with its complete sentence.
-fn explained(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
+fn run_verbose(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
     let ran = cli.run(&["linearizable", "--output", "json", &cli.file(name, text)]);
     let said = ran.json().remove(0);
     (ran.code, format!("{}: {}", said["overall"], said["sentence"]).replace('"', "").replace('\\', "\""))
@@ -109,12 +114,12 @@ fn every_format_is_detected() {
         ("h.edn", edn("\"2\""), edn("\"1\"")),
         ("h.log", jepsen("3"), jepsen("1")),
         ("h.json", joined("2"), joined("1")),
-        ("h.jsonl", own("23").text(), own("1").text()),
+        ("h.jsonl", raftlab_trace("23").text(), raftlab_trace("1").text()),
     ] {
-        let (code, out) = explained(&cli, name, &good);
+        let (code, out) = run_verbose(&cli, name, &good);
         assert_eq!(code, 0, "{out}");
         assert!(out.starts_with("pass: linearizable: "), "{out}");
-        let (code, out) = explained(&cli, name, &bad);
+        let (code, out) = run_verbose(&cli, name, &bad);
         assert_eq!(code, 1, "{out}");
         assert!(
             out.contains("c2's get of ") && out.contains(" returned \"1\", although c1's "),
@@ -123,7 +128,7 @@ fn every_format_is_detected() {
     }
     let path = cli.file("named", jepsen("2"));
     assert_eq!(cli.run(&["linearizable", "--format", "jepsen", &path]).code, 0);
-    let Ran { code, err, .. } = cli.run(&["linearizable", "--format", "edn", &path]);
+    let CliOutput { code, err, .. } = cli.run(&["linearizable", "--format", "edn", &path]);
     assert_eq!(code, 2);
     assert!(err.contains("line 1 is not a map such as {:process 0"), "{err}");
     assert_eq!(cli.run_with_input(&["linearizable", "-"], &edn("\"1\"")).code, 1);
@@ -132,7 +137,7 @@ fn every_format_is_detected() {
 #[test]
 fn outcomes_in_other_formats_are_understood() {
     let cli = Cli::new();
-    let codes = |text: String| quiet(&cli, "h", text).0;
+    let codes = |text: String| run_quiet(&cli, "h", text).0;
     // A write that timed out may take effect at any later time, or never.
     assert_eq!(codes(jepsen("2")), 0);
     assert_eq!(codes(jepsen("3")), 0);
@@ -157,20 +162,20 @@ fn outcomes_in_other_formats_are_understood() {
     assert_eq!(codes(edn("2").replace("\"x\"", ":x")), 0, "a keyword is not accepted as a key");
 }
 
-/// Lines that are not in the order of their clocks are sorted. Operations that the clocks do not order prove nothing.
+/// Lines are sorted by vector clock if necessary. Operations that the clocks leave unordered prove nothing.
 #[test]
 fn vector_clocks_determine_the_order() {
     let cli = Cli::new();
     let mut lines = tracing("1", true);
     lines.reverse();
-    let (code, out) = quiet(&cli, "h", lines.concat());
+    let (code, out) = run_quiet(&cli, "h", lines.concat());
     assert_eq!(code, 1, "{out}");
-    let (code, out) = quiet(&cli, "h", tracing("1", false).concat());
+    let (code, out) = run_quiet(&cli, "h", tracing("1", false).concat());
     assert_eq!(code, 3, "{out}");
     assert!(out.contains("the vector clocks do not confirm that order"), "{out}");
     let mut lines = tracing("2", true);
     lines.reverse();
-    assert_eq!(quiet(&cli, "h", lines.concat()).0, 0);
+    assert_eq!(run_quiet(&cli, "h", lines.concat()).0, 0);
 }
 
 #[test]
@@ -182,26 +187,26 @@ fn unreadable_files_produce_a_one_line_error() {
         text.lines().enumerate().map(change).map(|line| line + "\n").collect()
     };
     let (e, j, t) = (edn("\"2\""), jepsen("2"), tracing("2", true).concat());
-    let own = own("23").text();
+    let own = raftlab_trace("23").text();
     let cases: Vec<(String, &str)> = vec![
         (String::new(), "the file is empty"),
         ("\n \n".to_owned(), "the file is empty"),
         ("hello\n".to_owned(), "cannot determine the format from line 1"),
         ("{\"a\":1}\n".to_owned(), "cannot determine the format from line 1"),
-        (lines(&e, 2, "{:process 1, :type :ok"), "line 2 begins a value that does not end"),
-        (lines(&e, 2, "{:process 1, :type :okay, :f :put}"), "line 2 has the unknown :type `:okay`"),
+        (lines(&e, 2, "{:process 1, :type :ok"), "line 2 starts a value that is never closed"),
+        (lines(&e, 2, "{:process 1, :type :okay, :f :put}"), "line 2 has an unknown :type `:okay`"),
         (
             lines(&e, 3, "{:process 1, :type :invoke, :f :swap, :value 1}"),
-            "line 3 has the unknown operation `:swap`",
+            "line 3 has an unknown operation `:swap`",
         ),
         (
             lines(&e, 2, ""),
-            "line 3 invokes an operation of process 1, whose previous operation has not ended",
+            "line 3 invokes an operation on process 1, whose previous operation is still pending",
         ),
-        (lines(&e, 1, ""), "line 2 ends an operation of process 1, which had not invoked one"),
+        (lines(&e, 1, ""), "line 2 completes an operation on process 1, which has no pending operation"),
         (
             lines(&e, 2, "{:process 1, :type :ok, :f :get, :value 1}"),
-            "line 2 ends a :get operation of process 1",
+            "line 2 completes a :get operation on process 1",
         ),
         (lines(&e, 6, "{:process 2, :type :ok, :f :get}"), "line 6 is a completed get without a :value"),
         (lines(&e, 1, &format!("{{:process {}", "[".repeat(100_000))), "line 1 is nested too deeply"),
@@ -219,19 +224,19 @@ fn unreadable_files_produce_a_one_line_error() {
         (lines(&own, 2, "{}"), "line 2 is not a record"),
     ];
     for (text, sentence) in cases {
-        let (code, out) = quiet(&cli, "h", &text);
+        let (code, out) = run_quiet(&cli, "h", &text);
         assert_eq!(code, 2, "{sentence}: {out}");
         assert!(out.contains(sentence), "{sentence}: {out}");
         assert_eq!(out.lines().count(), 2, "expected one line for the verdict and one for the error: {out}");
     }
-    let (code, out) = quiet(&cli, "h", [b'{', b':', 0xff, b'\n']);
+    let (code, out) = run_quiet(&cli, "h", [b'{', b':', 0xff, b'\n']);
     assert_eq!(code, 2);
     assert!(out.contains("line 1 is not valid UTF-8 or UTF-16"), "{out}");
     assert_eq!(cli.run(&["linearizable", "nowhere.edn"]).code, 2);
     assert_eq!(cli.run(&["linearizable"]).code, 2);
 }
 
-/// A truncated history may continue: a violation remains one, and any other verdict is unknown.
+/// In a truncated history, a violation is still a violation, but any other verdict is unknown.
 #[test]
 fn truncated_histories_are_unknown() {
     let cli = Cli::new();
@@ -239,19 +244,22 @@ fn truncated_histories_are_unknown() {
         (edn("\"2\"") + "{:process 2, :type :inv", edn("\"1\"") + "{:process 2, :type :inv"),
         (jepsen("2") + "INFO  jepsen.util - 2\t:inv", jepsen("1") + "INFO  jepsen.util - 2\t:"),
         (tracing("2", true).concat() + "{\"Trac", tracing("1", true).concat() + "{\"Trac"),
-        (own("23").text().rsplit_once("{\"node\":\"run\"").expect("an end").0.to_owned(), own("1").text()),
+        (
+            raftlab_trace("23").text().rsplit_once("{\"node\":\"run\"").expect("an end").0.to_owned(),
+            raftlab_trace("1").text(),
+        ),
     ] {
-        let (code, out) = quiet(&cli, "h", good);
+        let (code, out) = run_quiet(&cli, "h", good);
         assert_eq!(code, 3, "{out}");
         assert!(out.contains("linearizable so far, but "), "{out}");
-        assert_eq!(quiet(&cli, "h", bad).0, 1);
+        assert_eq!(run_quiet(&cli, "h", bad).0, 1);
     }
     let (whole, log) = (edn("\"2\""), jepsen("2"));
-    assert_eq!(quiet(&cli, "h", whole.trim_end()).0, 0, "only the newline is missing");
-    assert_eq!(quiet(&cli, "h", log.trim_end()).0, 0, "likewise");
+    assert_eq!(run_quiet(&cli, "h", whole.trim_end()).0, 0, "only the newline is missing");
+    assert_eq!(run_quiet(&cli, "h", log.trim_end()).0, 0, "likewise");
     // `4` may be the start of `43`.
     let (log, _) = log.split_once("INFO  jepsen.util - 5\t:info").expect("a last line");
-    let (code, out) = quiet(&cli, "h", log.trim_end().replace("read\t2", "read\t4"));
+    let (code, out) = run_quiet(&cli, "h", log.trim_end().replace("read\t2", "read\t4"));
     assert_eq!(code, 3);
     assert!(out.contains("its last line is complete, but that line has no newline"), "{out}");
 }
@@ -260,9 +268,9 @@ fn truncated_histories_are_unknown() {
 fn exceeding_the_budget_is_unknown() {
     let cli = Cli::new();
     let path = cli.file("h", jepsen("4"));
-    let Ran { code, out, .. } = cli.run(&["linearizable", "--budget", "1", &path]);
+    let CliOutput { code, out, .. } = cli.run(&["linearizable", "--budget", "1", &path]);
     assert_eq!(code, 3, "{out}");
-    assert!(out.contains("were not decided within 1 steps"), "{out}");
+    assert!(out.contains("could not be checked within 1 steps"), "{out}");
 }
 
 #[test]
@@ -281,7 +289,7 @@ fn linearizable_prints_json() {
     assert_eq!(values[1]["overall"], "unreadable");
 }
 
-/// An operation that was answered with an error may have taken effect, or not.
+/// An operation that returned an error may or may not have taken effect.
 #[test]
 fn traced_errors_are_not_successes() {
     let cli = Cli::new();
@@ -293,6 +301,6 @@ fn traced_errors_are_not_successes() {
         ("\"err\":\"closed\",", 0),
     ] {
         let log = tracing("1", true).concat().replacen("{\"OpId\":2}", &format!("{{{error}\"OpId\":2}}"), 1);
-        assert_eq!(explained(&cli, "h", &log).0, code, "{error}: {log}");
+        assert_eq!(run_verbose(&cli, "h", &log).0, code, "{error}: {log}");
     }
 }

@@ -1,5 +1,5 @@
-//! Creates random histories: concurrent clients use a map, and each operation takes effect between its invocation and
-//! its return. Optionally, some results are wrong.
+//! Generates random histories: concurrent clients use a map, and each operation takes effect between its invocation and
+//! its return. Optionally, some results are corrupted.
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -15,7 +15,7 @@ pub(crate) struct Plan {
     pub(crate) keys: u32,
     /// The weights of get, put, append, cas and delete.
     pub(crate) mix: [u32; 5],
-    /// The number of different values that are put; 0 if each value is put only once.
+    /// The number of distinct values to put; 0 if every put writes a unique value.
     pub(crate) values: u32,
     /// The probability that an operation's outcome remains unknown. Its client then continues under a new number.
     pub(crate) unknown: u32,
@@ -158,7 +158,7 @@ impl Maker {
         char::from_digit(10 + number, 36).expect("there are at most 26 values").to_string()
     }
 
-    /// Gives up an operation: its client continues under a new number.
+    /// Abandons an operation. Its client continues under a new number.
     fn give_up(&mut self, place: usize, index: usize) {
         self.names += 1;
         self.unknown += 1;

@@ -3,8 +3,8 @@
 mod agreement;
 mod compare;
 mod edn;
-mod explaining;
+mod explanations;
 mod formats;
 mod maker;
-mod others;
 mod reference;
+mod third_party;

@@ -1,5 +1,5 @@
-//! The definition of linearizability as a plain search: some order of the operations is consistent with real time and
-//! with a map. Operations with an unknown outcome may be left out.
+//! A brute-force implementation of the definition of linearizability: some order of the operations is consistent with
+//! real time and with a map. Operations with an unknown outcome may be left out.
 
 use std::collections::BTreeMap;
 use tracecheck::linear::Operation;
@@ -12,7 +12,7 @@ pub(crate) fn is_linearizable(operations: &[Operation]) -> bool {
     extend(&counted, &mut vec![false; counted.len()], &BTreeMap::new())
 }
 
-/// Returns the time at which an operation has certainly ended.
+/// Returns the time by which an operation is known to have ended.
 fn end(operation: &Operation) -> u64 {
     if operation.outcome == (KvOutcome::Unknown {}) {
         u64::MAX

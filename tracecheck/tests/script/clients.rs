@@ -1,6 +1,6 @@
 //! Script methods for clients and for the service on top of Raft.
 //!
-//! An operation is written as (client, number). The records of servers and clients about it have no state.
+//! An operation is written as (client, number). Server and client records about an operation carry no state.
 
 use super::{Entry, Script, s};
 use tracecheck::schema::{Event, Index, KvCall, KvKind, KvOutcome, Node, Op};
@@ -69,7 +69,7 @@ impl Script {
         self.apply(1, index, operation)
     }
 
-    /// The service of a server executes an entry.
+    /// A server's service executes an entry.
     pub(crate) fn executes(
         &mut self,
         server: u8,
@@ -106,7 +106,7 @@ impl Script {
         self.tell(c(op.client_id), Event::Return { op, outcome })
     }
 
-    /// A message of the service is sent.
+    /// Sends a service message.
     pub(crate) fn kv_send(
         &mut self,
         from: impl Into<Node>,
@@ -130,7 +130,7 @@ impl Script {
         self.push(node, Event::KvRecv { kind, from, op }, None, Some(message))
     }
 
-    /// A message of the service arrives.
+    /// Delivers a service message.
     fn kv_message(&mut self, from: Node, kind: KvKind, to: Node, op: Op) -> &mut Script {
         self.kv_send(from, kind, to, op).kv_recv(to, from)
     }

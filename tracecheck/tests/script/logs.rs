@@ -31,12 +31,12 @@ impl Script {
         self.restored(number, (term, None), (0, 0), entries)
     }
 
-    /// Replaces the log from the first entry's index on with these entries.
+    /// Replaces the log with these entries, starting at the first entry's index.
     pub(crate) fn write(&mut self, number: u8, entries: &[Entry]) -> &mut Script {
         self.write_from(number, entries[0].0, entries)
     }
 
-    /// Replaces the log from index `from` on with these entries; without any, the log is truncated there.
+    /// Replaces the log with these entries, starting at index `from`. If there are none, the log is truncated there.
     pub(crate) fn write_from(&mut self, number: u8, from: Index, entries: &[Entry]) -> &mut Script {
         if let Some((index, term, _)) = entries.last() {
             self.log(number, *index, *term);

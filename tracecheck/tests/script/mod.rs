@@ -72,7 +72,7 @@ impl Script {
         self
     }
 
-    /// Applies a change for which there is no method.
+    /// Applies an arbitrary change that has no dedicated method.
     pub(crate) fn then(&mut self, change: impl FnOnce(&mut Script)) -> &mut Script {
         change(self);
         self
@@ -90,13 +90,13 @@ impl Script {
         self
     }
 
-    /// Changes the state in the server's next records.
+    /// Changes the state that the server's subsequent records carry.
     pub(crate) fn set(&mut self, number: u8, change: impl FnOnce(&mut State)) -> &mut Script {
         change(self.states.entry(number).or_insert(FRESH));
         self
     }
 
-    /// Returns the state in the server's next records.
+    /// Returns the state that the server's subsequent records will carry.
     pub(crate) fn state(&mut self, number: u8) -> State {
         *self.states.entry(number).or_insert(FRESH)
     }
@@ -278,7 +278,7 @@ impl Script {
         self.recv_earlier(number, from, 0, armed)
     }
 
-    /// Like `recv`, for a message after which `later` more were sent.
+    /// Like `recv`, but for an earlier message, which was followed by `later` more.
     pub(crate) fn recv_earlier(
         &mut self,
         number: u8,
@@ -358,13 +358,13 @@ impl Script {
         self
     }
 
-    /// Returns the script with the end of the run.
+    /// Ends the run and returns the script.
     pub(crate) fn end(&mut self) -> Script {
         let records = self.records.len() as u64;
         self.tell(Node::Run, Event::RunEnd { records, completed: true }).clone()
     }
 
-    /// Returns the script with the end of a run that was stopped early.
+    /// Ends the run as stopped early and returns the script.
     pub(crate) fn stopped(&mut self) -> Script {
         let records = self.records.len() as u64;
         self.tell(Node::Run, Event::RunEnd { records, completed: false }).clone()

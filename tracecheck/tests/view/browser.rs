@@ -1,8 +1,8 @@
 //! A real headless browser. A page that throws an error, violates its own security policy or loads anything fails the
 //! test.
 //!
-//! The tests use the Chrome DevTools protocol over two pipes, which `sh` passes to the browser, so the default build
-//! needs neither npm nor a driver. Rejected: crates for WebDriver or WebSockets, which are large for one test.
+//! The tests speak the Chrome DevTools protocol over two pipes that `sh` passes to the browser, so the default build
+//! needs neither npm nor a driver. WebDriver or WebSocket crates would be too heavy for one test.
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -10,10 +10,10 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use tempfile::TempDir;
 
-/// The environment variable that selects the browser, or requires one.
+/// The environment variable that selects the browser or makes one mandatory.
 const BROWSER_VARIABLE: &str = "RAFTLAB_BROWSER";
-const NAMES: [&str; 4] = ["chromium", "google-chrome", "chromium-browser", "chrome"];
-const MAC: &str = "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome";
+const BROWSER_NAMES: [&str; 4] = ["chromium", "google-chrome", "chromium-browser", "chrome"];
+const MACOS_CHROME_PATH: &str = "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome";
 const FLAGS: [&str; 9] = [
     "--headless",
     "--disable-gpu",
@@ -25,9 +25,9 @@ const FLAGS: [&str; 9] = [
     "--hide-scrollbars",
     "--remote-debugging-pipe",
 ];
-/// The browser reads from its third file descriptor and writes to its fourth. It does not start with its sandbox as
-/// root.
-const START: &str = r#"[ "$(id -u)" != 0 ] || set -- --no-sandbox "$@"
+/// The browser reads from file descriptor 3 and writes to file descriptor 4. As root, it only starts with its sandbox
+/// disabled.
+const LAUNCH_SCRIPT: &str = r#"[ "$(id -u)" != 0 ] || set -- --no-sandbox "$@"
 exec "$BROWSER" "$@" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 
 /// A page in a browser.
@@ -37,11 +37,11 @@ pub(crate) struct Browser {
     from: BufReader<ChildStdout>,
     session: Option<String>,
     sent: u64,
-    /// Forbidden actions of the page.
+    /// The errors and policy violations that the page has caused.
     faults: Vec<String>,
     loaded: bool,
-    /// The URLs that it may load, in addition to itself.
-    from_here: String,
+    /// The URL prefix that the page may load from, in addition to `file:` and `data:` URLs.
+    allowed_prefix: String,
     _profile: TempDir,
 }
 
@@ -56,13 +56,16 @@ fn find() -> Result<String, String> {
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
     let is_there = |name: &str| std::env::split_paths(&path).any(|folder| folder.join(name).is_file());
-    let found = NAMES.into_iter().find(|name| is_there(name)).or(Path::new(MAC).is_file().then_some(MAC));
-    found.map(str::to_owned).ok_or_else(|| format!("none of {} is installed", NAMES.join(", ")))
+    let found = BROWSER_NAMES
+        .into_iter()
+        .find(|name| is_there(name))
+        .or(Path::new(MACOS_CHROME_PATH).is_file().then_some(MACOS_CHROME_PATH));
+    found.map(str::to_owned).ok_or_else(|| format!("none of {} is installed", BROWSER_NAMES.join(", ")))
 }
 
 impl Browser {
-    /// Starts a browser. If there is none, prints that `what` was skipped and why; if `RAFTLAB_BROWSER` is `required`,
-    /// panics.
+    /// Starts a browser. If there is none, prints that `what` was skipped and why, or panics if `RAFTLAB_BROWSER` is
+    /// `required`.
     pub(crate) fn start(what: &str) -> Option<Browser> {
         match find() {
             Ok(browser) => Some(Browser::new(&browser)),
@@ -81,7 +84,7 @@ impl Browser {
     fn new(browser: &str) -> Browser {
         let profile = TempDir::new().expect("a temporary directory can be created");
         let mut child = Command::new("sh")
-            .args(["-c", START, "sh"])
+            .args(["-c", LAUNCH_SCRIPT, "sh"])
             .args(FLAGS)
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .env("BROWSER", browser)
@@ -92,8 +95,17 @@ impl Browser {
         let (to, from) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
         let from = BufReader::new(from);
         let (faults, sent, session, loaded, from_here) = (Vec::new(), 0, None, false, "file:".to_owned());
-        let mut browser =
-            Browser { child, to, from, session, sent, faults, loaded, from_here, _profile: profile };
+        let mut browser = Browser {
+            child,
+            to,
+            from,
+            session,
+            sent,
+            faults,
+            loaded,
+            allowed_prefix: from_here,
+            _profile: profile,
+        };
         let target = browser.ask("Target.createTarget", json!({ "url": "about:blank" }));
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         browser.session =
@@ -119,7 +131,7 @@ impl Browser {
                 assert!(answer["error"].is_null(), "{method}: {}", answer["error"]);
                 return answer["result"].take();
             }
-            self.note(&answer);
+            self.handle_event(&answer);
         }
     }
 
@@ -134,7 +146,7 @@ impl Browser {
         serde_json::from_slice(&message).expect("the response is valid JSON")
     }
 
-    fn note(&mut self, event: &Value) {
+    fn handle_event(&mut self, event: &Value) {
         let params = &event["params"];
         match event["method"].as_str().unwrap_or_default() {
             "Page.loadEventFired" => self.loaded = true,
@@ -143,7 +155,7 @@ impl Browser {
             "Page.javascriptDialogOpening" => self.faults.push(format!("it opened a dialog: {params}")),
             "Network.requestWillBeSent" => {
                 let url = params["request"]["url"].as_str().unwrap_or_default();
-                if !["file:", "data:", &self.from_here].iter().any(|allowed| url.starts_with(allowed)) {
+                if !["file:", "data:", &self.allowed_prefix].iter().any(|allowed| url.starts_with(allowed)) {
                     self.faults.push(format!("it requested {url}"));
                 }
             }
@@ -151,17 +163,18 @@ impl Browser {
         }
     }
 
-    /// Opens a file, or a page of a local server, which may send requests to that server. Waits until it is drawn.
+    /// Opens a file or a page on a local server, and waits until it has rendered. A served page may send requests to
+    /// its server.
     pub(crate) fn open(&mut self, page: &str) {
         let url = if page.starts_with("http:") { page.to_owned() } else { format!("file://{page}") };
-        self.from_here.clone_from(&url);
+        self.allowed_prefix.clone_from(&url);
         self.ask("Page.navigate", json!({ "url": url }));
-        // The response arrives when the page has replaced the empty one, whose own load event may only have arrived
-        // now.
+        // The response arrives once the page has replaced the blank page, so any load event seen so far may belong to
+        // the blank page.
         self.loaded = false;
         while !self.loaded {
             let event = self.read_message();
-            self.note(&event);
+            self.handle_event(&event);
         }
         self.await_frame();
     }

@@ -1,4 +1,5 @@
-//! Client operations on a page: the order that explains their results, or the operations for which there is none.
+//! Client operations on a page: either an order that explains their results, or the operations that have no valid
+//! order.
 
 use super::browser::Browser;
 use super::page;
@@ -40,7 +41,7 @@ fn a_valid_order_is_shown_for_the_selected_operation() {
     let told = browser.text("#operations");
     let places = ["put x = \"a\"", "put x = \"b\"", "get x"].map(|call| told.rfind(call).expect(call));
     assert!(places.is_sorted(), "{told}");
-    // The filter by client shows the client's records and those of the servers that handled its requests.
+    // Filtering by client shows the client's records and those of the servers that handled its requests.
     browser.press("#filter");
     let choose = |name: &str, value: &str| {
         format!(

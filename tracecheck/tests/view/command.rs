@@ -1,20 +1,20 @@
 //! The command line of `cargo tracecheck view`.
 
-use super::{broken, elected, page};
+use super::{elected, page, violating_trace};
 use crate::command::Cli;
 use std::fs;
 
 #[test]
 fn the_page_is_written_next_to_the_trace() {
     let cli = Cli::new();
-    let bad = cli.file("bad.jsonl", broken("E3").text());
+    let bad = cli.file("bad.jsonl", violating_trace("E3").text());
     let ran = cli.run(&["view", &bad]);
     assert_eq!((ran.code, ran.err.as_str()), (0, ""));
     let html = bad.replace(".jsonl", ".html");
     assert!(ran.out.starts_with(&format!("{html}: 20 events, E3 was violated\n")), "{}", ran.out);
     let once = fs::read(&html).expect("the page was written");
     cli.run(&["view", &bad, "-o", "again.html"]);
-    let again = cli.run_with_input(&["view", "-"], &broken("E3").text());
+    let again = cli.run_with_input(&["view", "-"], &violating_trace("E3").text());
     assert_eq!(again.code, 0, "{}", again.err);
     let other = html.replace("bad.html", "again.html");
     assert!(
@@ -50,7 +50,7 @@ fn unreadable_and_truncated_traces_produce_a_one_line_error() {
 }
 
 #[test]
-fn a_trace_is_never_written_over() {
+fn the_trace_is_never_overwritten() {
     let cli = Cli::new();
     let trace = cli.file("run.jsonl", elected().text());
     for command in ["view", "export"] {
@@ -65,14 +65,14 @@ fn a_trace_is_never_written_over() {
 }
 
 #[test]
-fn a_long_run_is_cut_to_what_led_to_the_violation() {
+fn long_runs_are_trimmed_to_the_events_before_the_violation() {
     let cli = Cli::new();
-    let trace = cli.file("run.jsonl", broken("E3").text());
+    let trace = cli.file("run.jsonl", violating_trace("E3").text());
     let ran = cli.run(&["view", &trace, "--limit", "8"]);
     assert!(ran.out.contains(": 8 events, E3 was violated\n"), "{}", ran.out);
     assert!(ran.out.contains("before"), "{}", ran.out);
-    let text =
-        fs::read_to_string(page(&cli, &broken("E3"), &["--limit", "8"])).expect("the page was written");
+    let text = fs::read_to_string(page(&cli, &violating_trace("E3"), &["--limit", "8"]))
+        .expect("the page was written");
     assert!(
         text.contains("voted twice") && !text.contains("[null,"),
         "the page does not contain the last witness"

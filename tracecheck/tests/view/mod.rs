@@ -1,4 +1,4 @@
-//! Runs as pages: the output of the command, and the page in a real browser.
+//! Tests of `tracecheck view`: the command's output, and the page in a real browser.
 
 mod browser;
 mod clients;
@@ -6,7 +6,7 @@ mod command;
 mod page;
 mod shiviz;
 
-use crate::cases::broken;
+use crate::cases::violating_trace;
 use crate::command::Cli;
 use crate::script::Script;
 

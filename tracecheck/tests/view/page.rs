@@ -1,7 +1,7 @@
 //! The contents and controls of a page.
 
 use super::browser::Browser;
-use super::{broken, elected, page};
+use super::{elected, page, violating_trace};
 use crate::command::Cli;
 use crate::script::{Script, done, op, put, s};
 use std::path::Path;
@@ -13,7 +13,7 @@ const EVENT: &str = "#event h2";
 fn pages_open_at_the_violation_and_can_be_navigated() {
     let Some(mut browser) = Browser::start("a page with keys and clicks") else { return };
     let cli = Cli::new();
-    browser.open(&page(&cli, &broken("E3"), &[]));
+    browser.open(&page(&cli, &violating_trace("E3"), &[]));
     assert_eq!(browser.text("#verdict"), "✗ E3 violated");
     assert_eq!(browser.text("#sentence"), "s2 voted twice in term 4: first for s1, then for s3.");
     assert_eq!(browser.text(EVENT), "s2 votes for s3 t4");
@@ -116,7 +116,7 @@ fn trace_contents_never_become_markup_or_code() {
 fn pages_support_themes_and_window_sizes() {
     let Some(mut browser) = Browser::start("a page with a dark theme") else { return };
     let cli = Cli::new();
-    let file = page(&cli, &broken("L3"), &[]);
+    let file = page(&cli, &violating_trace("L3"), &[]);
     let paper = "getComputedStyle(document.body).backgroundColor";
     let mut seen = Vec::new();
     for scheme in ["light", "dark"] {
@@ -143,7 +143,7 @@ fn pages_support_themes_and_window_sizes() {
 fn omitted_events_are_reported() {
     let Some(mut browser) = Browser::start("a page with a part of a run") else { return };
     let cli = Cli::new();
-    browser.open(&page(&cli, &broken("E3"), &["--limit", "8"]));
+    browser.open(&page(&cli, &violating_trace("E3"), &["--limit", "8"]));
     assert!(browser.text("#note").contains("earlier events not on this page"), "{}", browser.text("#note"));
     assert_eq!(browser.text("#sentence"), "s2 voted twice in term 4: first for s1, then for s3.");
     let text = elected().text();

@@ -1,7 +1,7 @@
-//! The log for ShiViz, parsed in the same way as ShiViz parses a file.
+//! The ShiViz log, parsed the same way that ShiViz parses it.
 
-use super::broken;
 use super::browser::Browser;
+use super::violating_trace;
 use crate::command::Cli;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::fs;
 /// expression, and the second, which would separate several runs, is empty.
 fn exported() -> (String, String, usize) {
     let cli = Cli::new();
-    let script = broken("E3");
+    let script = violating_trace("E3");
     let trace = cli.file("run.jsonl", script.text());
     let ran = cli.run(&["export", &trace]);
     assert_eq!((ran.code, ran.err.as_str()), (0, ""));

@@ -17,7 +17,7 @@ pub enum Command {
     /// Export the grades for gradebooks, platforms and other tools.
     #[command(subcommand)]
     Export(Export),
-    /// Prepare each student's feedback page for sending.
+    /// Prepare each student's feedback page for distribution.
     #[command(
         after_help = "Examples:\n  cargo grade pages class     an archive to upload to Canvas or Moodle, \
             for submissions as downloaded from there\n  cargo grade pages           a folder with a list \
@@ -37,7 +37,7 @@ pub enum Command {
     Bundled(BundledArguments),
 }
 
-/// Options for finding the grades.
+/// The option that locates the grades.
 #[derive(Debug, Args)]
 pub struct GradesArgument {
     /// The folder with the grades.
@@ -58,7 +58,7 @@ pub struct BundleArguments {
     /// The platform.
     #[arg(value_name = "PLATFORM")]
     pub host: Host,
-    /// The file to write.
+    /// Output file.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
     /// Grade only this part, for example lab2b, or lab2 for all its parts. Repeatable.
@@ -67,10 +67,10 @@ pub struct BundleArguments {
     /// Number of seeds per test. Students run the same seeds.
     #[arg(long, value_name = "N", default_value = "10", value_parser = value_parser!(u64).range(1..=100_000))]
     pub seeds: u64,
-    /// The first of these seeds.
+    /// The first seed to use.
     #[arg(long, value_name = "SEED", default_value = "0", value_parser = value_parser!(u64).range(..=1 << 52))]
     pub first_seed: u64,
-    /// The course's rules for points, as for `cargo grade run`.
+    /// The course's grading rules, as in `cargo grade run`.
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
     /// Sandbox for students' programs on the platform [default: the strongest one that works there, which requires
@@ -99,10 +99,10 @@ pub struct BundledArguments {
 /// The export formats.
 #[derive(Debug, Subcommand)]
 pub enum Export {
-    /// Fill in a gradebook exported from Canvas, ready to import it there.
+    /// Fill in a gradebook exported from Canvas, ready to be imported again.
     #[command(after_help = "Example:\n  cargo grade export canvas Grades.csv --column 'lab2=Lab 2: Raft'")]
     Canvas(GradebookArguments),
-    /// Fill in grades exported from Moodle as a plain text file, ready to import them there.
+    /// Fill in a plain text gradebook exported from Moodle, ready to be imported again.
     #[command(
         after_help = "Example:\n  cargo grade export moodle Grades.csv\n\nWhen importing in Moodle, map \
             `Email address` to `Email address` and the filled columns to their grade items."
@@ -117,16 +117,16 @@ pub enum Export {
     )]
     Github(ClassArguments),
     /// Export one submission for Gradescope. `cargo grade bundle` creates a complete autograder.
-    Gradescope(OneArguments),
+    Gradescope(SubmissionArguments),
     /// Export one submission for PrairieLearn's external graders.
-    Prairielearn(OneArguments),
+    Prairielearn(SubmissionArguments),
     /// Export one submission for Autolab. Name its problems after the parts, for example lab2a.
-    Autolab(OneArguments),
+    Autolab(SubmissionArguments),
     /// Export one submission for Classroom 50.
-    Classroom50(OneArguments),
+    Classroom50(SubmissionArguments),
     /// Export one submission for CodeGrade's tests.
     #[command(after_help = "Example, in a Custom Test:\n  cargo grade export codegrade >&3")]
-    Codegrade(OneArguments),
+    Codegrade(SubmissionArguments),
     /// Export the anonymized code of the class for a plagiarism checker.
     #[command(after_help = "Example:\n  cargo grade export similarity --for jplag --out similarity")]
     Similarity(SimilarityArguments),
@@ -146,10 +146,10 @@ pub enum Tool {
 /// Arguments of `export similarity`.
 #[derive(Debug, Args)]
 pub struct SimilarityArguments {
-    /// The tool.
+    /// The plagiarism checker to export for.
     #[arg(long = "for", value_name = "TOOL")]
     pub tool: Tool,
-    /// The folder to create. It must be empty or missing.
+    /// The folder to create. It must be empty or not exist yet.
     #[arg(long, value_name = "DIR", default_value = "similarity")]
     pub out: PathBuf,
     #[command(flatten)]
@@ -157,10 +157,10 @@ pub struct SimilarityArguments {
     pub grades: GradesArgument,
 }
 
-/// Arguments of exports of a whole class.
+/// Arguments for exporting a whole class.
 #[derive(Debug, Args)]
 pub struct ClassArguments {
-    /// The file to write [default: standard output].
+    /// Output file [default: standard output].
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -168,9 +168,9 @@ pub struct ClassArguments {
     pub grades: GradesArgument,
 }
 
-/// Arguments of exports of one submission.
+/// Arguments for exporting a single submission.
 #[derive(Debug, Args)]
-pub struct OneArguments {
+pub struct SubmissionArguments {
     /// The student, as named in the grades [default: the only one].
     #[arg(value_name = "STUDENT")]
     pub student: Option<String>,
@@ -179,7 +179,7 @@ pub struct OneArguments {
     pub class: ClassArguments,
 }
 
-/// Arguments of exports to a gradebook.
+/// Arguments for exporting to a gradebook.
 #[derive(Debug, Args)]
 pub struct GradebookArguments {
     /// The file exported from the platform. It is not modified.
@@ -191,7 +191,7 @@ pub struct GradebookArguments {
     /// Enter zero for students who submitted nothing [default: leave their cells unchanged].
     #[arg(long)]
     pub nothing_is_zero: bool,
-    /// The file to write [default: next to the exported one].
+    /// Output file [default: next to the exported file].
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -217,7 +217,7 @@ pub struct PagesArguments {
     /// The submissions as downloaded from Canvas or Moodle. Their names identify the students.
     #[arg(value_name = "CLASS")]
     pub class: Option<PathBuf>,
-    /// The archive or folder to write [default: pages.zip, or pages without a class].
+    /// Output archive or folder [default: pages.zip, or pages if no class is given].
     #[arg(long, value_name = "PATH")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -239,7 +239,7 @@ pub struct MergeArguments {
 /// Arguments of `seeds`.
 #[derive(Debug, Args)]
 pub struct SeedsArguments {
-    /// The file to write.
+    /// Output file.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Number of runs per test.

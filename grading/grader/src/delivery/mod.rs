@@ -1,7 +1,6 @@
 //! Exports grades to platforms, gradebooks and other tools, and distributes grading over several machines.
 //!
-//! Invariants: a result that is not graded is never exported as a zero, and text written by students is escaped in
-//! every format.
+//! Invariants: an ungraded result is never exported as a zero, and text written by students is escaped in every format.
 
 pub mod bundle;
 pub mod cli;

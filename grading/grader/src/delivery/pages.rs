@@ -1,7 +1,7 @@
-//! `cargo grade pages`: prepares every student's page for sending.
+//! `cargo grade pages`: prepares every student's feedback page for distribution.
 //!
-//! Canvas and Moodle accept files whose names start like those of the downloaded submissions, and show each to its
-//! student. See Canvas's `infer_comment_context_from_filename` and Moodle's
+//! Canvas and Moodle accept files whose names have the same prefix as the downloaded submissions, and show each file to
+//! the corresponding student. See Canvas's `infer_comment_context_from_filename` and Moodle's
 //! `mod/assign/feedback/file/importziplib.php`. For other platforms, the command writes a folder with a list for mail
 //! merge programs.
 
@@ -27,17 +27,17 @@ const LIST: &str = "pages.csv";
 /// Returns an error if there is nothing to send or a file cannot be written.
 pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    // Updates the pages with decisions since the last run.
+    // Regenerates the pages to reflect any decisions made since the last run.
     let book = summary::write(&store)?;
     let pages = pages(&store, &book)?;
     warn(&store, &book)?;
     match &arguments.class {
-        None => to_folder(&book, pages, arguments.out.as_deref().unwrap_or(Path::new("pages"))),
+        None => write_folder(&book, pages, arguments.out.as_deref().unwrap_or(Path::new("pages"))),
         Some(class) => {
             let found = intake::find(class).map_err(CliError::usage)?;
             let place = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
             let shown = summary::for_students(&store, &book)?;
-            to_platform(&book, (&shown, &pages), &found.submissions, place)
+            write_upload_archive(&book, (&shown, &pages), &found.submissions, place)
         }
     }
 }
@@ -45,7 +45,7 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
 /// Returns the pages in the order of the rows.
 fn pages(store: &Store, book: &Gradebook) -> Result<Vec<Vec<u8>>, CliError> {
     let read = |name: String| {
-        let path = store.place.join(summary::PAGES).join(name);
+        let path = store.path.join(summary::PAGES_DIR).join(name);
         std::fs::read(&path).map_err(|why| CliError::failed(format!("cannot read {}: {why}", path.display())))
     };
     summary::page_names(&book.rows).into_iter().map(read).collect()
@@ -65,18 +65,18 @@ fn warn(store: &Store, book: &Gradebook) -> Result<(), CliError> {
         );
     }
     let open: Vec<String> =
-        book.rows.iter().filter(|row| row.is_open()).map(|row| row.member.shown()).collect();
+        book.rows.iter().filter(|row| row.needs_review()).map(|row| row.member.display_name()).collect();
     if !open.is_empty() {
-        note!("not everything is graded for {}, and their pages say so", open.join(", "));
+        note!("some tests are still ungraded for {}; their pages say so", open.join(", "));
     }
     Ok(())
 }
 
 /// Writes a page for each student, and a list of the pages.
-fn to_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<ExitCode, CliError> {
+fn write_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<ExitCode, CliError> {
     if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(format!(
-            "{} is not empty. Name another folder with --out",
+            "{} is not empty. Choose a different folder with --out",
             place.display()
         )));
     }
@@ -88,10 +88,10 @@ fn to_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<Exit
     for ((row, name), page) in book.rows.iter().zip(summary::page_names(&book.rows)).zip(pages) {
         let member = &row.member;
         if member.email.is_empty() {
-            without_address.push(member.shown());
+            without_address.push(member.display_name());
         }
         let who = if member.name.is_empty() { &member.id } else { &member.name };
-        let cells = [summary::as_text(&member.email), summary::as_text(who), name.clone()];
+        let cells = [summary::escape_formula(&member.email), summary::escape_formula(who), name.clone()];
         list.write_record(&cells).map_err(|why| fault(&why))?;
         all.insert(name, page);
     }
@@ -113,7 +113,7 @@ fn to_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<Exit
 
 /// Writes an archive that can be uploaded to the platform. `shown` contains the rows as students see them, with their
 /// pages.
-fn to_platform(
+fn write_upload_archive(
     book: &Gradebook,
     shown: (&[Row], &[Vec<u8>]),
     submissions: &[Submission],
@@ -123,7 +123,7 @@ fn to_platform(
     let index = Index::new(&people);
     let (mut archive, mut platforms, mut served) = (Files::new(), BTreeSet::new(), BTreeSet::new());
     for submission in submissions {
-        let Some(path) = submission.place_of_page() else { continue };
+        let Some(path) = submission.feedback_path() else { continue };
         let readers = readers(&index, book, submission);
         let Some(page) = page_for(book, shown, &readers) else { continue };
         served.extend(readers);
@@ -149,7 +149,7 @@ fn to_platform(
         .map_err(|why| CliError::usage(format!("cannot write {}: {why}", place.display())))?;
     let has_work = |at: &usize| book.rows[*at].member.submission.is_some() && !served.contains(at);
     let without: Vec<String> =
-        (0..book.rows.len()).filter(has_work).map(|at| book.rows[at].member.shown()).collect();
+        (0..book.rows.len()).filter(has_work).map(|at| book.rows[at].member.display_name()).collect();
     if !without.is_empty() {
         note!(
             "no submission in this class belongs to {}, so the archive has no page for them. To write all \
@@ -165,8 +165,12 @@ fn to_platform(
 /// Returns who can read a page that the platform attaches to this submission: one student, or the whole group for which
 /// it was submitted.
 fn readers(index: &Index, book: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
-    let found: BTreeSet<usize> =
-        submission.who.iter().filter_map(|who| index.find(submission.platform, who).ok()).flatten().collect();
+    let found: BTreeSet<usize> = submission
+        .submitters
+        .iter()
+        .filter_map(|who| index.find(submission.platform, who).ok())
+        .flatten()
+        .collect();
     if !found.is_empty() {
         return found;
     }
@@ -174,7 +178,7 @@ fn readers(index: &Index, book: &Gradebook, submission: &Submission) -> BTreeSet
     (0..book.rows.len()).filter(counts).collect()
 }
 
-/// Returns the page for these people. For a group, it omits what concerns only one member.
+/// Returns the page for these people. A group's page omits anything that concerns only one member.
 fn page_for(
     book: &Gradebook,
     (rows, pages): (&[Row], &[Vec<u8>]),

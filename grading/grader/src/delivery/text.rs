@@ -1,7 +1,7 @@
 //! Sanitizes untrusted text for files that other programs read.
 
 /// Removes terminal control characters and characters that change the writing direction.
-pub fn plain(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     let replaced = |letter: char| match letter {
         '\n' | '\t' => letter,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => '\u{fffd}',
@@ -11,14 +11,14 @@ pub fn plain(text: &str) -> String {
     text.replace("\r\n", "\n").chars().map(replaced).collect()
 }
 
-/// Returns plain text on a single line. A line break could fake another student's line.
-pub fn line(text: &str) -> String {
-    plain(text).split(['\n', '\t']).map(str::trim_end).collect::<Vec<_>>().join(" ")
+/// Returns plain text on a single line. A line break could be used to forge another student's line.
+pub fn single_line(text: &str) -> String {
+    sanitize(text).split(['\n', '\t']).map(str::trim_end).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns plain text with at most `most` characters.
-pub fn shortened(text: &str, most: usize) -> String {
-    let text = plain(text);
+pub fn truncate(text: &str, most: usize) -> String {
+    let text = sanitize(text);
     match text.char_indices().nth(most) {
         None => text,
         Some((end, _)) => format!("{}\n… (truncated)", &text[..end]),
@@ -26,9 +26,9 @@ pub fn shortened(text: &str, most: usize) -> String {
 }
 
 /// Returns a single line in which Markdown has no effect.
-pub fn markdown(text: &str) -> String {
+pub fn escape_markdown(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    for letter in plain(text).chars() {
+    for letter in sanitize(text).chars() {
         match letter {
             '\n' | '\t' => out.push(' '),
             // A backslash makes any ASCII punctuation character literal, including the one that ends a table cell.

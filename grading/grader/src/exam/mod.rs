@@ -6,7 +6,7 @@ mod returned;
 
 use crate::cli::ExamArguments;
 use crate::intake::CRATES;
-use crate::interview::{Asker, MAX_CHANGES, error, handed_in, origin, seed};
+use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, error_message, student_seed, submitted_rows};
 use crate::show;
 use crate::store::Store;
 use labs::error::CliError;
@@ -21,8 +21,8 @@ const CONFIG: &str = ".cargo/config.toml";
 const TASK: &str = "EXAM.md";
 /// The file in which the student describes the bug.
 const ANSWER: &str = "mistake.txt";
-/// The configuration with which cargo finds the vendored crates, wherever both folders are copied to.
-const VENDORED: &str = "
+/// The cargo configuration that locates the vendored crates, wherever the two folders are copied.
+const VENDOR_CONFIG: &str = "
 [source.crates-io]
 replace-with = \"vendored\"
 
@@ -43,31 +43,31 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     if let Some(returned) = &arguments.returned {
         return returned::main(&store, &part, returned, arguments);
     }
-    let rows = handed_in(&store, &arguments.student, &part)?;
+    let rows = submitted_rows(&store, &arguments.student, &part)?;
     let mut extra = BTreeMap::new();
     for (who, minutes) in &arguments.extra {
         extra.extend(show::rows(&store, who)?.into_iter().map(|row| (row.member.id, *minutes)));
     }
-    let asker = Asker::new()?;
-    let out = std::path::absolute(&arguments.out).map_err(|why| unwritable(&arguments.out, &why))?;
-    let solutions = solutions(&out);
+    let asker = QuizGenerator::new()?;
+    let out = std::path::absolute(&arguments.out).map_err(|why| write_error(&arguments.out, &why))?;
+    let solutions = solutions_folder(&out);
     for folder in [&out, &solutions] {
-        std::fs::create_dir_all(folder).map_err(|why| unwritable(folder, &why))?;
+        std::fs::create_dir_all(folder).map_err(|why| write_error(folder, &why))?;
     }
     // An exam uses the starter's cargo configuration instead of the grader's.
     let settings = asker.kit.starter.get(CONFIG).map(|text| String::from_utf8_lossy(text).into_owned());
-    let settings = settings.unwrap_or_default() + if arguments.vendor { VENDORED } else { "" };
+    let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
     let mut without = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
         let (folder, solution) = (out.join(id), solutions.join(format!("{id}.txt")));
         let minutes = arguments.minutes + extra.get(id).copied().unwrap_or_default();
-        let of = format!("Made of {}\n", origin(row, &part, &asker.kit.version, arguments.seed));
+        let of = format!("Made of {}\n", cache_key(row, &part, &asker.kit.version, arguments.seed));
         if folder.exists() {
             if !std::fs::read_to_string(&solution).is_ok_and(|known| known.starts_with(&of)) {
                 return Err(CliError::usage(format!(
-                    "{} was created for a different part, submission, kit or --seed. Name another folder \
-                     with --out, or delete it",
+                    "{} was created for a different part, submission, kit or --seed. Choose a different folder with \
+                     --out, or delete it",
                     folder.display()
                 )));
             }
@@ -77,23 +77,24 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
             // The folder is renamed when it is complete, so an interrupted command can resume.
             let begun = out.join(format!("{id}.part"));
             if begun.exists() {
-                std::fs::remove_dir_all(&begun).map_err(|why| unwritable(&begun, &why))?;
+                std::fs::remove_dir_all(&begun).map_err(|why| write_error(&begun, &why))?;
             }
-            let seed = seed(id, arguments.seed);
-            let bug = match plant(&asker, &asker.checkout(&store, row)?, &part, &begun, seed)? {
+            let seed = student_seed(id, arguments.seed);
+            let bug = match plant_bug(&asker, &asker.checkout(&store, row)?, &part, &begun, seed)? {
                 Ok(bug) => bug,
                 // Students without working code get the course's solution with a planted bug.
                 Err(why) => {
                     without.push((id.as_str(), why));
-                    plant(&asker, &asker.solution(&part)?, &part, &begun, seed)?.map_err(CliError::failed)?
+                    plant_bug(&asker, &asker.checkout_solution(&part)?, &part, &begun, seed)?
+                        .map_err(CliError::failed)?
                 }
             };
             write(&solution, &(of + &bug))?;
             write(&begun.join(ANSWER), "")?;
-            std::fs::rename(&begun, &folder).map_err(|why| unwritable(&folder, &why))?;
+            std::fs::rename(&begun, &folder).map_err(|why| write_error(&folder, &why))?;
         }
         write(&folder.join(CONFIG), &settings)?;
-        write(&folder.join(TASK), &task(&part, minutes))?;
+        write(&folder.join(TASK), &instructions(&part, minutes))?;
         if arguments.vendor && number == 0 {
             vendor(&folder, &out.join(CRATES))?;
         }
@@ -116,22 +117,22 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Returns the folder with the descriptions of the bugs, which is not distributed.
-fn solutions(out: &Path) -> PathBuf {
+fn solutions_folder(out: &Path) -> PathBuf {
     let mut name = out.as_os_str().to_owned();
     name.push("-solutions");
     name.into()
 }
 
 fn write(path: &Path, text: &str) -> Result<(), CliError> {
-    std::fs::write(path, text).map_err(|why| unwritable(path, &why))
+    std::fs::write(path, text).map_err(|why| write_error(path, &why))
 }
 
-fn unwritable(path: &Path, why: &std::io::Error) -> CliError {
+fn write_error(path: &Path, why: &std::io::Error) -> CliError {
     CliError::usage(format!("cannot write {}: {why}", path.display()))
 }
 
 /// Returns the instructions for the student.
-fn task(part: &str, minutes: u32) -> String {
+fn instructions(part: &str, minutes: u32) -> String {
     format!(
         "# Find the bug: {part}\n\nThis is working code with one small bug in {part}. Some of its tests \
          fail:\n\n```sh\ncargo labs run {part}\n```\n\n1. Find and fix the bug. Every fix that passes all \
@@ -147,15 +148,15 @@ fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
     // The workspace's configuration refers to the vendored crates, which do not exist yet.
     cargo.args(["vendor", "--quiet", "--versioned-dirs", "--respect-source-config", "--manifest-path"]);
     cargo.arg(workspace.join("Cargo.toml")).arg(crates).stdout(Stdio::null());
-    if cargo.status().map_err(targets::no_cargo)?.success() {
+    if cargo.status().map_err(targets::cargo_spawn_error)?.success() {
         return Ok(());
     }
     Err(CliError::failed("cannot copy the crates. Fix the error above, or omit --vendor"))
 }
 
 /// Plants a bug in a copy of the code at `place`. Returns a description of the bug, or why none could be planted.
-fn plant(
-    asker: &Asker,
+fn plant_bug(
+    asker: &QuizGenerator,
     place: &Path,
     part: &str,
     folder: &Path,
@@ -165,7 +166,7 @@ fn plant(
     let planted =
         asker.run("hunt", &[part, "--folder", &folder, "--seed", &seed, "--changes", MAX_CHANGES], place)?;
     if !planted.status.success() {
-        return Ok(Err(error(&planted).unwrap_or_else(|| "no bug could be planted".to_owned())));
+        return Ok(Err(error_message(&planted).unwrap_or_else(|| "no bug could be planted".to_owned())));
     }
     let revealed = asker.run("hunt", &[part, "--reveal"], place)?;
     Ok(Ok(String::from_utf8_lossy(&revealed.stdout).into_owned()))

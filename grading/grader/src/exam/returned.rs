@@ -1,21 +1,21 @@
 //! Grades the folders returned from an exam, and adds the points to the grades of the part.
 
-use super::{ANSWER, solutions};
+use super::{ANSWER, solutions_folder};
 use crate::class;
 use crate::cli::{ExamArguments, RunArguments};
 use crate::delivery::cli::MachinesArguments;
 use crate::gradebook::Gradebook;
 use crate::naming;
-use crate::people::{self, Added, Adjustment, Adjustments};
-use crate::record::{Status, number};
+use crate::people::{self, Adjustment, Adjustments, AppendOutcome};
+use crate::record::{Status, format_points};
 use crate::store::Store;
 use crate::{show, summary};
 use labs::error::CliError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// The prefix of the reason for these points, by which existing ones are found.
-const WHY: &str = "exam: ";
+/// The prefix of the adjustment reason for exam points, used to find existing exam adjustments.
+const REASON_PREFIX: &str = "exam: ";
 
 /// Grades the folder and adds the points.
 pub(super) fn main(
@@ -24,10 +24,10 @@ pub(super) fn main(
     returned: &Path,
     arguments: &ExamArguments,
 ) -> Result<ExitCode, CliError> {
-    let points = people::points(&arguments.points).map_err(CliError::usage)?;
-    let solutions = solutions(&arguments.out);
+    let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;
+    let solutions = solutions_folder(&arguments.out);
     // Exam code differs from the submissions, so its results are stored in a separate folder.
-    let grades = grades(&solutions);
+    let grades = grades_folder(&solutions);
     class::main(&RunArguments {
         class: returned.to_owned(),
         out: grades.clone(),
@@ -64,9 +64,9 @@ pub(super) fn main(
             Some(test) => (0.0, format!("{} still fails", test.test)),
         };
         add(store, &student, part, points, &what)?;
-        say!("{student}: {} points, {what}", number(points));
+        say!("{student}: {} points, {what}", format_points(points));
         let text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
-        let answer = naming::file(&returned.join(id), ANSWER).map_err(CliError::usage)?;
+        let answer = naming::find_file(&returned.join(id), ANSWER).map_err(CliError::usage)?;
         let (wrote, was) = (answer.map(text).unwrap_or_default(), text(solutions.join(format!("{id}.txt"))));
         if !wrote.trim().is_empty() {
             say!("  their answer: {}", wrote.trim());
@@ -80,39 +80,39 @@ pub(super) fn main(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Adds these points, unless the student already has points from this exam. If an earlier run gave a different number,
-/// an instructor has to decide which one counts.
+/// Adds these points, unless the student already has points from this exam. If an earlier run awarded a different
+/// number, an instructor has to decide which one counts.
 fn add(store: &Store, id: &str, part: &str, points: f64, what: &str) -> Result<(), CliError> {
     let new = Adjustment {
         id: id.to_owned(),
         part: part.to_owned(),
         points,
-        why: format!("{WHY}{what}"),
+        why: format!("{REASON_PREFIX}{what}"),
         date: None,
     };
-    let known = Adjustments::load(&store.place).map_err(CliError::usage)?;
-    let before = known.of(id).find(|one| one.part == part && one.why.starts_with(WHY));
+    let known = Adjustments::load(&store.path).map_err(CliError::usage)?;
+    let before = known.for_id(id).find(|one| one.part == part && one.why.starts_with(REASON_PREFIX));
     if let Some(before) = before {
         if before.points != points {
             note!(
                 "{id} already has {} points from this exam. They are unchanged; edit adjustments.toml to change them",
-                number(before.points)
+                format_points(before.points)
             );
         }
         return Ok(());
     }
-    match Adjustments::append(&store.place, new).map_err(CliError::usage)? {
-        Added::New | Added::Known(_) => Ok(()),
+    match Adjustments::append(&store.path, new).map_err(CliError::usage)? {
+        AppendOutcome::New | AppendOutcome::Duplicate(_) => Ok(()),
     }
 }
 
 /// Returns the folder for the results of the exam, next to the solutions.
-fn grades(solutions: &Path) -> PathBuf {
+fn grades_folder(solutions: &Path) -> PathBuf {
     let name = solutions.to_string_lossy();
     format!("{}-grades", name.trim_end_matches("-solutions")).into()
 }
 
-/// Returns whether this line of a diff is an added or removed one.
+/// Returns whether this diff line is an addition or a removal.
 fn is_changed(line: &str) -> bool {
     line.trim_start().starts_with(['-', '+'])
 }

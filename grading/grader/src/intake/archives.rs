@@ -1,19 +1,19 @@
-//! Recognizes archives by their first bytes, regardless of their names.
+//! Detects archives by their magic bytes, regardless of their names.
 
 /// The number of bytes needed to recognize an archive.
 pub(super) const HEADER_BYTES: usize = 512;
 
 /// The format of an archive or compressed file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum ArchiveFormat {
     Zip,
     Tar,
     Gzip,
     /// An unsupported format, with its name.
-    Foreign(&'static str),
+    Unsupported(&'static str),
 }
 
-/// The first bytes of unsupported archives.
+/// The magic bytes of unsupported archive formats.
 const UNSUPPORTED: [(&[u8], &str); 6] = [
     (b"Rar!\x1a\x07", "a RAR archive"),
     (b"7z\xbc\xaf\x27\x1c", "a 7z archive"),
@@ -40,33 +40,37 @@ pub(super) fn is_document(name: &str) -> bool {
 }
 
 /// Returns the format of a file with these first bytes; `None` if it is not an archive.
-pub(super) fn form(beginning: &[u8]) -> Option<Form> {
+pub(super) fn detect_format(beginning: &[u8]) -> Option<ArchiveFormat> {
     let foreign = || UNSUPPORTED.iter().find(|(mark, _)| beginning.starts_with(mark));
     if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"].iter().any(|mark| beginning.starts_with(mark)) {
-        Some(Form::Zip)
+        Some(ArchiveFormat::Zip)
     } else if beginning.starts_with(b"\x1f\x8b") {
-        Some(Form::Gzip)
+        Some(ArchiveFormat::Gzip)
     } else if is_tar(beginning) {
-        Some(Form::Tar)
+        Some(ArchiveFormat::Tar)
     } else {
-        foreign().map(|(_, name)| Form::Foreign(name))
+        foreign().map(|(_, name)| ArchiveFormat::Unsupported(name))
     }
 }
 
 /// Returns whether these are the first bytes of a tar archive. The oldest format has no magic number, but all have a
 /// header checksum.
 fn is_tar(beginning: &[u8]) -> bool {
-    const SUM: std::ops::Range<usize> = 148..156;
+    const CHECKSUM_RANGE: std::ops::Range<usize> = 148..156;
     let Some(head) = beginning.get(..HEADER_BYTES) else { return false };
-    let told = head[SUM].iter().filter(|byte| (b'0'..=b'7').contains(byte));
+    let told = head[CHECKSUM_RANGE].iter().filter(|byte| (b'0'..=b'7').contains(byte));
     let told = told.fold(0, |sum, digit| sum * 8 + u64::from(digit - b'0'));
-    let others = head[..SUM.start].iter().chain(&head[SUM.end..]).map(|byte| u64::from(*byte)).sum::<u64>();
+    let others = head[..CHECKSUM_RANGE.start]
+        .iter()
+        .chain(&head[CHECKSUM_RANGE.end..])
+        .map(|byte| u64::from(*byte))
+        .sum::<u64>();
     // An empty archive consists of zeros.
     told == others + 8 * u64::from(b' ') || (told == 0 && others == 0)
 }
 
 /// Returns the length of an archive's file name extension; `None` for other names.
-pub(super) fn ending(name: &str) -> Option<usize> {
+pub(super) fn extension_len(name: &str) -> Option<usize> {
     let name = name.to_ascii_lowercase();
     EXTENSIONS.iter().find(|ending| name.ends_with(*ending)).map(|ending| ending.len())
 }

@@ -1,11 +1,11 @@
 //! Matches the files of a submission with the files of the workspace.
 //!
-//! The folders around a file identify it as far as they are present: `my-raft/raft/src/core/election.rs`,
-//! `core/election.rs` and a lone `election.rs` are all the same file. Everything below a common folder is a tree. If a
-//! file occurs several times, the one in the most complete tree counts, because the others are usually backup copies.
+//! A file is identified by as many of its parent folders as are present: `my-raft/raft/src/core/election.rs`,
+//! `core/election.rs` and a lone `election.rs` are all the same file. The files below a common folder form a tree. If a
+//! file occurs several times, the copy in the most complete tree is used, because the others are usually backups.
 
-use super::collect::{Candidate, Collector, Odd};
-use super::{Taken, names, source_text};
+use super::collect::{Anomaly, Candidate, Collector};
+use super::{ExtractedFiles, names, source_text};
 use labs::student_files::StudentFiles;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,71 +20,71 @@ struct Match<'a> {
     file: &'a str,
     candidate: &'a Candidate,
     /// The number of matching path components, counted from the end.
-    parts: usize,
+    matched_components: usize,
     /// Whether all components of the workspace path match.
-    whole: bool,
+    is_full_match: bool,
 }
 
 impl Match<'_> {
     /// Returns the folder that contains the tree.
     fn root(&self) -> &[String] {
-        &self.candidate.path[..self.candidate.path.len() - self.parts]
+        &self.candidate.path[..self.candidate.path.len() - self.matched_components]
     }
 
     /// Returns the path in the submission, for use in messages.
-    fn shown(&self) -> String {
-        names::shown(&self.candidate.path.join("/"))
+    fn display_path(&self) -> String {
+        names::display_name(&self.candidate.path.join("/"))
     }
 
     /// Ranks the matches in one tree: first by matching folders, then by folders with exactly the same letter case.
     fn rank(&self) -> (usize, usize) {
         let same =
             self.candidate.path.iter().rev().zip(self.file.rsplit('/')).filter(|(one, two)| one == two);
-        (self.parts, same.count())
+        (self.matched_components, same.count())
     }
 }
 
 /// Selects the student files among everything that was found, and adds notes about the rest.
-pub(super) fn choose(seen: Collector, list: &StudentFiles) -> Taken {
-    let open = seen.has_own_core().then(|| list.open());
+pub(super) fn choose(seen: Collector, list: &StudentFiles) -> ExtractedFiles {
+    let open = seen.has_own_core().then(|| list.for_open_style());
     let list = open.as_ref().unwrap_or(list);
-    let mut taken = Taken { notes: seen.notes, ..Taken::default() };
+    let mut taken = ExtractedFiles { notes: seen.notes, ..ExtractedFiles::default() };
     let all = seen.candidates.iter().filter_map(|one| find_match(one, list, &mut taken.notes)).collect();
-    let matches = without_the_kits(all);
-    let trees = by_completeness(&matches);
+    let matches = without_kit_files(all);
+    let trees = ranked_roots(&matches);
     let mut chosen = Vec::new();
     for file in list.files() {
         let of_file = |root: &&[String]| {
             let in_tree = matches.iter().filter(|one| one.file == file && one.root() == *root);
-            // An archive may contain a file twice. The last one counts, as in unpacking.
+            // An archive may contain a file twice. The last copy wins, as it would when extracting.
             in_tree.max_by_key(|one| one.rank())
         };
         match trees.iter().find_map(of_file) {
             Some(best) => {
-                take_text(best, &mut taken);
+                add_text(best, &mut taken);
                 chosen.push(best);
             }
             None => taken.missing.push(file.to_owned()),
         }
     }
-    let is_workspace = matches.iter().any(|one| one.whole);
-    for one in chosen.iter().filter(|one| is_workspace && !one.whole) {
+    let is_workspace = matches.iter().any(|one| one.is_full_match);
+    for one in chosen.iter().filter(|one| is_workspace && !one.is_full_match) {
         taken.notes.push(format!(
             "{} is not in its usual place; {} was used instead.",
             one.file,
-            one.shown()
+            one.display_path()
         ));
     }
-    taken.notes.extend(about_copies(&chosen, &matches));
-    taken.notes.extend(seen.odd.iter().map(|(odd, (count, first))| about(*odd, *count, first)));
-    taken.ignored = beside(&chosen, &seen.others);
-    taken.refused = refusal(&taken, &seen.lost, list);
-    taken.notes.extend(seen.lost);
+    taken.notes.extend(duplicate_notes(&chosen, &matches));
+    taken.notes.extend(seen.anomalies.iter().map(|(odd, (count, first))| anomaly_note(*odd, *count, first)));
+    taken.ignored = sibling_files(&chosen, &seen.others);
+    taken.review_reason = review_reason(&taken, &seen.read_errors, list);
+    taken.notes.extend(seen.read_errors);
     taken
 }
 
 /// Adds the text of a file, unless it is empty.
-fn take_text(one: &Match<'_>, taken: &mut Taken) {
+fn add_text(one: &Match<'_>, taken: &mut ExtractedFiles) {
     let file = one.file;
     let (text, strange) = source_text::decode(&one.candidate.bytes);
     if text.trim().is_empty() {
@@ -102,7 +102,7 @@ fn take_text(one: &Match<'_>, taken: &mut Taken) {
 }
 
 /// Returns the other Rust files in the folders of the selected files, by their paths in the workspace.
-fn beside<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<String> {
+fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<String> {
     let folder = |one: &&Match<'a>| {
         let (_, folder) = one.candidate.path.split_last()?;
         Some((folder.join("/"), one.file.rsplit_once('/')?.0))
@@ -123,15 +123,15 @@ fn find_match<'a>(
 ) -> Option<Match<'a>> {
     let mut way: Vec<String> = candidate.path.iter().map(|part| part.to_lowercase()).collect();
     if let Some(name) = way.last_mut() {
-        *name = names::as_typed(name);
+        *name = names::canonical_name(name);
     }
     let like = |file: &'a str| {
         let parts = way.iter().rev().zip(file.rsplit('/')).take_while(|(one, two)| one == two).count();
-        Match { file, candidate, parts, whole: parts == file.split('/').count() }
+        Match { file, candidate, matched_components: parts, is_full_match: parts == file.split('/').count() }
     };
     let matches: Vec<Match<'a>> = list.files().into_iter().map(like).collect();
-    let best = matches.iter().map(|one| one.parts).max().filter(|parts| *parts > 0)?;
-    let best: Vec<&Match<'a>> = matches.iter().filter(|one| one.parts == best).collect();
+    let best = matches.iter().map(|one| one.matched_components).max().filter(|parts| *parts > 0)?;
+    let best: Vec<&Match<'a>> = matches.iter().filter(|one| one.matched_components == best).collect();
     if let [only] = best[..] {
         return Some(*only);
     }
@@ -146,27 +146,27 @@ fn find_match<'a>(
     }
     notes.push(format!(
         "{} was ignored, because it could be {}. Submit it again inside its folder.",
-        names::shown(&candidate.path.join("/")),
+        names::display_name(&candidate.path.join("/")),
         best.iter().map(|one| one.file).collect::<Vec<_>>().join(" or ")
     ));
     None
 }
 
-/// Removes files of the kit that merely have the name of a student file.
-fn without_the_kits(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
-    let folders_tell = matches.iter().any(|one| one.parts > 1);
-    let is_workspace = matches.iter().any(|one| one.whole);
+/// Removes kit files that happen to have the same name as a student file.
+fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
+    let folders_tell = matches.iter().any(|one| one.matched_components > 1);
+    let is_workspace = matches.iter().any(|one| one.is_full_match);
     let is_kits = |one: &Match<'_>| {
-        // In a workspace every package has a folder `src`, so its name distinguishes nothing.
+        // In a workspace every package has a `src` folder, so that name does not tell them apart.
         let folders = if is_workspace { &one.candidate.path } else { one.root() };
         let in_kit = folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
-        !one.whole && folders_tell && in_kit
+        !one.is_full_match && folders_tell && in_kit
     };
     matches.into_iter().filter(|one| !is_kits(one)).collect()
 }
 
 /// Returns the roots of all trees: the most recently submitted first, then by completeness, then by depth.
-fn by_completeness<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
+fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     let mut trees: BTreeMap<&[String], (BTreeSet<&str>, BTreeSet<&str>)> = BTreeMap::new();
     let mut pieces: BTreeMap<&[String], usize> = BTreeMap::new();
     for one in matches {
@@ -174,7 +174,7 @@ fn by_completeness<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
         files.insert(one.file);
         let last = pieces.entry(one.root()).or_default();
         *last = one.candidate.piece.max(*last);
-        if one.whole {
+        if one.is_full_match {
             whole.insert(one.file);
         }
     }
@@ -186,8 +186,8 @@ fn by_completeness<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     roots.into_iter().map(|(root, _)| root).collect()
 }
 
-/// Returns notes about files with several versions, one for each group of files in the same trees.
-fn about_copies(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
+/// Returns notes about files with several versions. Files that occur in the same trees share one note.
+fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
     /// A selected file, and the paths of its other versions.
     type Copies<'a> = (&'a Match<'a>, BTreeSet<String>);
     let mut by_trees: BTreeMap<Vec<&[String]>, Vec<Copies<'_>>> = BTreeMap::new();
@@ -197,13 +197,13 @@ fn about_copies(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
         let others: Vec<&Match<'_>> = matches.iter().filter(is_other).collect();
         if !others.is_empty() {
             let trees = std::iter::once(one.root()).chain(others.iter().map(|other| other.root()));
-            let others = others.iter().map(|other| other.shown()).collect();
+            let others = others.iter().map(|other| other.display_path()).collect();
             by_trees.entry(trees.collect()).or_default().push((one, others));
         }
     }
     let sentence = |files: &Vec<Copies<'_>>| {
         let (first, others) = &files[0];
-        let (taken, others) = (first.shown(), names::list(others));
+        let (taken, others) = (first.display_path(), names::list(others));
         match files.len() {
             1 => {
                 format!(
@@ -221,12 +221,12 @@ fn about_copies(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
 }
 
 /// Returns a note about all unusual entries of one kind.
-fn about(odd: Odd, count: usize, first: &str) -> String {
+fn anomaly_note(odd: Anomaly, count: usize, first: &str) -> String {
     let what = match odd {
-        Odd::Link => "is a link and was ignored",
-        Odd::NoFile => "is neither a file nor a folder and was ignored",
-        Odd::LeadsOut => "points outside the archive and was read as if it were inside",
-        Odd::Module => "is a git submodule and was ignored",
+        Anomaly::Link => "is a link and was ignored",
+        Anomaly::NoFile => "is neither a file nor a folder and was ignored",
+        Anomaly::LeadsOut => "points outside the archive and was read as if it were inside",
+        Anomaly::Module => "is a git submodule and was ignored",
     };
     match count {
         1 => format!("{first} {what}."),
@@ -236,7 +236,7 @@ fn about(odd: Odd, count: usize, first: &str) -> String {
 }
 
 /// Returns why the submission needs review, if it does.
-fn refusal(taken: &Taken, lost: &[String], list: &StudentFiles) -> Option<String> {
+fn review_reason(taken: &ExtractedFiles, lost: &[String], list: &StudentFiles) -> Option<String> {
     match (taken.files.is_empty(), lost) {
         (_, [first, ..]) if !taken.missing.is_empty() => Some(first.clone()),
         (true, _) => {

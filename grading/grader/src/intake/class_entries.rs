@@ -1,9 +1,9 @@
 //! The entries of a class: its folders and files, on disk or in an archive.
 
-use super::archives::{self, Form, HEADER_BYTES};
+use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::folder::{Folder, Kind};
 use super::input::Input;
-use super::{Piece, Place, Platform, names, platforms, tar_archive};
+use super::{Location, Piece, Platform, names, platforms, tar_archive};
 use flate2::read::MultiGzDecoder;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader};
@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 /// Maximum size of a class in a compressed tar archive, which is unpacked to an unnamed temporary file.
 const MAX_CLASS_BYTES: u64 = 8 * 1024 * 1024 * 1024;
-/// Entries that show that a folder is the work of one student, not a class.
-const WORK_ENTRIES: [&str; 9] =
+/// Entries indicating that a folder is a single student's work rather than a class.
+const SUBMISSION_MARKERS: [&str; 9] =
     ["raft", "kvserver", "kvclient", "src", "core", "cargo.toml", ".git", "objects", "refs"];
 /// The folder with the vendored crates of an exam, next to the students' folders.
 pub(crate) const CRATES: &str = "crates";
@@ -46,19 +46,19 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
             Kind::Folder => true,
             Kind::File => false,
             Kind::Link => {
-                notes.push(format!("{} is a link and was ignored.", names::shown(&name)));
+                notes.push(format!("{} is a link and was ignored.", names::display_name(&name)));
                 continue;
             }
             Kind::Other => continue,
         };
         let file = if is_folder { String::new() } else { name.clone() };
-        let pieces = vec![Piece { name: file, place: Place::Disk(path.join(&name)) }];
+        let pieces = vec![Piece { name: file, place: Location::Disk(path.join(&name)) }];
         entries.push(Entry { name, is_folder, pieces });
     }
     Ok(entries)
 }
 
-/// Returns the entries of an archive; `None` if the file is not one.
+/// Returns the entries of an archive; `None` if the file is not an archive.
 ///
 /// An archive that may come from a student is as untrusted as any submission. Only zip archives are opened in this
 /// case, because platforms export no other format.
@@ -66,36 +66,40 @@ pub(super) fn in_archive(path: &Path, may_be_students: bool) -> Result<Option<Ve
     let shown = path.display();
     let cannot = |why: &dyn std::fmt::Display| format!("cannot read {shown}: {why}");
     let input = std::fs::File::open(path).and_then(Input::new).map_err(|why| cannot(&why))?;
-    let pieces = match archives::form(&input.beginning(HEADER_BYTES).map_err(|why| cannot(&why))?) {
+    let pieces = match archives::detect_format(&input.read_prefix(HEADER_BYTES).map_err(|why| cannot(&why))?)
+    {
         None => return Ok(None),
-        Some(Form::Foreign(what)) => {
-            return Err(format!("{shown} is {what}, which is not supported. Unpack it, and name the folder"));
+        Some(ArchiveFormat::Unsupported(what)) => {
+            return Err(format!(
+                "{shown} is {what}, which is not supported. Extract it and pass the folder instead"
+            ));
         }
-        Some(Form::Zip) => {
+        Some(ArchiveFormat::Zip) => {
             let archive = Arc::new(input.unzip(!may_be_students).map_err(|why| cannot(&why))?);
             let piece = |index| {
                 let name = archive.name_for_index(index)?.to_owned();
-                Some(Piece { name, place: Place::Zipped(archive.clone(), index) })
+                Some(Piece { name, place: Location::Zipped(archive.clone(), index) })
             };
             (0..archive.len()).filter_map(piece).collect()
         }
         Some(_) if may_be_students => return Ok(None),
-        Some(Form::Tar) => in_tar(&input).map_err(|why| cannot(&why))?,
-        Some(Form::Gzip) => {
+        Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|why| cannot(&why))?,
+        Some(ArchiveFormat::Gzip) => {
             let mut unpacked = MultiGzDecoder::new(BufReader::new(input));
             let copy = Input::copy_of(&mut unpacked, MAX_CLASS_BYTES).map_err(|why| cannot(&why))?;
-            let copy = copy.ok_or_else(|| format!("{shown} is too large. Unpack it, and name the folder"))?;
+            let copy =
+                copy.ok_or_else(|| format!("{shown} is too large. Extract it and pass the folder instead"))?;
             in_tar(&copy).map_err(|why| cannot(&why))?
         }
     };
-    Ok(Some(grouped(pieces)))
+    Ok(Some(group_pieces(pieces)))
 }
 
 fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
     let mut pieces = Vec::new();
-    tar_archive::each(&mut input.clone(), &mut |name, kind, entry| {
+    tar_archive::for_each_entry(&mut input.clone(), &mut |name, kind, entry| {
         if kind.is_file() {
-            let place = Place::Stored(input.part(entry.raw_file_position(), entry.size()));
+            let place = Location::Stored(input.slice(entry.raw_file_position(), entry.size()));
             pieces.push(Piece { name: name.to_owned(), place });
         }
         true
@@ -104,10 +108,10 @@ fn in_tar(input: &Input) -> io::Result<Vec<Piece>> {
 }
 
 /// Groups the pieces of an archive by its top-level entries.
-fn grouped(pieces: Vec<Piece>) -> Vec<Entry> {
+fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
     let mut entries: BTreeMap<(String, bool), Vec<Piece>> = BTreeMap::new();
     for piece in pieces {
-        let (way, _) = names::way(&piece.name);
+        let (way, _) = names::split_path(&piece.name);
         let is_skipped = |part: &String| ["__MACOSX", "target", ".git", ".DS_Store"].contains(&part.as_str());
         if piece.name.ends_with(['/', '\\']) || way.iter().any(is_skipped) {
             continue;
@@ -126,39 +130,40 @@ fn grouped(pieces: Vec<Piece>) -> Vec<Entry> {
 }
 
 /// Returns whether these entries are the work of one student, not a class.
-pub(super) fn is_work(entries: &[Entry]) -> bool {
+pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
     let is_source = |entry: &&Entry| {
-        let is_plain = || platforms::read(&entry.name, false).platform == Platform::Plain;
+        let is_plain = || platforms::parse(&entry.name, false).platform == Platform::Plain;
         !entry.is_folder && entry.name.to_lowercase().ends_with(".rs") && is_plain()
     };
-    let is_student = |entry: &&Entry| entry.is_folder || archives::ending(&entry.name).is_some();
+    let is_student = |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();
     // A single stray source file next to thirty students does not turn the class into one submission.
     let sources = entries.iter().filter(is_source).count();
     let has_sources = sources > 0 && sources >= entries.iter().filter(is_student).count();
-    has_sources || entries.iter().any(|entry| WORK_ENTRIES.contains(&entry.name.to_lowercase().as_str()))
+    has_sources
+        || entries.iter().any(|entry| SUBMISSION_MARKERS.contains(&entry.name.to_lowercase().as_str()))
 }
 
-pub(super) fn is_beside(entry: &Entry) -> bool {
+pub(super) fn is_auxiliary(entry: &Entry) -> bool {
     entry.name.starts_with('.') || COURSE_FILES.contains(&entry.name.to_lowercase().as_str())
 }
 
-/// Returns the class itself, if an export or an archiver has wrapped it in another folder or archive.
-pub(super) fn inner_class(entries: Vec<Entry>) -> Vec<Entry> {
+/// Unwraps the class if an export or an archiver has nested it in another folder or archive.
+pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
     let mut level = entries.clone();
     loop {
-        let mut others = level.iter().filter(|entry| !is_beside(entry));
+        let mut others = level.iter().filter(|entry| !is_auxiliary(entry));
         let (Some(only), None) = (others.next(), others.next()) else {
             // A class of one student, whose work consists of several folders, is left as it is.
-            return if is_work(&level) || level.is_empty() { entries } else { level };
+            return if is_single_submission(&level) || level.is_empty() { entries } else { level };
         };
         let inner = match (&only.pieces[..], only.is_folder) {
-            ([Piece { place: Place::Disk(path), .. }], true) => in_folder(path, &mut Vec::new()).ok(),
-            ([Piece { place: Place::Disk(path), .. }], false) => in_archive(path, true).ok().flatten(),
-            (pieces, true) => Some(grouped(pieces.to_vec())),
+            ([Piece { place: Location::Disk(path), .. }], true) => in_folder(path, &mut Vec::new()).ok(),
+            ([Piece { place: Location::Disk(path), .. }], false) => in_archive(path, true).ok().flatten(),
+            (pieces, true) => Some(group_pieces(pieces.to_vec())),
             _ => None,
         };
         match inner {
-            Some(inner) if !is_work(&inner) => level = inner,
+            Some(inner) if !is_single_submission(&inner) => level = inner,
             _ => return entries,
         }
     }

@@ -1,6 +1,6 @@
 //! Reads folders on disk without ever leaving them, even if they are modified concurrently.
 
-use super::collect::{Collector, Odd, Want};
+use super::collect::{Anomaly, Collector, Handling};
 use super::input::Input;
 use super::names;
 use std::fs::File;
@@ -21,18 +21,18 @@ pub(super) enum Kind {
 }
 
 /// Reads a submitted file or folder.
-pub(super) fn piece(seen: &mut Collector, path: &Path, name: &str) {
+pub(super) fn read_piece(seen: &mut Collector, path: &Path, name: &str) {
     let shown =
         if name.is_empty() { path.file_name().unwrap_or_default().to_string_lossy() } else { name.into() };
     let result = match Folder::kind_of(path) {
         Ok(Kind::Folder) => Folder::open(path).map(|folder| walk(seen, &folder, name, 0)),
-        Ok(Kind::File) => open(path).and_then(Input::new).map(|input| seen.file(name, input, 0)),
-        Ok(Kind::Link) => return seen.odd(Odd::Link, &shown),
-        Ok(Kind::Other) => return seen.odd(Odd::NoFile, &shown),
+        Ok(Kind::File) => open(path).and_then(Input::new).map(|input| seen.read_file(name, input, 0)),
+        Ok(Kind::Link) => return seen.record_anomaly(Anomaly::Link, &shown),
+        Ok(Kind::Other) => return seen.record_anomaly(Anomaly::NoFile, &shown),
         Err(why) => Err(why),
     };
     if let Err(why) = result {
-        seen.lose(format!("Cannot read {}: {why}.", names::shown(&shown)));
+        seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(&shown)));
     }
 }
 
@@ -46,34 +46,40 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 fn walk(seen: &mut Collector, folder: &Folder, path: &str, depth: usize) {
     let entries = match folder.entries() {
         Ok(entries) => entries,
-        Err(why) => return seen.lose(format!("Cannot read {}: {why}.", names::shown(path))),
+        Err(why) => {
+            return seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(path)));
+        }
     };
     for (name, kind) in entries {
         if seen.is_full() {
             return;
         }
-        let path = names::joined(path, &name);
+        let path = names::join_path(path, &name);
         match kind {
             Kind::Folder if depth >= MAX_DEPTH => {
-                seen.lose(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
+                seen.record_read_error(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
             }
             // Entries of a skipped folder do not even count towards the limit.
-            Kind::Folder if !seen.enters(&path) => {}
+            Kind::Folder if !seen.should_enter(&path) => {}
             Kind::Folder => match folder.folder(&name) {
                 Ok(folder) => walk(seen, &folder, &path, depth + 1),
-                Err(why) => seen.lose(format!("Cannot read {}: {why}.", names::shown(&path))),
+                Err(why) => {
+                    seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(&path)))
+                }
             },
-            kind => match (seen.want(&path, 0), kind) {
-                (Want::Nothing, _) => {}
-                (_, Kind::Link) => seen.odd(Odd::Link, &path),
-                (_, Kind::Other) => seen.odd(Odd::NoFile, &path),
+            kind => match (seen.classify(&path, 0), kind) {
+                (Handling::Nothing, _) => {}
+                (_, Kind::Link) => seen.record_anomaly(Anomaly::Link, &path),
+                (_, Kind::Other) => seen.record_anomaly(Anomaly::NoFile, &path),
                 (want, _) => match folder.file(&name) {
-                    Ok(file) if want == Want::Archive => match Input::new(file) {
-                        Ok(input) => seen.file(&path, input, 0),
-                        Err(why) => seen.failed(&path, &why),
+                    Ok(file) if want == Handling::Archive => match Input::new(file) {
+                        Ok(input) => seen.read_file(&path, input, 0),
+                        Err(why) => seen.record_io_error(&path, &why),
                     },
                     Ok(mut file) => seen.read(want, &path, &mut file, 0),
-                    Err(why) => seen.lose(format!("Cannot read {}: {why}.", names::shown(&path))),
+                    Err(why) => {
+                        seen.record_read_error(format!("Cannot read {}: {why}.", names::display_name(&path)))
+                    }
                 },
             },
         }
@@ -126,7 +132,8 @@ mod system {
             if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("not a regular file")) }
         }
 
-        /// Returns the entries, by name. Names that are not UTF-8 are skipped, because no file of the course has one.
+        /// Returns the entries, sorted by name. Names that are not UTF-8 are skipped, because all course files have
+        /// UTF-8 names.
         pub(in crate::intake) fn entries(&self) -> io::Result<Vec<(String, Kind)>> {
             let mut entries = Vec::new();
             for entry in Dir::read_from(&self.0)? {
@@ -158,7 +165,7 @@ mod system {
     use std::io;
     use std::path::{Path, PathBuf};
 
-    /// A folder. On this system, a link is followed only if it replaces a file at the very moment of opening.
+    /// A folder. On this system, a link is followed only if it is swapped in just as the file is being opened.
     pub(in crate::intake) struct Folder(PathBuf);
 
     fn kind(of: std::fs::FileType) -> Kind {

@@ -2,7 +2,7 @@
 //!
 //! Only three kinds of lines matter, so there is no need for a YAML parser.
 
-use super::Who;
+use super::Identity;
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ pub(super) const FILE: &str = "submission_metadata.yml";
 
 /// The metadata of one folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct About {
+pub(super) struct FolderMetadata {
     /// All members of the group.
-    pub(super) who: Vec<Who>,
+    pub(super) who: Vec<Identity>,
     pub(super) handed_in: Option<Timestamp>,
 }
 
 /// Parses the file. Lines that are not understood are ignored.
-pub(super) fn read(text: &str) -> BTreeMap<String, About> {
-    let mut all: BTreeMap<String, About> = BTreeMap::new();
+pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
+    let mut all: BTreeMap<String, FolderMetadata> = BTreeMap::new();
     let mut folder = String::new();
     // The top-level key of the folder to which the line belongs.
     let mut section = String::new();
@@ -33,7 +33,7 @@ pub(super) fn read(text: &str) -> BTreeMap<String, About> {
         else {
             continue;
         };
-        let (key, value) = (key.trim_matches(':').trim_matches(['"', '\'']), plain(value));
+        let (key, value) = (key.trim_matches(':').trim_matches(['"', '\'']), unquote(value));
         if depth == 0 && !begins_person {
             folder = key.to_owned();
             section.clear();
@@ -46,27 +46,27 @@ pub(super) fn read(text: &str) -> BTreeMap<String, About> {
         match (section.as_str(), key) {
             ("submitters", "name" | "sid" | "email") => {
                 if begins_person || about.who.is_empty() {
-                    about.who.push(Who::default());
+                    about.who.push(Identity::default());
                 }
                 if let (Some(who), false) = (about.who.last_mut(), value.is_empty()) {
                     // An email address identifies a person best, followed by a number.
-                    let at = if key == "email" { 0 } else { who.words.len() };
-                    who.words.insert(at, value);
+                    let at = if key == "email" { 0 } else { who.identifiers.len() };
+                    who.identifiers.insert(at, value);
                 }
             }
             // Older exports contain a serialized Ruby object here, with the time on a separate line.
             ("created_at", "created_at" | "utc") => {
-                about.handed_in = about.handed_in.or_else(|| time(&value))
+                about.handed_in = about.handed_in.or_else(|| parse_time(&value))
             }
             _ => {}
         }
     }
-    all.retain(|_, about| *about != About::default());
+    all.retain(|_, about| *about != FolderMetadata::default());
     all
 }
 
 /// Removes the quotes from a value.
-fn plain(value: &str) -> String {
+fn unquote(value: &str) -> String {
     let value = value.trim();
     if value.starts_with('"') {
         return serde_json::from_str(value).unwrap_or_else(|_| value.trim_matches('"').to_owned());
@@ -78,7 +78,7 @@ fn plain(value: &str) -> String {
 }
 
 /// Parses a time such as `2026-10-01 21:59:00.123456000 Z`. Without a time zone, it is UTC.
-fn time(value: &str) -> Option<Timestamp> {
+fn parse_time(value: &str) -> Option<Timestamp> {
     let words: Vec<&str> = value.split_whitespace().filter(|word| !word.starts_with(['&', '!'])).collect();
     let [date, time, zone @ ..] = &words[..] else { return value.parse().ok() };
     format!("{date}T{time}{}", zone.first().unwrap_or(&"Z")).parse().ok()

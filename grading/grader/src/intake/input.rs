@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Block size for reading.
 const BLOCK_BYTES: u64 = 64 * 1024;
-/// Maximum number of bytes read while opening a zip archive. Its directory is at the end; in a damaged archive it has
-/// to be searched for.
+/// Maximum number of bytes to read while opening a zip archive. The central directory is at the end, but in a damaged
+/// archive it has to be searched for.
 const MAX_BYTES_TO_OPEN: u64 = 16 * 1024 * 1024;
 /// Decompressed data up to this size stays in memory.
 const MAX_BYTES_IN_MEMORY: usize = 4 * 1024 * 1024;
@@ -25,13 +25,13 @@ pub(super) struct Input {
     position: u64,
     block: Vec<u8>,
     block_at: u64,
-    /// The number of bytes that may still be read, shared by all clones of this reader. `u64::MAX` for no limit.
-    left: Arc<AtomicU64>,
+    /// The remaining read budget in bytes, shared by all clones of this reader. `u64::MAX` means no limit.
+    read_budget: Arc<AtomicU64>,
 }
 
 impl Clone for Input {
     fn clone(&self) -> Input {
-        Input { left: self.left.clone(), ..self.part(0, self.length) }
+        Input { read_budget: self.read_budget.clone(), ..self.slice(0, self.length) }
     }
 }
 
@@ -42,7 +42,7 @@ impl Input {
         let length = file.seek(SeekFrom::End(0))?;
         let left = Arc::new(AtomicU64::new(u64::MAX));
         let source = Arc::new(Mutex::new(file));
-        Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_at: 0, left })
+        Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_at: 0, read_budget: left })
     }
 
     /// Copies the remaining bytes of a reader to an unnamed temporary file. Returns `None` if there are more than
@@ -53,16 +53,16 @@ impl Input {
         if count > most { Ok(None) } else { Input::new(copy).map(Some) }
     }
 
-    /// Returns a reader for a part of these bytes.
-    pub(super) fn part(&self, start: u64, length: u64) -> Input {
+    /// Returns a reader for a subrange of these bytes.
+    pub(super) fn slice(&self, start: u64, length: u64) -> Input {
         let length = length.min(self.length.saturating_sub(start));
         let left = Arc::new(AtomicU64::new(u64::MAX));
         let (source, start) = (self.source.clone(), self.start + start);
-        Input { source, start, length, position: 0, block: Vec::new(), block_at: 0, left }
+        Input { source, start, length, position: 0, block: Vec::new(), block_at: 0, read_budget: left }
     }
 
-    /// Returns the first `count` bytes, or fewer if there are no more.
-    pub(super) fn beginning(&self, count: usize) -> io::Result<Vec<u8>> {
+    /// Returns the first `count` bytes, or fewer if the input is shorter.
+    pub(super) fn read_prefix(&self, count: usize) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         self.clone().take(count as u64).read_to_end(&mut bytes)?;
         Ok(bytes)
@@ -71,10 +71,11 @@ impl Input {
     /// Opens a zip archive. Only the archive of a whole class may have more than 65,535 entries.
     ///
     /// Before it reads the directory, the `zip` crate reserves memory for as many entries as the archive claims to
-    /// have. A sparse file of many gigabytes, which takes no disk space, could claim billions and crash the grader. So
-    /// the zip64 record with this number is hidden in students' archives, which limits them to 65,535 entries.
+    /// have. A sparse file of many gigabytes, which takes no disk space, could claim billions and crash the grader. To
+    /// prevent this, the zip64 record that holds the count is masked in students' archives, which limits them to 65,535
+    /// entries.
     pub(super) fn unzip(self, whole_class: bool) -> zip::result::ZipResult<zip::ZipArchive<Input>> {
-        let left = self.left.clone();
+        let left = self.read_budget.clone();
         left.store(if whole_class { u64::MAX } else { MAX_BYTES_TO_OPEN }, Ordering::Relaxed);
         let archive = zip::ZipArchive::new(self);
         left.store(u64::MAX, Ordering::Relaxed);
@@ -88,15 +89,15 @@ impl Input {
             return Ok(());
         }
         let count = BLOCK_BYTES.min(self.length - at);
-        let left = self.left.load(Ordering::Relaxed);
+        let left = self.read_budget.load(Ordering::Relaxed);
         if left < count {
             return Err(io::Error::other("its list of files cannot be found"));
         }
         if left != u64::MAX {
-            self.left.store(left - count, Ordering::Relaxed);
+            self.read_budget.store(left - count, Ordering::Relaxed);
         }
         self.block.clear();
-        // A panic while the lock was held left no invalid state, because every reader first seeks to its own position.
+        // A poisoned lock is harmless, because every reader first seeks to its own position.
         let mut source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
         source.seek(SeekFrom::Start(self.start + at))?;
         (&mut *source).take(count).read_to_end(&mut self.block)?;
@@ -106,7 +107,7 @@ impl Input {
 }
 
 impl Read for Input {
-    /// Fills `into` as far as bytes are available.
+    /// Fills `into` with as many bytes as are available.
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut done = 0;
         while done < into.len() && self.position < self.length {
@@ -121,7 +122,7 @@ impl Read for Input {
             done += count;
             self.position += count as u64;
         }
-        if self.left.load(Ordering::Relaxed) != u64::MAX && into[..done].starts_with(ZIP64_SIGNATURE) {
+        if self.read_budget.load(Ordering::Relaxed) != u64::MAX && into[..done].starts_with(ZIP64_SIGNATURE) {
             into[..ZIP64_SIGNATURE.len()].fill(0);
         }
         Ok(done)

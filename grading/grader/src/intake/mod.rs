@@ -1,9 +1,9 @@
 //! Finds submissions, and extracts the student files from them.
 //!
-//! A class is a folder or an archive with one folder, archive or git repository per student, named as the course's
-//! platform names them. [`find`] lists the submissions and [`take`] reads one of them. Only the files listed in
-//! `labs/student-files.toml` are taken, from wherever they are in the submission. If a submission contains a core of
-//! the student's own design, the list for the open style applies.
+//! A class is a folder or an archive with one folder, archive or git repository per student, named according to the
+//! platform's scheme. [`find`] lists the submissions and [`extract`] reads one of them. Only the files listed in
+//! `labs/student-files.toml` are extracted, from wherever they are in the submission. If a submission contains a core
+//! of the student's own design, the file list for the open style applies.
 //!
 //! Invariants: nothing in a submission is executed, not even by git. Nothing is written to disk under a name that a
 //! student chose. Links are not followed, and pipes and devices are not opened. The resources per submission are
@@ -17,7 +17,7 @@
 //! | files and folders | 100,000, in 40 levels |
 //! | files with the name of a student file | 500 |
 //!
-//! This module never decides about points. Submissions that cannot be read are held for review.
+//! This module never assigns points. Submissions that cannot be read are held for review.
 
 mod archives;
 mod choose;
@@ -35,7 +35,7 @@ mod tar_archive;
 mod zip_archive;
 
 pub(crate) use class_entries::CRATES;
-pub use find::{Found, find};
+pub use find::{ClassContents, find};
 
 use input::Input;
 use jiff::Timestamp;
@@ -49,17 +49,17 @@ use std::sync::Arc;
 /// A submission that has not been read yet.
 #[derive(Clone)]
 pub struct Submission {
-    /// A short ID such as `alice`: unique in the class, and safe as a file name on every system and as a word in a
-    /// shell.
+    /// A short ID such as `alice`. It is unique within the class, and safe to use as a file name on any system and as a
+    /// shell word.
     pub id: String,
     /// The path. Inside an archive: the path of the archive, followed by the path within it.
     pub path: PathBuf,
     /// The people who submitted it: several if the platform names the members of a group.
-    pub who: Vec<Who>,
+    pub submitters: Vec<Identity>,
     /// The time of submission, if the platform reports it. For a repository: the time of the last commit, according to
     /// the student's clock.
-    pub handed_in: Option<Timestamp>,
-    /// Whether the platform marks it as late in its name. Only Canvas does.
+    pub submitted_at: Option<Timestamp>,
+    /// Whether the platform's file name marks it as late. Only Canvas does this.
     pub marked_late: bool,
     /// The platform's number for its last file, if any. Later submissions have higher numbers.
     pub number: u64,
@@ -68,16 +68,16 @@ pub struct Submission {
     /// The platform from which it was downloaded.
     pub platform: Platform,
     /// The name that the platform gave to it, or to its last file.
-    called: String,
+    platform_name: String,
     /// The files and folders, in the order of submission as far as it is known.
     pieces: Vec<Piece>,
 }
 
 /// Everything that a platform reports about one person: names, logins, email addresses and numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Who {
+pub struct Identity {
     /// The values, the most specific first.
-    pub words: Vec<String>,
+    pub identifiers: Vec<String>,
 }
 
 /// The platform whose naming scheme a submission follows.
@@ -112,7 +112,7 @@ impl Platform {
     ];
 
     /// Returns whether students submit commits instead of files.
-    fn takes_commits(self) -> bool {
+    fn uses_commits(self) -> bool {
         matches!(self, Platform::GitHub | Platform::Plain)
     }
 }
@@ -122,12 +122,12 @@ impl Platform {
 struct Piece {
     /// The path in the submission; empty if the folder or archive is the whole submission.
     name: String,
-    place: Place,
+    place: Location,
 }
 
 /// The location of a piece.
 #[derive(Clone)]
-enum Place {
+enum Location {
     /// A file or folder on disk.
     Disk(PathBuf),
     /// An entry of a zip archive that contains the class, by its index.
@@ -138,77 +138,77 @@ enum Place {
 
 /// The student files of one submission, with notes about the rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Taken {
+pub struct ExtractedFiles {
     /// The files by their path in the workspace, as UTF-8 with `\n` line endings.
     pub files: Files,
     /// The missing student files, by their path in the workspace. The starter's stubs are used instead.
     pub missing: Vec<String>,
-    /// Other Rust files next to the student files, by their path in the workspace. Most belong to the kit and never
-    /// count. Any others were added by the student and have no effect.
+    /// Other Rust files next to the student files, by their path in the workspace. Most belong to the kit and are never
+    /// used. Any others were added by the student and have no effect.
     pub ignored: Vec<String>,
     /// Notes for the student and the instructor.
     pub notes: Vec<String>,
-    /// Why the submission needs review before it gets points: it contains no student file, or missing files may have
-    /// been lost.
-    pub refused: Option<String>,
+    /// Why the submission needs review before it can be graded: it contains no student files, or the missing ones may
+    /// have been unreadable.
+    pub review_reason: Option<String>,
 }
 
 impl Submission {
     /// Creates a submission from a folder, an archive or a repository that is not part of a class. Its name becomes the
     /// ID.
-    pub fn at(path: &Path) -> Submission {
+    pub fn from_path(path: &Path) -> Submission {
         let file = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        let name = names::without_archive_ending(&file);
+        let name = names::strip_archive_extension(&file);
         Submission {
             id: names::Ids::default().assign(&[name]),
             path: path.to_owned(),
-            who: vec![Who { words: vec![name.to_owned()] }],
-            handed_in: repository::last_commit(path),
+            submitters: vec![Identity { identifiers: vec![name.to_owned()] }],
+            submitted_at: repository::last_commit_time(path),
             marked_late: false,
             number: 0,
             may_be_forged: false,
             platform: Platform::Plain,
-            called: file.clone(),
+            platform_name: file.clone(),
             pieces: vec![Piece {
                 name: if path.is_dir() { String::new() } else { file.clone() },
-                place: Place::Disk(path.to_owned()),
+                place: Location::Disk(path.to_owned()),
             }],
         }
     }
 }
 
 impl Submission {
-    /// Returns the path in an archive under which the platform accepts a feedback page for this student; `None` if it
-    /// accepts none.
-    pub fn place_of_page(&self) -> Option<String> {
-        platforms::place_of_page(self.platform, &self.called)
+    /// Returns the archive path at which the platform expects this student's feedback page; `None` if the platform does
+    /// not accept feedback pages.
+    pub fn feedback_path(&self) -> Option<String> {
+        platforms::feedback_path(self.platform, &self.platform_name)
     }
 
-    /// Sets the time zone of a submission time. Blackboard and Brightspace report local time without a zone, which is
-    /// first read in the time zone of this machine.
+    /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local time without a zone,
+    /// which is initially interpreted in this machine's time zone.
     ///
-    /// Returns whether this applies to the submission.
+    /// Returns whether the submission has such a timestamp.
     pub fn set_zone(&mut self, zone: &TimeZone) -> bool {
         let tells_no_zone = matches!(self.platform, Platform::Blackboard | Platform::Brightspace);
-        if let (true, Some(time)) = (tells_no_zone, self.handed_in) {
+        if let (true, Some(time)) = (tells_no_zone, self.submitted_at) {
             let local = time.to_zoned_datetime(TimeZone::system()).datetime();
-            self.handed_in = local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
+            self.submitted_at = local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
         }
-        tells_no_zone && self.handed_in.is_some()
+        tells_no_zone && self.submitted_at.is_some()
     }
 }
 
 /// Extracts the student files from a submission.
-pub fn take(submission: &Submission, list: &StudentFiles) -> Taken {
+pub fn extract(submission: &Submission, list: &StudentFiles) -> ExtractedFiles {
     let mut seen = collect::Collector::new(list);
     let mut committed = None;
     let has_order = submission.number > 0;
     for (number, piece) in submission.pieces.iter().enumerate() {
         seen.piece_number = if has_order { number } else { 0 };
-        if let (Place::Disk(path), true) = (&piece.place, submission.platform.takes_commits()) {
+        if let (Location::Disk(path), true) = (&piece.place, submission.platform.uses_commits()) {
             committed = repository::collect(path, list, &mut seen.notes);
         }
-        seen.piece(piece);
+        seen.read_piece(piece);
     }
     let Some(committed) = committed else { return choose::choose(seen, list) };
     let checkout = choose::choose(seen, list);
@@ -219,7 +219,7 @@ pub fn take(submission: &Submission, list: &StudentFiles) -> Taken {
     // A bare repository has no checkout that could differ.
     if !checkout.files.is_empty() && !other.is_empty() {
         taken.notes.push(format!(
-            "The last commit counts. These files have uncommitted changes: {}.",
+            "Only the last commit is graded. These files have uncommitted changes: {}.",
             other.join(", ")
         ));
     }

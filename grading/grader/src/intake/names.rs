@@ -1,4 +1,4 @@
-//! Converts names and paths chosen by students to safe ones.
+//! Sanitizes names and paths chosen by students.
 
 use super::archives;
 use std::collections::BTreeSet;
@@ -13,13 +13,13 @@ pub(super) fn is_number(word: &str) -> bool {
 }
 
 /// Removes the file name extension of an archive.
-pub(super) fn without_archive_ending(name: &str) -> &str {
-    archives::ending(name).map_or(name, |length| &name[..name.len() - length])
+pub(super) fn strip_archive_extension(name: &str) -> &str {
+    archives::extension_len(name).map_or(name, |length| &name[..name.len() - length])
 }
 
-/// Returns the name that the course uses for a source file, in lower case. Browsers and platforms append numbers to
-/// repeated uploads, and some platforms accept only text files: `Election (1).rs`, `election-2.rs`, `election.rs.txt`.
-pub(super) fn as_typed(name: &str) -> String {
+/// Returns the course's name for a source file, in lowercase. Browsers and platforms append numbers to repeated
+/// uploads, and some platforms accept only text files: `Election (1).rs`, `election-2.rs`, `election.rs.txt`.
+pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
     let name = if name.ends_with(".rs.txt") { &name[..name.len() - 4] } else { &name };
     let Some(stem) = name.strip_suffix(".rs") else { return name.to_owned() };
@@ -34,7 +34,7 @@ pub(super) fn as_typed(name: &str) -> String {
 
 /// Splits a path in an archive into its components, and returns whether it points outside the archive. This is harmless
 /// here, because nothing is written to the path.
-pub(super) fn way(path: &str) -> (Vec<String>, bool) {
+pub(super) fn split_path(path: &str) -> (Vec<String>, bool) {
     let path = path.replace('\\', "/");
     let mut leads_out = path.starts_with('/');
     let mut way = Vec::new();
@@ -50,8 +50,8 @@ pub(super) fn way(path: &str) -> (Vec<String>, bool) {
 }
 
 /// Returns the path of an entry inside the archive or folder at `path`.
-pub(super) fn joined(path: &str, inside: &str) -> String {
-    match (path.is_empty(), way(inside).1) {
+pub(super) fn join_path(path: &str, inside: &str) -> String {
+    match (path.is_empty(), split_path(inside).1) {
         (true, _) => inside.to_owned(),
         (false, false) => format!("{path}/{inside}"),
         // Leading `..` components are the only sign that a path points outside.
@@ -60,7 +60,7 @@ pub(super) fn joined(path: &str, inside: &str) -> String {
 }
 
 /// Formats a name chosen by a student for use in a message.
-pub(super) fn shown(name: &str) -> String {
+pub(super) fn display_name(name: &str) -> String {
     const MAX_SHOWN_CHARS: usize = 100;
     let plain = |letter: char| {
         // Characters that change the writing direction can make a name look like another one.
@@ -75,7 +75,7 @@ pub(super) fn shown(name: &str) -> String {
     format!("`{shown}`")
 }
 
-/// Lists the first few names, and the number of others.
+/// Lists the first few names, followed by a count of the rest.
 pub(super) fn list(names: &BTreeSet<String>) -> String {
     const MAX_LISTED: usize = 3;
     let first = names.iter().take(MAX_LISTED).cloned().collect::<Vec<_>>().join(", ");
@@ -87,9 +87,10 @@ pub(super) fn list(names: &BTreeSet<String>) -> String {
 pub(super) struct Ids(BTreeSet<String>);
 
 impl Ids {
-    /// Assigns a new ID: the first of these words that is free, or else the first word with a number.
+    /// Assigns a new ID: the first of these words that is unused, or else the first word with a numeric suffix.
     pub(super) fn assign(&mut self, words: &[&str]) -> String {
-        let words: Vec<String> = words.iter().map(|word| id(word)).filter(|word| !word.is_empty()).collect();
+        let words: Vec<String> =
+            words.iter().map(|word| to_id(word)).filter(|word| !word.is_empty()).collect();
         let first = words.first().cloned().unwrap_or_else(|| "student".to_owned());
         let numbered = (2..).map(|number| format!("{first}-{number}"));
         let mut free = words.into_iter().chain(numbered).filter(|id| !self.0.contains(id));
@@ -100,13 +101,13 @@ impl Ids {
 }
 
 /// Appends a suffix to an ID. If the result is too long, the ID is shortened, not the suffix.
-pub(super) fn with_end(id: &str, end: &str) -> String {
+pub(super) fn with_suffix(id: &str, end: &str) -> String {
     let length = MAX_ID_CHARS.saturating_sub(end.len() + 1).max(1);
     format!("{}-{end}", id.chars().take(length).collect::<String>())
 }
 
 /// Converts a word to an ID, which is empty if no usable character is left.
-pub(crate) fn id(word: &str) -> String {
+pub(crate) fn to_id(word: &str) -> String {
     let word = word.split_once('@').map_or(word, |(login, _)| login);
     let mut id = String::new();
     for letter in deunicode::deunicode(word).to_lowercase().chars() {

@@ -1,8 +1,8 @@
 //! Parses the names that course platforms give to submissions.
 
 use super::names::{self, is_number};
-use super::{Platform, Who};
-use crate::naming::folded;
+use super::{Identity, Platform};
+use crate::naming::normalize;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 
 /// The information in the name of a file or folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Named {
+pub(super) struct ParsedName {
     pub(super) platform: Platform,
     /// A key that is the same for all files of one student.
     pub(super) key: String,
-    pub(super) who: Who,
+    pub(super) who: Identity,
     pub(super) handed_in: Option<Timestamp>,
     pub(super) late: bool,
     /// The platform's number for the file, if any. Later files have higher numbers.
@@ -35,13 +35,13 @@ pub(super) struct Named {
 /// | Brightspace | `1234-56789 - Alice Carrol - Oct 1, 2026 1159 PM`, and ` - raft.zip` if it is a file |
 /// | others | `alice`, `alice.zip`, `alice.git` |
 ///
-/// In every format the student's own file name comes last, and may imitate the name of another platform with another
-/// student's number. So if several patterns match, the one that leaves the longest file name counts.
-pub(super) fn read(name: &str, is_folder: bool) -> Named {
+/// In every format the student's own file name comes last, and could imitate another platform's format with another
+/// student's number. If several patterns match, the one that leaves the longest file name therefore wins.
+pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
     let canvas = || canvas(name);
-    let as_canvas_writes = |named: &Named| {
+    let as_canvas_writes = |named: &ParsedName| {
         // Canvas reduces a person's name to lower-case letters, digits and `_`.
-        let person = &named.who.words[0];
+        let person = &named.who.identifiers[0];
         person.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
             && *person == person.to_lowercase()
     };
@@ -50,22 +50,22 @@ pub(super) fn read(name: &str, is_folder: bool) -> Named {
         brightspace(name),
         blackboard(name),
         moodle(name),
-        anonymous(name),
+        canvas_anonymous(name),
     ];
     let known = all.into_iter().flatten().max_by_key(|named| named.file.len());
     known.or_else(canvas).unwrap_or_else(|| {
-        let word = names::without_archive_ending(name);
+        let word = names::strip_archive_extension(name);
         let word = if is_folder { word.strip_suffix(".git").unwrap_or(word) } else { word };
         let file = if is_folder { "" } else { name };
-        named(Platform::Plain, word, &[word], file)
+        parsed_name(Platform::Plain, word, &[word], file)
     })
 }
 
-fn named(platform: Platform, key: &str, words: &[&str], file: &str) -> Named {
-    let who = Who { words: words.iter().map(|word| word.trim().to_owned()).collect() };
-    Named {
+fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> ParsedName {
+    let who = Identity { identifiers: words.iter().map(|word| word.trim().to_owned()).collect() };
+    ParsedName {
         platform,
-        key: folded(key),
+        key: normalize(key),
         who,
         handed_in: None,
         late: false,
@@ -75,66 +75,74 @@ fn named(platform: Platform, key: &str, words: &[&str], file: &str) -> Named {
     }
 }
 
-/// Platforms report local time, which is read in the time zone of this machine.
-fn local(time: DateTime) -> Option<Timestamp> {
+/// Interprets a platform's local time in this machine's time zone.
+fn local_timestamp(time: DateTime) -> Option<Timestamp> {
     Some(time.to_zoned_datetime(TimeZone::system()).ok()?.timestamp())
 }
 
-fn moodle(name: &str) -> Option<Named> {
+fn moodle(name: &str) -> Option<ParsedName> {
     let (person, rest) = name.split_once("_assignsubmission_")?;
     // Moodle removes every `_` from names.
     let (person, number) =
         person.split_once('_').filter(|(person, number)| !person.is_empty() && is_number(number))?;
     let file = rest.split_once('_').map_or("", |(_, file)| file);
-    Some(named(Platform::Moodle, number, &[person, number], file))
+    Some(parsed_name(Platform::Moodle, number, &[person, number], file))
 }
 
-fn blackboard(name: &str) -> Option<Named> {
+fn blackboard(name: &str) -> Option<ParsedName> {
     let (person, rest) = name.split_once("_attempt_")?;
     let (_, login) = person.rsplit_once('_')?;
     let (time, file) = rest.split_at_checked("2026-10-01-23-59-00".len())?;
-    let handed_in = local(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
+    let handed_in = local_timestamp(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
     // A login may contain `_` as well, so the class list is also searched for the text before it.
     let file = file.trim_start_matches('_');
-    Some(Named { handed_in, ..named(Platform::Blackboard, login, &[login, person], file) })
+    Some(ParsedName { handed_in, ..parsed_name(Platform::Blackboard, login, &[login, person], file) })
 }
 
-fn brightspace(name: &str) -> Option<Named> {
+fn brightspace(name: &str) -> Option<ParsedName> {
     let mut parts = name.splitn(4, " - ");
     let (numbers, person, time) = (parts.next()?, parts.next()?, parts.next()?);
     let (number, _) = numbers.split_once('-').filter(|(one, two)| is_number(one) && is_number(two))?;
-    // The time has no colon: `Oct 1, 2026 926 PM`. With month names in other languages, it remains unknown.
+    // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the time remains unknown.
     let handed_in = || {
         let (day, half) = time.trim().rsplit_once(' ')?;
         let (day, clock) = day.rsplit_once(' ')?;
         let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
-        local(DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {half}")).ok()?)
+        local_timestamp(
+            DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {half}")).ok()?,
+        )
     };
-    let named = named(Platform::Brightspace, number, &[person, number], parts.next().unwrap_or_default());
-    Some(Named { handed_in: handed_in(), ..named })
+    let named =
+        parsed_name(Platform::Brightspace, number, &[person, number], parts.next().unwrap_or_default());
+    Some(ParsedName { handed_in: handed_in(), ..named })
 }
 
-fn canvas(name: &str) -> Option<Named> {
+fn canvas(name: &str) -> Option<ParsedName> {
     let parts: Vec<&str> = name.split('_').collect();
     let mut places = (1..parts.len().saturating_sub(2)).filter(|at| {
         let (person, file) = (parts[*at], parts[at + 1]);
         is_number(person) && is_number(file) && file.len() > 2
     });
     let at = places.next()?;
-    // The name of either the file or the person looks like a Canvas name.
+    // A second match means that either the file name or the person's name resembles Canvas's pattern.
     let may_be_forged = places.next().is_some();
     let late = parts[at - 1] == "LATE" && at > 1;
     let person = parts[..at - usize::from(late)].join("_");
     let file = parts[at + 2..].join("_");
-    // Canvas always writes the same name before a number. A different name means that it was forged.
+    // Canvas always pairs a number with the same name, so a different name indicates a forgery.
     let key = format!("{person}_{}", parts[at]);
     let number = parts[at + 1].parse().unwrap_or(0);
-    Some(Named { late, number, may_be_forged, ..named(Platform::Canvas, &key, &[&person, parts[at]], &file) })
+    Some(ParsedName {
+        late,
+        number,
+        may_be_forged,
+        ..parsed_name(Platform::Canvas, &key, &[&person, parts[at]], &file)
+    })
 }
 
-/// See [`super::Submission::place_of_page`]. The student's part of the name is removed, because it could name another
-/// student.
-pub(super) fn place_of_page(platform: Platform, name: &str) -> Option<String> {
+/// See [`super::Submission::feedback_path`]. The part of the name that the student chose is removed, because it could
+/// refer to another student.
+pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
     match platform {
         Platform::Canvas => {
             let named = canvas(name)?;
@@ -150,30 +158,30 @@ pub(super) fn place_of_page(platform: Platform, name: &str) -> Option<String> {
 }
 
 /// Parses Canvas's name for a file of an anonymous assignment. The IDs are case-sensitive.
-fn anonymous(name: &str) -> Option<Named> {
+fn canvas_anonymous(name: &str) -> Option<ParsedName> {
     let (late, rest) = name.strip_prefix("LATE_").map_or((false, name), |rest| (true, rest));
     let (id, rest) = rest.strip_prefix("anon_")?.split_once('_')?;
     let (number, file) = rest.split_once('_')?;
     let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
     let person = format!("anon_{id}");
-    (is_id && is_number(number)).then(|| Named {
+    (is_id && is_number(number)).then(|| ParsedName {
         late,
         number: number.parse().unwrap_or(0),
         key: person.clone(),
-        ..named(Platform::Canvas, "", &[&person], file)
+        ..parsed_name(Platform::Canvas, "", &[&person], file)
     })
 }
 
-/// The text around the student's name that most names have in common: `lab2-` in `lab2-alice` and `lab2-bob`, `_lab2`
-/// in `alice_lab2` and `bob_lab2`.
+/// The prefix and suffix that most submission names share: `lab2-` in `lab2-alice` and `lab2-bob`, `_lab2` in
+/// `alice_lab2` and `bob_lab2`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Frame {
+pub(super) struct Affixes {
     before: String,
     after: String,
 }
 
-impl Frame {
-    pub(super) fn of(names: &[&str]) -> Frame {
+impl Affixes {
+    pub(super) fn from_names(names: &[&str]) -> Affixes {
         const SEPARATORS: [char; 3] = ['-', '_', ' '];
         let longest = |pieces: BTreeSet<&str>, has: fn(&str, &str) -> bool| {
             let shared =
@@ -183,14 +191,14 @@ impl Frame {
         let begin = |name: &&'_ str| name.match_indices(SEPARATORS).map(|(at, _)| at).collect::<Vec<_>>();
         let before = names.iter().flat_map(|name| begin(name).into_iter().map(|at| &name[..=at])).collect();
         let after = names.iter().flat_map(|name| begin(name).into_iter().map(|at| &name[at..])).collect();
-        Frame {
+        Affixes {
             before: longest(before, |name, piece| name.starts_with(piece)),
             after: longest(after, |name, piece| name.ends_with(piece)),
         }
     }
 
-    /// Returns the student's part of a name; `None` if the name has no such frame.
-    pub(super) fn student<'a>(&self, name: &'a str) -> Option<&'a str> {
+    /// Returns the name without the common prefix and suffix; `None` if it has neither.
+    pub(super) fn strip<'a>(&self, name: &'a str) -> Option<&'a str> {
         let rest = name.strip_prefix(self.before.as_str()).unwrap_or(name);
         let rest = rest.strip_suffix(self.after.as_str()).unwrap_or(rest);
         (!rest.is_empty() && rest != name).then_some(rest)

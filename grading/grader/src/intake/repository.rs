@@ -1,13 +1,13 @@
 //! Reads the files of the last commit of a git repository.
 //!
-//! Git reads the student's objects, but nothing else of the repository. It runs in a temporary repository that borrows
-//! these objects, so the student's configuration, hooks, filters and attributes have no effect, and git has no reason
-//! to reject a folder that belongs to another user. The commit is determined from three plain files.
+//! Git reads the student's objects, but nothing else from the repository. It runs in a temporary repository that
+//! borrows these objects, so the student's configuration, hooks, filters and attributes have no effect, and git has no
+//! reason to reject a folder that belongs to another user. The commit is determined from three plain files.
 //!
 //! Running git in the student's repository with its dangerous features disabled is not an option, because every version
 //! adds new ones. The existing crates that read repositories contain more code than this whole program.
 
-use super::collect::{Collector, Odd, Want};
+use super::collect::{Anomaly, Collector, Handling};
 use super::folder::{Folder, Kind};
 use jiff::Timestamp;
 use labs::student_files::StudentFiles;
@@ -15,7 +15,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Maximum size of git's own files. They are small, except for a list of thousands of branches.
+/// Maximum size of git's metadata files. They are small, unless the repository has thousands of branches.
 const MAX_GIT_FILE_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Maximum memory that git may allocate at once; beyond it, git fails.
@@ -26,17 +26,17 @@ struct Repository {
     objects: PathBuf,
     commit: String,
     /// The temporary repository that borrows the objects.
-    ours: tempfile::TempDir,
+    scratch: tempfile::TempDir,
 }
 
 /// Returns whether a folder is a repository, with or without a checkout.
 pub(super) fn is_repository(path: &Path) -> bool {
-    history(path).is_some()
+    git_dir(path).is_some()
 }
 
 /// Returns the time of the last commit, if there is one.
-pub(super) fn last_commit(path: &Path) -> Option<Timestamp> {
-    let repository = Repository::open(&history(path)?).ok()?;
+pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
+    let repository = Repository::open(&git_dir(path)?).ok()?;
     let commit = repository.output(&["cat-file", "commit", &repository.commit]).ok()?;
     // `committer Alice <alice@example.org> 1790891940 +0200`
     let committer = commit.lines().find_map(|line| line.strip_prefix("committer "))?;
@@ -45,24 +45,23 @@ pub(super) fn last_commit(path: &Path) -> Option<Timestamp> {
 }
 
 /// Collects the files of the last commit. Returns `None` if this is not a repository or no commit can be read. In the
-/// latter case a note says so, and the files in the folder count.
+/// latter case it adds a note, and the files in the folder are used instead.
 pub(super) fn collect(path: &Path, list: &StudentFiles, notes: &mut Vec<String>) -> Option<Collector> {
-    let history = history(path)?;
+    let history = git_dir(path)?;
     let mut seen = Collector::new(list);
     match Repository::open(&history).and_then(|repository| repository.read(&mut seen)) {
         Ok(()) => Some(seen),
         Err(why) => {
             notes.push(format!(
-                "No commit can be read, because {why}. The files in the folder were used \
-                instead."
+                "No commit could be read because {why}. The files in the folder were used instead."
             ));
             None
         }
     }
 }
 
-/// Returns the folder with a repository's history: `.git`, or the folder itself.
-fn history(path: &Path) -> Option<PathBuf> {
+/// Returns a repository's git directory: `.git`, or the folder itself.
+fn git_dir(path: &Path) -> Option<PathBuf> {
     let is = |path: &Path, kind| Folder::kind_of(path).is_ok_and(|found| found == kind);
     let holds = |path: &Path| is(&path.join("HEAD"), Kind::File) && is(&path.join("objects"), Kind::Folder);
     let inside = path.join(".git");
@@ -77,7 +76,7 @@ impl Repository {
     fn open(history: &Path) -> Result<Repository, String> {
         let folder = Folder::open(history).map_err(|why| why.to_string())?;
         let objects = folder.folder("objects").map_err(|why| why.to_string())?;
-        has_own_files(&objects)?;
+        check_self_contained(&objects)?;
         let commit = head(&folder)?;
         let ours =
             tempfile::tempdir().map_err(|why| format!("a temporary folder cannot be created: {why}"))?;
@@ -91,7 +90,7 @@ impl Repository {
             .and_then(|()| write("config", &settings))
             .map_err(|why| format!("a temporary folder cannot be written: {why}"))?;
         let objects = std::path::absolute(history.join("objects")).map_err(|why| why.to_string())?;
-        Ok(Repository { objects, commit, ours })
+        Ok(Repository { objects, commit, scratch: ours })
     }
 
     /// Returns a git command that ignores all configuration except ours.
@@ -100,7 +99,7 @@ impl Repository {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("GIT_")) {
             git.env_remove(name);
         }
-        git.env("GIT_DIR", self.ours.path()).env("GIT_OBJECT_DIRECTORY", &self.objects);
+        git.env("GIT_DIR", self.scratch.path()).env("GIT_OBJECT_DIRECTORY", &self.objects);
         git.env("GIT_CONFIG_NOSYSTEM", "1")
             .env("GIT_CONFIG_GLOBAL", "/dev/null")
             .env("GIT_ATTR_NOSYSTEM", "1");
@@ -108,19 +107,19 @@ impl Repository {
         git.env("GIT_NO_LAZY_FETCH", "1").env("GIT_ALLOW_PROTOCOL", "").env("GIT_NO_REPLACE_OBJECTS", "1");
         // A small delta object can expand to a very large one.
         git.env("GIT_ALLOC_LIMIT", MAX_ALLOCATION);
-        git.env("LC_ALL", "C").current_dir(self.ours.path()).arg("--no-pager").args(arguments);
+        git.env("LC_ALL", "C").current_dir(self.scratch.path()).arg("--no-pager").args(arguments);
         git.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         git
     }
 
-    fn start(&self, arguments: &[&str]) -> Result<Running, String> {
-        self.git(arguments).spawn().map(Running).map_err(|why| match why.kind() {
+    fn start(&self, arguments: &[&str]) -> Result<KillOnDrop, String> {
+        self.git(arguments).spawn().map(KillOnDrop).map_err(|why| match why.kind() {
             io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
             _ => format!("git cannot be started: {why}"),
         })
     }
 
-    /// Returns the first kilobytes of git's output.
+    /// Returns the first few kilobytes of git's output.
     fn output(&self, arguments: &[&str]) -> Result<String, String> {
         let mut running = self.start(arguments)?;
         let mut text = Vec::new();
@@ -148,11 +147,11 @@ impl Repository {
             let Some((about, path)) = line.trim_end_matches('\0').split_once('\t') else { continue };
             let about: Vec<&str> = about.split(' ').collect();
             let [mode, kind, object] = about[..] else { continue };
-            match (mode, kind, seen.want(path, 0)) {
-                (_, "commit", _) => seen.odd(Odd::Module, path),
-                (_, _, Want::Nothing) | (_, "tree", _) => {}
-                ("120000", ..) => seen.odd(Odd::Link, path),
-                (_, _, Want::Source) if wanted.len() < 500 => {
+            match (mode, kind, seen.classify(path, 0)) {
+                (_, "commit", _) => seen.record_anomaly(Anomaly::Module, path),
+                (_, _, Handling::Nothing) | (_, "tree", _) => {}
+                ("120000", ..) => seen.record_anomaly(Anomaly::Link, path),
+                (_, _, Handling::Source) if wanted.len() < 500 => {
                     wanted.push((object.to_owned(), path.to_owned()))
                 }
                 _ => {}
@@ -161,13 +160,13 @@ impl Repository {
         if !any {
             return Err("the last commit is damaged or empty".to_owned());
         }
-        self.contents(&wanted, seen)
+        self.read_blobs(&wanted, seen)
     }
 
     /// Reads the contents of files by their object IDs.
-    fn contents(&self, wanted: &[(String, String)], seen: &mut Collector) -> Result<(), String> {
+    fn read_blobs(&self, wanted: &[(String, String)], seen: &mut Collector) -> Result<(), String> {
         let mut running = self.start(&["cat-file", "--batch"])?;
-        let mut requests = running.0.stdin.take().ok_or("git accepts no input")?;
+        let mut requests = running.0.stdin.take().ok_or("git's standard input is unavailable")?;
         let mut answers = BufReader::new(running.output());
         for (object, path) in wanted {
             // Requesting one object at a time avoids a deadlock in which both sides wait for the other to read.
@@ -176,13 +175,15 @@ impl Repository {
             (&mut answers).take(200).read_line(&mut head).map_err(|why| why.to_string())?;
             let Some(size) = head.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse::<u64>().ok())
             else {
-                seen.damaged(path);
+                seen.record_damage(path);
                 continue;
             };
             let mut contents = (&mut answers).take(size);
-            seen.read(Want::Source, path, &mut contents, 0);
+            seen.read(Handling::Source, path, &mut contents, 0);
             if contents.limit() > 0 {
-                return Err(format!("a file with the name of a student file has {size} bytes"));
+                return Err(format!(
+                    "a file with the same name as a student file is too large ({size} bytes)"
+                ));
             }
             let mut end = [0];
             answers.read_exact(&mut end).map_err(|why| why.to_string())?;
@@ -192,15 +193,15 @@ impl Repository {
 }
 
 /// A child process that is killed on drop.
-struct Running(Child);
+struct KillOnDrop(Child);
 
-impl Running {
+impl KillOnDrop {
     fn output(&mut self) -> Box<dyn Read> {
         self.0.stdout.take().map_or_else(|| Box::new(io::empty()) as Box<dyn Read>, |output| Box::new(output))
     }
 }
 
-impl Drop for Running {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -209,7 +210,7 @@ impl Drop for Running {
 
 /// Fails if some objects are stored elsewhere, where they could belong to another student, or are not regular files,
 /// which could make git block.
-fn has_own_files(objects: &Folder) -> Result<(), String> {
+fn check_self_contained(objects: &Folder) -> Result<(), String> {
     let entries = |folder: &Folder| folder.entries().map_err(|why| why.to_string());
     for (name, kind) in entries(objects)? {
         let inner = if kind == Kind::Folder {
@@ -230,8 +231,8 @@ fn has_own_files(objects: &Folder) -> Result<(), String> {
 
 /// Returns the commit that is checked out or, in a bare repository, that of the default branch.
 fn head(history: &Folder) -> Result<String, String> {
-    let head = text(history, "HEAD")?;
-    let Some(branch) = head.trim().strip_prefix("ref: ") else { return commit(&head) };
+    let head = read_text(history, "HEAD")?;
+    let Some(branch) = head.trim().strip_prefix("ref: ") else { return parse_commit_id(&head) };
     let parts: Vec<&str> = branch.trim().split('/').collect();
     let [folders @ .., name] = &parts[..] else { return Err("its branch has no name".to_owned()) };
     if parts.iter().any(|part| ["", ".", ".."].contains(part)) {
@@ -242,21 +243,21 @@ fn head(history: &Folder) -> Result<String, String> {
         let next = folder.as_ref().unwrap_or(history).folder(part);
         match next {
             Ok(next) => folder = Some(next),
-            Err(_) => return packed(history, branch),
+            Err(_) => return resolve_packed_ref(history, branch),
         }
     }
-    text(folder.as_ref().unwrap_or(history), name)
-        .map_or_else(|_| packed(history, branch), |text| commit(&text))
+    read_text(folder.as_ref().unwrap_or(history), name)
+        .map_or_else(|_| resolve_packed_ref(history, branch), |text| parse_commit_id(&text))
 }
 
-/// Returns the commit of a branch that git has moved to the packed list of branches.
-fn packed(history: &Folder, branch: &str) -> Result<String, String> {
-    let list = text(history, "packed-refs").unwrap_or_default();
+/// Looks up a branch's commit in `packed-refs`.
+fn resolve_packed_ref(history: &Folder, branch: &str) -> Result<String, String> {
+    let list = read_text(history, "packed-refs").unwrap_or_default();
     let line = list.lines().find_map(|line| line.split_once(' ').filter(|(_, name)| *name == branch.trim()));
-    line.map_or_else(|| Err("it contains no commits yet".to_owned()), |(name, _)| commit(name))
+    line.map_or_else(|| Err("it contains no commits yet".to_owned()), |(name, _)| parse_commit_id(name))
 }
 
-fn text(folder: &Folder, name: &str) -> Result<String, String> {
+fn read_text(folder: &Folder, name: &str) -> Result<String, String> {
     let mut text = String::new();
     let file = folder.file(name).map_err(|why| format!("{name} cannot be read: {why}"))?;
     file.take(MAX_GIT_FILE_BYTES)
@@ -266,7 +267,7 @@ fn text(folder: &Folder, name: &str) -> Result<String, String> {
 }
 
 /// Returns a commit's object ID. Anything that git could interpret as an option is rejected.
-fn commit(text: &str) -> Result<String, String> {
+fn parse_commit_id(text: &str) -> Result<String, String> {
     let name = text.trim();
     let is_name = matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_name {

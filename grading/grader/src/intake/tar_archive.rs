@@ -3,7 +3,7 @@
 //! The `tar` crate reads long file names into memory, regardless of the length that the archive claims. The records
 //! that contain names are therefore parsed here, up to a maximum length.
 
-use super::collect::{Collector, Odd, Want};
+use super::collect::{Anomaly, Collector, Handling};
 use super::names;
 use std::io::{self, Read};
 use tar::{Archive, Entry, EntryType, PaxExtensions};
@@ -11,23 +11,23 @@ use tar::{Archive, Entry, EntryType, PaxExtensions};
 /// Maximum size of a record that describes the next file.
 const MAX_RECORD_BYTES: u64 = 64 * 1024;
 
-/// Reads the archive at `path`. `inside` is the number of archives around it.
-pub(super) fn all(seen: &mut Collector, path: &str, reader: &mut dyn Read, inside: usize) {
+/// Reads the archive at `path`. `inside` is the number of enclosing archives.
+pub(super) fn read_archive(seen: &mut Collector, path: &str, reader: &mut dyn Read, inside: usize) {
     let mut metered = seen.metered(reader);
-    let result = each(&mut metered, &mut |name, kind, entry| {
-        let path = names::joined(path, name);
-        match (seen.want(&path, inside + 1), kind) {
-            (Want::Nothing, _) => {}
+    let result = for_each_entry(&mut metered, &mut |name, kind, entry| {
+        let path = names::join_path(path, name);
+        match (seen.classify(&path, inside + 1), kind) {
+            (Handling::Nothing, _) => {}
             (want, EntryType::Regular | EntryType::Continuous) => seen.read(want, &path, entry, inside + 1),
-            (_, EntryType::Link | EntryType::Symlink) => seen.odd(Odd::Link, &path),
+            (_, EntryType::Link | EntryType::Symlink) => seen.record_anomaly(Anomaly::Link, &path),
             (_, EntryType::Directory) => {}
-            _ => seen.odd(Odd::NoFile, &path),
+            _ => seen.record_anomaly(Anomaly::NoFile, &path),
         }
         !seen.is_full()
     });
     let left = metered.left;
-    if let (false, Err(why)) = (seen.unpacked(left, path), result) {
-        seen.failed(path, &why);
+    if let (false, Err(why)) = (seen.track_unpacked(left, path), result) {
+        seen.record_io_error(path, &why);
     }
 }
 
@@ -35,7 +35,7 @@ pub(super) fn all(seen: &mut Collector, path: &str, reader: &mut dyn Read, insid
 type Visit<'a> = dyn FnMut(&str, EntryType, &mut Entry<'_, &mut dyn Read>) -> bool + 'a;
 
 /// Visits each file, folder and link of an archive.
-pub(super) fn each(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io::Result<()> {
+pub(super) fn for_each_entry(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io::Result<()> {
     let mut archive = Archive::new(reader);
     let mut long_name = None;
     for entry in archive.entries()?.raw(true) {
@@ -43,12 +43,12 @@ pub(super) fn each(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io::Result<(
         let kind = entry.header().entry_type();
         match kind {
             EntryType::GNULongName => {
-                let mut name = record(&mut entry)?;
+                let mut name = read_record(&mut entry)?;
                 name.truncate(name.iter().position(|byte| *byte == 0).unwrap_or(name.len()));
                 long_name = Some(name);
             }
             EntryType::XHeader => {
-                let record = record(&mut entry)?;
+                let record = read_record(&mut entry)?;
                 let path = PaxExtensions::new(&record).flatten().find(|one| one.key_bytes() == b"path");
                 long_name = path.map(|path| path.value_bytes().to_owned()).or(long_name);
             }
@@ -64,7 +64,7 @@ pub(super) fn each(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io::Result<(
     Ok(())
 }
 
-fn record(entry: &mut Entry<'_, &mut dyn Read>) -> io::Result<Vec<u8>> {
+fn read_record(entry: &mut Entry<'_, &mut dyn Read>) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     entry.take(MAX_RECORD_BYTES).read_to_end(&mut bytes)?;
     Ok(bytes)

@@ -2,8 +2,8 @@
 //! few minutes.
 //!
 //! The questions come from `cargo labs quiz`, run in a checkout of the submission with students' programs in the
-//! sandbox. So students can practise with the same kind of question, and the examiner need not know the code. All
-//! students get the same number of questions of each kind, and no moment is used twice.
+//! sandbox. Students can therefore practise with the same kind of question, and the examiner need not know the code.
+//! All students get the same number of questions of each kind, and no question is used twice.
 
 mod sheet;
 mod stored_questions;
@@ -11,7 +11,7 @@ mod stored_questions;
 use crate::cli::InterviewArguments;
 use crate::gradebook::{Gradebook, Row};
 use crate::kit::Kit;
-use crate::prepared::Prepared;
+use crate::prepared::KitArtifacts;
 use crate::sandbox::Sandbox;
 use crate::store::Store;
 use crate::workshop::Workshop;
@@ -26,17 +26,17 @@ use starter::Handout;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Output, Stdio};
-use stored_questions::Made;
-pub(crate) use stored_questions::origin;
+use stored_questions::QuestionCache;
+pub(crate) use stored_questions::cache_key;
 
 const TASKS: &str = include_str!("tasks.toml");
 /// The number of modified versions of a submission to build. This is enough for a few questions or one bug; building
 /// all versions takes three times as long.
 pub(crate) const MAX_CHANGES: &str = "150";
-/// How often to look for another question if another student already has the same one.
+/// Maximum number of attempts to replace a question that another student already has.
 const MAX_TRIES: u64 = 3;
 
-/// A change of requirements to discuss with the student.
+/// A change in requirements to discuss with the student.
 #[derive(Clone, Debug, Deserialize)]
 struct Task {
     part: String,
@@ -71,18 +71,18 @@ struct Choice {
     why: String,
 }
 
-/// What distinguishes two questions: the test, the seed and the text.
-type Moment = (String, u64, String);
+/// What identifies a question: its test, seed and text.
+type QuestionKey = (String, u64, String);
 
 impl Question {
-    fn moment(&self) -> Moment {
+    fn key(&self) -> QuestionKey {
         (self.test.clone(), self.seed, self.text.clone())
     }
 }
 
 /// Derives the seed for a student's questions or bug. It does not depend on other students, so later runs produce the
 /// same result.
-pub(crate) fn seed(id: &str, seed: u64) -> u64 {
+pub(crate) fn student_seed(id: &str, seed: u64) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(id.as_bytes(), seed)
 }
 
@@ -93,13 +93,13 @@ pub(crate) fn seed(id: &str, seed: u64) -> u64 {
 pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let part = arguments.part.to_lowercase();
-    let rows = handed_in(&store, &arguments.student, &part)?;
+    let rows = submitted_rows(&store, &arguments.student, &part)?;
     let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("a test parses the tasks");
     std::fs::create_dir_all(&arguments.out)
         .map_err(|why| CliError::usage(format!("cannot create {}: {why}", arguments.out.display())))?;
-    let (kit, count) = (Kit::here()?, arguments.questions.get());
-    let mut made = Made::load(&store, &arguments.out, &rows, |row| {
-        format!("{count} {}", origin(row, &part, &kit.version, arguments.seed))
+    let (kit, count) = (Kit::discover()?, arguments.questions.get());
+    let mut made = QuestionCache::load(&store, &arguments.out, &rows, |row| {
+        format!("{count} {}", cache_key(row, &part, &kit.version, arguments.seed))
     });
     if made.count() > 0 {
         note!("{} of {} already have questions", made.count(), rows.len());
@@ -110,12 +110,12 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
         // A student who is interviewed separately later gets the same questions.
-        let chance = seed(id, arguments.seed);
-        let questions = made.questions(number, id, |asked| {
+        let chance = student_seed(id, arguments.seed);
+        let questions = made.get_or_create(number, id, |asked| {
             note!("{} of {}: {id}", number + 1, rows.len());
-            let asker: &Asker = match &mut asker {
+            let asker: &QuizGenerator = match &mut asker {
                 Some(asker) => asker,
-                none => none.insert(Asker::new()?),
+                none => none.insert(QuizGenerator::new()?),
             };
             let place = asker.checkout(&store, row)?;
             asker.questions(&place, &part, count, chance, asked)
@@ -123,8 +123,8 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         without += usize::from(questions.is_err());
         let of_part: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
         let task = of_part.get(chance as usize % of_part.len().max(1)).copied();
-        let took_solution = took_solution(&kit, &store, row, &part)?;
-        let sheet = Sheet { row, part: &part, questions, task, took_solution };
+        let took_solution = uses_released_solution(&kit, &store, row, &part)?;
+        let sheet = Sheet { row, part: &part, questions, task, uses_released_solution: took_solution };
         let file = arguments.out.join(format!("{id}.html"));
         std::fs::write(&file, sheet.html())
             .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
@@ -135,7 +135,9 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         rows.len()
     );
     if without > 0 {
-        say!("{without} of them have no questions. Their sheets say why, and what to ask instead.");
+        say!(
+            "{without} of them have no questions. Their sheets explain why and suggest what to ask instead."
+        );
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -144,7 +146,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if a student is unknown or nobody submitted the part.
-pub(crate) fn handed_in(store: &Store, students: &[String], part: &str) -> Result<Vec<Row>, CliError> {
+pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> Result<Vec<Row>, CliError> {
     let mut rows: Vec<Row> = match students {
         [] => Gradebook::load(store)?.rows,
         some => some.iter().map(|one| show::rows(store, one)).collect::<Result<Vec<_>, _>>()?.concat(),
@@ -152,16 +154,16 @@ pub(crate) fn handed_in(store: &Store, students: &[String], part: &str) -> Resul
     rows.retain(|row| row.student.parts.contains_key(part));
     if rows.is_empty() {
         return Err(CliError::usage(format!(
-            "there are no submissions of {part}. Grade a class first with `cargo grade run`"
+            "there are no submissions for {part}. Grade a class first with `cargo grade run`"
         )));
     }
     Ok(rows)
 }
 
-/// Returns whether every function of the part is the released solution.
-fn took_solution(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<bool, CliError> {
+/// Returns whether every function in the part is identical to the released solution.
+fn uses_released_solution(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<bool, CliError> {
     let Some(result) = row.student.parts.get(part) else { return Ok(false) };
-    let own = store.taken(&result.files)?;
+    let own = store.load_files(&result.files)?;
     Ok(is_solution(&own, &kit.reference, part))
 }
 
@@ -182,33 +184,33 @@ fn is_solution(own: &Files, solution: &Files, part: &str) -> bool {
 }
 
 /// Creates questions about submissions, and plants bugs in them.
-pub(crate) struct Asker {
+pub(crate) struct QuizGenerator {
     pub(crate) kit: Kit,
     /// The directory with the kit's own programs.
     programs: PathBuf,
 }
 
-impl Asker {
+impl QuizGenerator {
     /// Builds the required programs.
     ///
     /// # Errors
     /// Returns an error if the build fails.
-    pub(crate) fn new() -> Result<Asker, CliError> {
-        let kit = Kit::here()?;
-        if !Prepared::judge_of(&kit).is_file() {
+    pub(crate) fn new() -> Result<QuizGenerator, CliError> {
+        let kit = Kit::discover()?;
+        if !KitArtifacts::judge_path(&kit).is_file() {
             note!("the kit has changed since the last grading run; rebuilding it first");
             let sandbox = Sandbox::best().map_err(CliError::usage)?;
-            Prepared::of(&kit, &Workshop::free(&kit.root, &sandbox)?)?;
+            KitArtifacts::load_or_build(&kit, &Workshop::acquire(&kit.root, &sandbox)?)?;
         }
         let own = std::env::current_exe().map_err(|why| CliError::failed(why.to_string()))?;
         let programs = own.parent().unwrap_or(&kit.root).to_owned();
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cargo.args(["build", "--quiet", "--package", "quiz"]).current_dir(&kit.root);
         cargo.args(programs.ends_with("release").then_some("--release"));
-        if !cargo.status().map_err(targets::no_cargo)?.success() {
+        if !cargo.status().map_err(targets::cargo_spawn_error)?.success() {
             return Err(CliError::failed("cannot build the quiz program. Fix the error above first"));
         }
-        Ok(Asker { kit, programs })
+        Ok(QuizGenerator { kit, programs })
     }
 
     /// Creates a checkout of the submission. It replaces the previous one, so that common crates are built only once.
@@ -221,11 +223,11 @@ impl Asker {
         Ok(place)
     }
 
-    /// Writes the starter with the solution up to this part to the same folder.
+    /// Writes the starter, solved up to this part, to the checkout folder.
     ///
     /// # Errors
     /// Returns an error if the files cannot be written.
-    pub(crate) fn solution(&self, part: &str) -> Result<PathBuf, CliError> {
+    pub(crate) fn checkout_solution(&self, part: &str) -> Result<PathBuf, CliError> {
         let handout = Handout { solved: Some(part), ..Handout::default() };
         let files = starter::generate(&self.kit.root, &handout).map_err(CliError::usage)?;
         let place = targets::directory(&self.kit.root).join("interview");
@@ -241,19 +243,19 @@ impl Asker {
         let path = self.programs.join(program).with_extension(std::env::consts::EXE_EXTENSION);
         let mut command = Command::new(&path);
         command.args(arguments).current_dir(place).stdin(Stdio::null());
-        command.envs(locked::variables(&Prepared::judge_of(&self.kit))?);
+        command.envs(locked::variables(&KitArtifacts::judge_path(&self.kit))?);
         command.output().map_err(|why| CliError::failed(format!("cannot start {}: {why}", path.display())))
     }
 
-    /// Returns questions about the submission in this folder that were not `asked` before, or the reason why there are
-    /// none.
+    /// Returns questions about the submission in this folder, avoiding those already `asked`, or an explanation if
+    /// there are none.
     fn questions(
         &self,
         place: &Path,
         part: &str,
         count: usize,
         seed: u64,
-        asked: &mut BTreeSet<Moment>,
+        asked: &mut BTreeSet<QuestionKey>,
     ) -> Result<Result<Vec<Question>, String>, CliError> {
         let mut questions = match self.quiz(place, part, 1, count, seed)? {
             Ok(questions) => questions,
@@ -261,14 +263,14 @@ impl Asker {
         };
         for (number, question) in questions.iter_mut().enumerate() {
             for again in 1..=MAX_TRIES {
-                if !asked.contains(&question.moment()) {
+                if !asked.contains(&question.key()) {
                     break;
                 }
                 // Another question of the same kind.
                 let others = self.quiz(place, part, number + 1, 1, seed.wrapping_add(again))?;
                 *question = others.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
             }
-            asked.insert(question.moment());
+            asked.insert(question.key());
         }
         Ok(Ok(questions))
     }
@@ -291,12 +293,15 @@ impl Asker {
         if !questions.is_empty() {
             return Ok(Ok(questions));
         }
-        Ok(Err(error(&output).unwrap_or_else(|| "there is nothing to ask about this code".to_owned())))
+        Ok(
+            Err(error_message(&output)
+                .unwrap_or_else(|| "there is nothing to ask about this code".to_owned())),
+        )
     }
 }
 
 /// Returns the error that a command printed.
-pub(crate) fn error(output: &Output) -> Option<String> {
+pub(crate) fn error_message(output: &Output) -> Option<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     let error = said.lines().rfind(|line| line.starts_with("error: "))?;
     Some(error.trim_start_matches("error: ").to_owned())

@@ -2,7 +2,7 @@
 
 use super::{Question, Task};
 use crate::gradebook::Row;
-use crate::page::{escaped, page};
+use crate::page::{escape_html, page};
 use std::fmt::Write;
 
 /// Additional styles for the sheet.
@@ -20,7 +20,7 @@ pub(super) struct Sheet<'a> {
     pub(super) questions: Result<Vec<Question>, String>,
     pub(super) task: Option<&'a Task>,
     /// Whether the code of this part is the released solution.
-    pub(super) took_solution: bool,
+    pub(super) uses_released_solution: bool,
 }
 
 impl Sheet<'_> {
@@ -32,9 +32,9 @@ impl Sheet<'_> {
             "{STYLE}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the diagrams and the \
              questions, but not the answers. What counts is whether they can explain their code, not \
              whether they guess right, so let them look at it.</p>\n",
-            escaped(&title)
+            escape_html(&title)
         );
-        if self.took_solution {
+        if self.uses_released_solution {
             body.push_str(
                 "<p><strong>This part is the released solution.</strong> Tell the student first that you \
                  know this, and that the questions are about that code, which they are expected to \
@@ -52,7 +52,7 @@ impl Sheet<'_> {
                     body,
                     "<p>There are no questions: {}. Ask what the student tried, and what the last failing \
                      test reports.</p>",
-                    escaped(why)
+                    escape_html(why)
                 );
             }
         }
@@ -63,17 +63,17 @@ impl Sheet<'_> {
                  break?</p>\n<details><summary>A good \
                  answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n<div \
                  class=\"room\"></div>\n</section>",
-                escaped(task),
-                escaped(place),
-                escaped(breaks)
+                escape_html(task),
+                escape_html(place),
+                escape_html(breaks)
             );
         }
         let _ = writeln!(
             body,
             "<p>To record the result without changing points, visible only to you and the student, \
              run:</p>\n<pre>cargo grade adjust {} {} +0 --why 'interview: …'</pre>",
-            escaped(&member.id),
-            escaped(self.part)
+            escape_html(&member.id),
+            escape_html(self.part)
         );
         page(&title, &body)
     }
@@ -82,12 +82,12 @@ impl Sheet<'_> {
         let Question { test, seed, before, text, choices, right, after, lines, source } = question;
         // Some questions have no diagram.
         let drawn = |text: &str| {
-            if text.is_empty() { String::new() } else { format!("<pre>{}</pre>\n", escaped(text)) }
+            if text.is_empty() { String::new() } else { format!("<pre>{}</pre>\n", escape_html(text)) }
         };
         let mut out =
-            format!("<section>\n<h2>{number}</h2>\n{}<p>{}</p>\n<ol>\n", drawn(before), escaped(text));
+            format!("<section>\n<h2>{number}</h2>\n{}<p>{}</p>\n<ol>\n", drawn(before), escape_html(text));
         for choice in choices {
-            let _ = writeln!(out, "<li>{}</li>", escaped(&choice.text));
+            let _ = writeln!(out, "<li>{}</li>", escape_html(&choice.text));
         }
         let _ = writeln!(
             out,
@@ -96,16 +96,16 @@ impl Sheet<'_> {
         );
         out += &drawn(after);
         for (place, choice) in (1..).zip(choices).filter(|(place, _)| *place != right + 1) {
-            let _ = writeln!(out, "<p>{place} {}</p>", escaped(&choice.why));
+            let _ = writeln!(out, "<p>{place} {}</p>", escape_html(&choice.why));
         }
         let _ = writeln!(
             out,
             "<p>Relevant lines: {}. Reference: {}. To reproduce it, run <code>cargo labs replay {} \
              {seed}</code> in a checkout of the submission.</p>\n</details>\n<div \
              class=\"room\"></div>\n</section>",
-            escaped(&lines.join(", ")),
-            escaped(source),
-            escaped(test)
+            escape_html(&lines.join(", ")),
+            escape_html(source),
+            escape_html(test)
         );
         out
     }

@@ -1,6 +1,6 @@
 //! Stores generated questions, so that an interrupted command can resume.
 
-use super::{Moment, Question};
+use super::{Question, QuestionKey};
 use crate::gradebook::Row;
 use crate::store::{Store, hash};
 use labs::error::CliError;
@@ -11,39 +11,39 @@ use std::path::{Path, PathBuf};
 /// The folder with one file of questions per student, next to the sheets.
 const FOLDER: &str = "questions";
 
-/// Returns what determines a student's questions: the part, the submission, the kit and the seed.
-pub(crate) fn origin(row: &Row, part: &str, kit: &str, seed: u64) -> String {
+/// Returns the cache key for a student's questions: the part, the submission, the kit and the seed.
+pub(crate) fn cache_key(row: &Row, part: &str, kit: &str, seed: u64) -> String {
     let parts =
         row.student.parts.iter().map(|(part, result)| (part.clone(), result.files.clone().into_bytes()));
     format!("{part} {} {kit} {seed}", hash(&parts.collect::<Files>()))
 }
 
-/// The questions of a class.
-pub(super) struct Made<'a> {
+/// The cached questions for a class.
+pub(super) struct QuestionCache<'a> {
     store: &'a Store,
     out: &'a Path,
-    /// The origin of each student's questions, and the questions that already exist.
+    /// Each student's cache key, and their questions if they already exist.
     all: Vec<(String, Option<Vec<Question>>)>,
-    /// The moments that have already been used in questions.
-    asked: BTreeSet<Moment>,
+    /// The keys of the questions that have already been used.
+    asked: BTreeSet<QuestionKey>,
 }
 
-impl Made<'_> {
-    /// Loads the existing questions with the same origin, as returned by `of`.
+impl QuestionCache<'_> {
+    /// Loads the stored questions whose cache key matches the one returned by `of`.
     pub(super) fn load<'a>(
         store: &'a Store,
         out: &'a Path,
         rows: &[Row],
         of: impl Fn(&Row) -> String,
-    ) -> Made<'a> {
+    ) -> QuestionCache<'a> {
         let known = |row| {
             let of = of(row);
             let questions = load(out, &row.member.id, &of);
             (of, questions)
         };
         let all: Vec<_> = rows.iter().map(known).collect();
-        let asked = all.iter().filter_map(|(_, known)| known.as_ref()).flatten().map(Question::moment);
-        Made { store, out, asked: asked.collect(), all }
+        let asked = all.iter().filter_map(|(_, known)| known.as_ref()).flatten().map(Question::key);
+        QuestionCache { store, out, asked: asked.collect(), all }
     }
 
     /// Returns the number of students who already have questions.
@@ -51,16 +51,16 @@ impl Made<'_> {
         self.all.iter().filter(|(_, known)| known.is_some()).count()
     }
 
-    /// Returns the questions for the student in this row. If there are none yet, calls `make`, which may also return
-    /// why it cannot create any.
+    /// Returns the questions for the student in this row. If there are none yet, calls `make`, which returns either new
+    /// questions or an explanation of why there are none.
     ///
     /// # Errors
     /// Returns an error if the questions cannot be created or written.
-    pub(super) fn questions(
+    pub(super) fn get_or_create(
         &mut self,
         row: usize,
         id: &str,
-        make: impl FnOnce(&mut BTreeSet<Moment>) -> Result<Result<Vec<Question>, String>, CliError>,
+        make: impl FnOnce(&mut BTreeSet<QuestionKey>) -> Result<Result<Vec<Question>, String>, CliError>,
     ) -> Result<Result<Vec<Question>, String>, CliError> {
         let (of, known) = &mut self.all[row];
         if let Some(known) = known.take() {
@@ -68,33 +68,33 @@ impl Made<'_> {
         }
         let made = make(&mut self.asked)?;
         if let Ok(questions) = &made {
-            keep(self.store, self.out, id, of, questions)?;
+            save(self.store, self.out, id, of, questions)?;
         }
         Ok(made)
     }
 }
 
-/// Loads a student's questions, if they have the same origin and the file is unmodified.
+/// Loads a student's questions, if the cache key matches and the file is unmodified.
 fn load(out: &Path, id: &str, of: &str) -> Option<Vec<Question>> {
     let text = std::fs::read_to_string(file(out, id)).ok()?;
     let (head, questions) = text.split_once('\n')?;
-    serde_json::from_str(questions).ok().filter(|_| head == sum(of, questions))
+    serde_json::from_str(questions).ok().filter(|_| head == checksum(of, questions))
 }
 
 /// Stores a student's questions.
 ///
 /// # Errors
 /// Returns an error if they cannot be written.
-fn keep(store: &Store, out: &Path, id: &str, of: &str, questions: &[Question]) -> Result<(), CliError> {
+fn save(store: &Store, out: &Path, id: &str, of: &str, questions: &[Question]) -> Result<(), CliError> {
     let questions = serde_json::to_string(questions).map_err(|why| CliError::failed(why.to_string()))?;
     let place = out.join(FOLDER);
     std::fs::create_dir_all(&place)
         .map_err(|why| CliError::failed(format!("cannot create {}: {why}", place.display())))?;
-    store.write(&file(out, id), format!("{}\n{questions}", sum(of, &questions)).as_bytes())
+    store.write(&file(out, id), format!("{}\n{questions}", checksum(of, &questions)).as_bytes())
 }
 
-/// Returns the first line of a file.
-fn sum(of: &str, questions: &str) -> String {
+/// Returns the checksum that is stored on the first line of a file.
+fn checksum(of: &str, questions: &str) -> String {
     hash(&Files::from([(of.to_owned(), questions.as_bytes().to_vec())]))
 }
 
@@ -104,7 +104,7 @@ fn file(out: &Path, id: &str) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use super::{Made, Question, file, keep, load};
+    use super::{Question, QuestionCache, file, load, save};
     use crate::gradebook::{Member, Row};
     use crate::store::Store;
     use labs::error::CliError;
@@ -115,10 +115,10 @@ mod tests {
     }
 
     #[test]
-    fn questions_are_reused_for_the_same_origin() {
+    fn questions_are_reused_for_the_same_cache_key() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (out, store) = (folder.path(), Store { place: folder.path().to_owned() });
-        keep(&store, out, "alice", "lab2b 1", &[question("What next?".to_owned())])
+        let (out, store) = (folder.path(), Store { path: folder.path().to_owned() });
+        save(&store, out, "alice", "lab2b 1", &[question("What next?".to_owned())])
             .expect("the questions can be stored");
         let kept = load(out, "alice", "lab2b 1").expect("the questions were stored");
         assert_eq!(kept[0].text, "What next?");
@@ -135,21 +135,21 @@ mod tests {
     /// Creates questions for a class until it fails for one student. Returns all questions, and the students for whom
     /// new ones were created.
     fn ask(out: &Path, stopped_at: &str) -> (Vec<String>, Vec<&'static str>) {
-        let store = Store { place: out.to_owned() };
+        let store = Store { path: out.to_owned() };
         let ids = ["alice", "bob", "carol"];
         let member = |id: &&str| Member { id: (*id).to_owned(), ..Member::default() };
         let rows = ids.iter().map(|id| Row { member: member(id), ..Row::default() }).collect::<Vec<_>>();
-        let mut made = Made::load(&store, out, &rows, |row| row.member.id.clone());
+        let mut made = QuestionCache::load(&store, out, &rows, |row| row.member.id.clone());
         let (mut all, mut new) = (Vec::new(), Vec::new());
         for (row, id) in ids.into_iter().enumerate() {
-            let questions = made.questions(row, id, |asked| {
+            let questions = made.get_or_create(row, id, |asked| {
                 if id == stopped_at {
                     return Err(CliError::failed("the command was interrupted"));
                 }
                 new.push(id);
-                // All students have the same code here, so questions differ only because others were asked before.
+                // All students have the same code here, so their questions differ only because used ones are skipped.
                 let mut questions = (0..).map(|number| question(format!("Question {number}")));
-                let one = questions.find(|one| asked.insert(one.moment())).expect("the iterator is infinite");
+                let one = questions.find(|one| asked.insert(one.key())).expect("the iterator is infinite");
                 Ok(Ok(vec![one]))
             });
             let Ok(Ok(questions)) = questions else { break };

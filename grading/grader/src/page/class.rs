@@ -1,14 +1,14 @@
-//! The page about a whole class: the distribution of points, the results of each test, and the most common failures. It
+//! The class overview page: the distribution of points, the results of each test, and the most common failures. It
 //! contains no names.
 
-use super::{escaped, page};
+use super::{escape_html, page};
 use crate::gradebook::Gradebook;
-use crate::record::{Status, Student, TestResult, labs, number};
+use crate::record::{Status, Student, TestResult, format_points, labs};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Number of columns in the distribution of points.
-const COLUMNS: usize = 10;
+/// Number of bins in the histogram of points.
+const HISTOGRAM_BINS: usize = 10;
 /// Maximum number of causes to list.
 const MAX_CAUSES: usize = 12;
 
@@ -23,15 +23,15 @@ pub fn class(book: &Gradebook) -> String {
     let mut body = format!("<h1>Class overview: {} submissions</h1>\n", students.len());
     body.push_str("<p class=\"soft\">This page contains no names.</p>\n");
     for lab in labs(students.iter().copied()) {
-        spread(&mut body, students, lab);
+        write_histogram(&mut body, students, lab);
     }
-    causes(&mut body, students);
-    tests(&mut body, students);
+    write_causes(&mut body, students);
+    write_pass_counts(&mut body, students);
     page("Class grades", &body)
 }
 
-/// Adds the distribution of points in a lab.
-fn spread(body: &mut String, students: &[&Student], lab: &str) {
+/// Adds a histogram of the points for a lab.
+fn write_histogram(body: &mut String, students: &[&Student], lab: &str) {
     let all = students.iter().map(|student| student.points(lab)).filter(|points| points.most > 0.0);
     // Points that are not graded yet must not count as zero.
     let (points, open): (Vec<_>, Vec<_>) = all.partition(|points| points.open == 0.0);
@@ -44,10 +44,10 @@ fn spread(body: &mut String, students: &[&Student], lab: &str) {
         return;
     }
     let most = points.iter().map(|points| points.most).fold(0.0, f64::max);
-    let mut counts = [0_usize; COLUMNS];
+    let mut counts = [0_usize; HISTOGRAM_BINS];
     for one in &points {
-        let share = one.points / one.most * COLUMNS as f64;
-        counts[(share as usize).min(COLUMNS - 1)] += 1;
+        let share = one.points / one.most * HISTOGRAM_BINS as f64;
+        counts[(share as usize).min(HISTOGRAM_BINS - 1)] += 1;
     }
     let mut sorted: Vec<f64> = points.iter().map(|one| one.points).collect();
     sorted.sort_by(f64::total_cmp);
@@ -56,20 +56,21 @@ fn spread(body: &mut String, students: &[&Student], lab: &str) {
         body,
         "<h2>{lab}: median {} of {} points</h2>\n<div class=\"columns\" role=\"img\" \
          aria-label=\"Distribution of points in {lab}\">",
-        number(median),
-        number(most)
+        format_points(median),
+        format_points(most)
     );
     let highest = counts.iter().copied().max().unwrap_or(1).max(1);
     for (column, count) in counts.iter().enumerate() {
-        let from = most * column as f64 / COLUMNS as f64;
+        let from = most * column as f64 / HISTOGRAM_BINS as f64;
         let height = count * 80 / highest;
-        let _ = writeln!(body, "<div>{count}<i style=\"height:{height}px\"></i>{}+</div>", number(from));
+        let _ =
+            writeln!(body, "<div>{count}<i style=\"height:{height}px\"></i>{}+</div>", format_points(from));
     }
     let _ = write!(body, "</div>\n{left_out}");
 }
 
 /// Adds the most common causes of failures, each with an example.
-fn causes(body: &mut String, students: &[&Student]) {
+fn write_causes(body: &mut String, students: &[&Student]) {
     let mut causes: BTreeMap<&str, (Vec<&str>, &TestResult)> = BTreeMap::new();
     for student in students {
         for result in student.results().filter(|result| result.status == Status::Failed) {
@@ -94,15 +95,15 @@ fn causes(body: &mut String, students: &[&Student]) {
         let _ = writeln!(
             body,
             "<tr><td class=\"number\">{count}</td><td>{} <span class=\"soft\">({})</span></td></tr>",
-            escaped(example.reason.as_deref().unwrap_or_default()),
-            escaped(&example.test)
+            escape_html(example.reason.as_deref().unwrap_or_default()),
+            escape_html(&example.test)
         );
     }
     body.push_str("</table>\n");
 }
 
 /// Adds the number of students who passed each test.
-fn tests(body: &mut String, students: &[&Student]) {
+fn write_pass_counts(body: &mut String, students: &[&Student]) {
     let mut tests: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
     for result in students.iter().flat_map(|student| student.results()) {
         tests.entry(&result.test).or_default()[result.status as usize] += 1;
@@ -121,7 +122,7 @@ fn tests(body: &mut String, students: &[&Student]) {
         let _ = writeln!(
             body,
             "<tr><td><code>{}</code></td>{cells}<td><div class=\"bar\" aria-hidden=\"true\">{}</div></td></tr>",
-            escaped(test),
+            escape_html(test),
             parts.collect::<String>()
         );
     }

@@ -1,4 +1,4 @@
-//! HTML pages: one for each student, and one about the class, without names.
+//! HTML pages: one for each student, and an anonymous overview of the class.
 //!
 //! Each page is a single file without scripts. All text written by students is escaped.
 
@@ -13,7 +13,7 @@ const STYLE: &str = include_str!("style.css");
 
 /// Returns a complete page.
 pub(crate) fn page(title: &str, body: &str) -> String {
-    let title = escaped(title);
+    let title = escape_html(title);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\">\n\
@@ -24,7 +24,7 @@ pub(crate) fn page(title: &str, body: &str) -> String {
 
 /// Escapes text for HTML. Terminal control characters are removed as well, in case the page's source is printed to a
 /// terminal.
-pub fn escaped(text: &str) -> String {
+pub fn escape_html(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for letter in text.chars() {
         match letter {

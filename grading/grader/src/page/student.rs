@@ -1,18 +1,18 @@
-//! A student's page: the points, and for each test that did not pass the report that the student's own kit would print.
+//! A student's page: their points and, for each test that did not pass, the report that their own kit would print.
 
-use super::{escaped, page};
+use super::{escape_html, page};
 use crate::gradebook::Row;
-use crate::record::{Status, TestResult, labs, number};
+use crate::record::{Status, TestResult, format_points, labs};
 use std::fmt::Write;
 
 /// Returns the page.
 pub fn student(row: &Row, hides: bool) -> String {
     let (member, student) = (&row.member, &row.student);
     let name = if member.name.is_empty() { &member.id } else { &member.name };
-    let mut body = format!("<h1>{}</h1>\n", escaped(name));
+    let mut body = format!("<h1>{}</h1>\n", escape_html(name));
     let points = labs([student]).into_iter().map(|lab| {
         let points = row.points(lab);
-        let shown = points.shown();
+        let shown = points.format_long();
         // Only the number is bold.
         let (first, rest) = shown
             .split_once([' ', ','])
@@ -27,7 +27,7 @@ pub fn student(row: &Row, hides: bool) -> String {
         );
     }
     for note in notes {
-        let _ = writeln!(body, "<p>{}</p>", escaped(&note));
+        let _ = writeln!(body, "<p>{}</p>", escape_html(&note));
     }
     let first = student.first_problem().map(|result| result.test.clone());
     for (name, part) in &student.parts {
@@ -36,10 +36,10 @@ pub fn student(row: &Row, hides: bool) -> String {
             body,
             "<h2>{name}: {}</h2>\n<table>\n<tr><th>test</th><th>result</th><th \
              class=\"number\">points</th></tr>",
-            points.shown()
+            points.format_long()
         );
         for result in &part.results {
-            test(&mut body, result, first.as_deref() == Some(&result.test));
+            write_test(&mut body, result, first.as_deref() == Some(&result.test));
         }
         body.push_str("</table>\n");
         let seeds = part.terms.seeds;
@@ -49,25 +49,25 @@ pub fn student(row: &Row, hides: bool) -> String {
              sandbox {}.</p>",
             seeds.first,
             seeds.first + seeds.count - 1,
-            escaped(&part.terms.kit),
-            escaped(&part.terms.sandbox)
+            escape_html(&part.terms.kit),
+            escape_html(&part.terms.sandbox)
         );
     }
     page(&format!("{name}: grades"), &body)
 }
 
-fn test(body: &mut String, result: &TestResult, open: bool) {
+fn write_test(body: &mut String, result: &TestResult, open: bool) {
     let (class, word) = match result.status {
         Status::Passed => ("passed", "✓ passed"),
         Status::Failed => ("failed", "✗ failed"),
         Status::NotGraded => ("not-graded", "? not graded"),
     };
     let points = match result.status {
-        Status::Passed => number(result.worth),
-        Status::Failed => format!("0 of {}", number(result.worth)),
-        Status::NotGraded => format!("? of {}", number(result.worth)),
+        Status::Passed => format_points(result.worth),
+        Status::Failed => format!("0 of {}", format_points(result.worth)),
+        Status::NotGraded => format!("? of {}", format_points(result.worth)),
     };
-    let _ = write!(body, "<tr><td><code>{}</code>", escaped(&result.test));
+    let _ = write!(body, "<tr><td><code>{}</code>", escape_html(&result.test));
     if result.on_reference {
         body.push_str(
             "<p>This test passed with the reference Raft instead of your own, and counts as \
@@ -75,18 +75,18 @@ fn test(body: &mut String, result: &TestResult, open: bool) {
         );
     }
     if let Some(reason) = &result.reason {
-        let _ = write!(body, "<p>{}</p>", escaped(reason));
+        let _ = write!(body, "<p>{}</p>", escape_html(reason));
     }
     if let Some(report) = &result.report {
         let open = if open { " open" } else { "" };
         let _ = write!(
             body,
             "<details{open}><summary>Test report</summary><pre>{}</pre></details>",
-            escaped(report)
+            escape_html(report)
         );
     }
-    if let Some(command) = result.again() {
-        let _ = write!(body, "<p>To reproduce it, run <code>{}</code></p>", escaped(&command));
+    if let Some(command) = result.replay_command() {
+        let _ = write!(body, "<p>To reproduce it, run <code>{}</code></p>", escape_html(&command));
     }
     let _ =
         writeln!(body, "</td><td class=\"state {class}\">{word}</td><td class=\"number\">{points}</td></tr>");

@@ -1,7 +1,7 @@
 //! `adjustments.toml`: manual grade adjustments, stored with the grades. Regrading preserves them.
 //!
-//! New entries are appended, and the rest of the file is never touched. So people can edit the file, and two commands
-//! can add adjustments at the same time. Rewriting the whole file could lose one of them.
+//! New entries are appended, and the rest of the file is never touched. This lets people edit the file by hand, and
+//! lets two commands add adjustments concurrently. Rewriting the whole file could lose one of the updates.
 
 use crate::naming;
 use labs::suggest;
@@ -16,7 +16,7 @@ use unicode_normalization::UnicodeNormalization;
 pub const FILE: &str = "adjustments.toml";
 
 /// The header of a new file.
-const HEAD: &str = "# Manual grade adjustments. They are applied every time the grades are written; edit or delete them here.
+const FILE_HEADER: &str = "# Manual grade adjustments. They are applied every time the grades are written; edit or delete them here.
 ";
 
 /// A manual grade adjustment.
@@ -32,7 +32,7 @@ pub struct Adjustment {
     /// The points to add; negative to deduct.
     #[serde(deserialize_with = "number")]
     pub points: f64,
-    /// The reason, for the student to read.
+    /// The reason, which is shown to the student.
     pub why: String,
     /// The date; `None` for manual entries without one.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "date")]
@@ -62,7 +62,7 @@ impl Adjustment {
 /// A value as people type it, with or without quotes.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a number, a date or quoted text")]
-enum Typed {
+enum RawValue {
     Whole(i64),
     Number(f64),
     Text(String),
@@ -70,11 +70,11 @@ enum Typed {
 }
 
 fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Ok(match Typed::deserialize(from)? {
-        Typed::Whole(number) => number.to_string(),
-        Typed::Number(number) => number.to_string(),
-        Typed::Text(text) => text.trim().to_owned(),
-        Typed::Date(date) => date.to_string(),
+    Ok(match RawValue::deserialize(from)? {
+        RawValue::Whole(number) => number.to_string(),
+        RawValue::Number(number) => number.to_string(),
+        RawValue::Text(text) => text.trim().to_owned(),
+        RawValue::Date(date) => date.to_string(),
     })
 }
 
@@ -85,7 +85,7 @@ fn part<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 }
 
 fn number<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
-    points(&text(from)?).map_err(D::Error::custom)
+    parse_points(&text(from)?).map_err(D::Error::custom)
 }
 
 fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
@@ -98,11 +98,11 @@ fn total() -> String {
 
 /// The outcome of adding an adjustment.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Added {
+pub enum AppendOutcome {
     /// The adjustment was written.
     New,
     /// The same adjustment already exists, so nothing was written.
-    Known(Adjustment),
+    Duplicate(Adjustment),
 }
 
 /// All adjustments of a class.
@@ -120,9 +120,9 @@ impl Adjustments {
     /// # Errors
     /// Returns an error with file and line if the file cannot be read or parsed.
     pub fn load(grades: &Path) -> Result<Adjustments, String> {
-        let Some(path) = naming::file(grades, FILE)? else { return Ok(Adjustments::default()) };
+        let Some(path) = naming::find_file(grades, FILE)? else { return Ok(Adjustments::default()) };
         let (text, _) = super::read(&path)?;
-        // Text copied from a page or a chat may contain non-breaking spaces, which TOML rejects.
+        // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
         let text = text.replace('\u{a0}', " ");
         toml_edit::de::from_str(&text).map_err(|why| {
             let before = why.span().and_then(|place| text.get(..place.start)).unwrap_or_default();
@@ -132,24 +132,24 @@ impl Adjustments {
     }
 
     /// Returns the adjustments for one submission or student.
-    pub fn of<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Adjustment> {
+    pub fn for_id<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Adjustment> {
         self.all.iter().filter(move |one| one.id.eq_ignore_ascii_case(id))
     }
 
-    /// Appends an adjustment to the file in the grades folder, unless the same one exists. Without a date, it gets
-    /// today's.
+    /// Appends an adjustment to the file in the grades folder, unless an identical one exists. The date defaults to
+    /// today.
     ///
     /// # Errors
     /// Returns an error if the file cannot be parsed or written.
-    pub fn append(grades: &Path, new: Adjustment) -> Result<Added, String> {
+    pub fn append(grades: &Path, new: Adjustment) -> Result<AppendOutcome, String> {
         let known = Adjustments::load(grades)?;
         let same = |one: &&Adjustment| {
             Adjustment { date: None, ..(*one).clone() } == Adjustment { date: None, ..new.clone() }
         };
         if let Some(one) = known.all.iter().find(same) {
-            return Ok(Added::Known(one.clone()));
+            return Ok(AppendOutcome::Duplicate(one.clone()));
         }
-        let path = naming::file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
+        let path = naming::find_file(grades, FILE)?.unwrap_or_else(|| grades.join(FILE));
         let cannot = |why: std::io::Error| format!("cannot write {}: {why}", path.display());
         let old = std::fs::read(&path).unwrap_or_default();
         if std::str::from_utf8(&old).is_err() || old.contains(&0) {
@@ -162,18 +162,18 @@ impl Adjustments {
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
         let entry = toml_edit::ser::to_string(&new).map_err(|why| format!("cannot write {FILE}: {why}"))?;
         let before = match old.last() {
-            None => HEAD,
+            None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
         let text = format!("{before}\n[[adjustment]]\n{entry}");
         let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(cannot)?;
-        // A single write keeps concurrent entries separate. If the disk is full, a partial entry is removed.
+        // A single write keeps concurrent entries from interleaving. If the disk is full, the partial entry is removed.
         if let Err(why) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
             let _ = file.set_len(old.len() as u64);
             return Err(cannot(why));
         }
-        Ok(Added::New)
+        Ok(AppendOutcome::New)
     }
 }
 
@@ -181,7 +181,7 @@ impl Adjustments {
 ///
 /// # Errors
 /// Returns an error if the text is not a number.
-pub fn points(text: &str) -> Result<f64, String> {
+pub fn parse_points(text: &str) -> Result<f64, String> {
     let number = text.trim().replace('−', "-").replace(',', ".").parse::<f64>();
     let points = number.ok().filter(|points| points.is_finite() && points.abs() < 100_000.0);
     points.ok_or_else(|| format!("invalid points `{text}`; expected a number, for example +5 or -2.5"))

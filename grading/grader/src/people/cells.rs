@@ -1,12 +1,12 @@
-//! Cleans up table cells as spreadsheets save them.
+//! Cleans up table cells that were saved by a spreadsheet.
 
 use unicode_normalization::UnicodeNormalization;
 
-/// Removes what only programs see from a cell: unusual spaces, control characters, and the markers in `="00123"` and
+/// Strips invisible content from a cell: unusual spaces, control characters, and the markers in `="00123"` and
 /// `'00123`, which keep numbers as text.
 pub(super) fn clean(cell: &str) -> String {
     let visible = |letter: &char| {
-        // Joiners are legitimate in the names of some languages, and in emojis.
+        // Zero-width joiners are legitimate in emojis and, in some languages, in names.
         let invisible =
             matches!(letter, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}');
         letter.is_whitespace() || !(letter.is_control() || invisible)
@@ -23,9 +23,9 @@ pub(super) fn clean(cell: &str) -> String {
 /// one.
 ///
 /// # Errors
-/// Returns an error if a spreadsheet has rounded a long number, so that its digits are lost. The message continues
-/// `line 7: `.
-pub(super) fn id(cell: &str) -> Result<String, String> {
+/// Returns an error if a spreadsheet has rounded a long number and lost digits. The message is meant to follow a prefix
+/// such as `line 7: `.
+pub(super) fn parse_id(cell: &str) -> Result<String, String> {
     const MISSING: [&str; 5] = ["n/a", "N/A", "NaN", "-", "--"];
     if MISSING.contains(&cell) || cell.starts_with('#') {
         return Ok(String::new());
@@ -42,7 +42,7 @@ pub(super) fn id(cell: &str) -> Result<String, String> {
     {
         return Ok(number.to_owned());
     }
-    if let Some(number) = ungrouped(cell) {
+    if let Some(number) = strip_thousands_separators(cell) {
         return Ok(number);
     }
     let lower = cell.to_ascii_lowercase();
@@ -55,8 +55,7 @@ pub(super) fn id(cell: &str) -> Result<String, String> {
         return match power.parse::<usize>() {
             Ok(power) if power == rest.len() && whole.len() == 1 => Ok(format!("{whole}{rest}")),
             _ => Err(format!(
-                "a spreadsheet has shortened the number {cell}. Format the column as text, and enter the \
-                 number again"
+                "a spreadsheet has rounded the number {cell}. Format the column as text, and enter the number again"
             )),
         };
     }
@@ -64,7 +63,7 @@ pub(super) fn id(cell: &str) -> Result<String, String> {
 }
 
 /// Parses a whole number that a spreadsheet displays with thousands separators: `1,234,567`.
-fn ungrouped(cell: &str) -> Option<String> {
+fn strip_thousands_separators(cell: &str) -> Option<String> {
     let between = cell.chars().find(|letter| !letter.is_ascii_digit())?;
     let groups: Vec<&str> = cell.split(between).collect();
     let is_whole = |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
@@ -76,8 +75,9 @@ fn ungrouped(cell: &str) -> Option<String> {
 /// Parses a number of days.
 ///
 /// # Errors
-/// Returns an error if the cell does not contain a number of days. The message continues `line 7: `.
-pub(super) fn days(cell: &str) -> Result<f64, String> {
+/// Returns an error if the cell does not contain a number of days. The message is meant to follow a prefix such as
+/// `line 7: `.
+pub(super) fn parse_days(cell: &str) -> Result<f64, String> {
     let lower = deunicode::deunicode(cell).to_lowercase();
     let number =
         ["days", "day", "d"].iter().find_map(|unit| lower.strip_suffix(unit)).unwrap_or(&lower).trim();

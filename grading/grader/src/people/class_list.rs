@@ -2,7 +2,7 @@
 
 use super::columns::{self, Columns, Field};
 use super::{cells, roles, teams};
-use crate::naming::letters;
+use crate::naming::fuzzy_key;
 use csv::{ReaderBuilder, StringRecord};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -24,7 +24,7 @@ pub struct Person {
     /// Days by which their deadlines are extended.
     pub extra_days: f64,
     /// Their other numbers and logins.
-    pub also: Vec<String>,
+    pub other_ids: Vec<String>,
 }
 
 /// The class list.
@@ -65,7 +65,7 @@ impl ClassList {
     /// See [`ClassList::load`].
     pub fn load_with_teams(path: &Path, teams: Option<&str>) -> Result<ClassList, String> {
         let (text, name) = super::read(path)?;
-        let read = ClassList::with_lines(&text, teams);
+        let read = ClassList::parse_with_lines(&text, teams);
         let (mut list, _) = read.map_err(|why| format!("{name}{why}"))?;
         list.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
         Ok(list)
@@ -74,13 +74,13 @@ impl ClassList {
     /// Parses the text of the file.
     ///
     /// # Errors
-    /// See [`ClassList::load`]. The message continues the name of the file.
+    /// See [`ClassList::load`]. The message is meant to be appended to the file name.
     pub fn parse(text: &str) -> Result<ClassList, String> {
-        ClassList::with_lines(text, None).map(|(list, _)| list)
+        ClassList::parse_with_lines(text, None).map(|(list, _)| list)
     }
 
     /// Like [`ClassList::parse`], and also returns the line of each person.
-    pub(crate) fn with_lines(text: &str, teams: Option<&str>) -> Result<(ClassList, Vec<u64>), String> {
+    pub(crate) fn parse_with_lines(text: &str, teams: Option<&str>) -> Result<(ClassList, Vec<u64>), String> {
         // The CSV parser counts lines by their last character, and would otherwise be off by one.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let table = Table::read(&text)?;
@@ -91,7 +91,7 @@ impl ClassList {
         let (mut staff, mut roles) = (0, BTreeSet::new());
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
-            let role = table.columns.one(Field::Role, row);
+            let role = table.columns.first_cell(Field::Role, row);
             match roles::is_student(&role) {
                 Some(true) => {}
                 Some(false) => {
@@ -102,7 +102,7 @@ impl ClassList {
             }
             let is_last = table.rows.last() == Some(row);
             let Some(person) =
-                person(&table.columns, row, is_last).map_err(|why| format!(", line {line}: {why}"))?
+                parse_person(&table.columns, row, is_last).map_err(|why| format!(", line {line}: {why}"))?
             else {
                 continue;
             };
@@ -110,8 +110,7 @@ impl ClassList {
                 Some(at) if list.people[at] == person => {}
                 Some(at) => {
                     return Err(format!(
-                        ", line {line}: {} also occurs in line {} with different data. Delete one of the \
-                         lines",
+                        ", line {line}: {} also appears on line {} with different data. Delete one of the lines",
                         person.id, lines[at]
                     ));
                 }
@@ -131,8 +130,8 @@ impl ClassList {
                 delete their lines"
             )
         }));
-        let questions = teams::choose(&mut list.people, table.columns.list_groups(), teams);
-        let questions = questions.into_iter().chain(teams::similar(&list.people));
+        let questions = teams::assign(&mut list.people, table.columns.has_group_lists(), teams);
+        let questions = questions.into_iter().chain(teams::similar_names_note(&list.people));
         list.notes.extend(questions.map(|question| format!(": {question}")));
         if list.people.is_empty() {
             return Err(
@@ -147,7 +146,7 @@ impl ClassList {
 struct Table {
     delimiter: u8,
     columns: Columns,
-    /// The line with the column names.
+    /// The line number of the header row.
     line: u64,
     rows: Vec<StringRecord>,
 }
@@ -171,8 +170,7 @@ impl Table {
             }
         }
         match (best, why_not) {
-            // An error found with a delimiter that produces few columns matters only if no other delimiter produces a
-            // real table.
+            // Ignore an error from one delimiter if another delimiter produces a table with several known columns.
             (Some(table), None) => Ok(table),
             (Some(table), Some(_)) if table.columns.count() > 1 => Ok(table),
             (_, Some(why)) => Err(why),
@@ -199,7 +197,7 @@ impl Table {
             columns::read(row)
                 .map_or(usize::MAX, |columns| if columns.identify_people() { columns.count() } else { 0 })
         };
-        // The column names are in the first row with two known names, or else in the first row with one.
+        // The header is the first row with two known column names, or else the first row with one.
         let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
         let found =
             top.iter().position(|row| known(row) > 1).or_else(|| top.iter().position(|row| known(row) > 0));
@@ -219,12 +217,12 @@ impl Table {
 }
 
 /// Returns the person in a row; `None` if the row is empty or a summary below the table.
-fn person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option<Person>, String> {
-    let one = |field| columns.one(field, row);
+fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option<Person>, String> {
+    let one = |field| columns.first_cell(field, row);
     let mut names = Vec::new();
     let mut typed = Vec::new();
-    for cell in columns.all(Field::Id, row).chain(columns.all(Field::Login, row)) {
-        let id = cells::id(&cell)?;
+    for cell in columns.cells(Field::Id, row).chain(columns.cells(Field::Login, row)) {
+        let id = cells::parse_id(&cell)?;
         // `1.001` may be a login rather than a number with a thousands separator.
         typed.extend((id != cell && cell.contains('.') && !id.is_empty()).then_some(cell));
         names.extend(Some(id).filter(|id| !id.is_empty()));
@@ -238,16 +236,16 @@ fn person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option
     let login = email.split('@').next().unwrap_or_default().to_owned();
     let id =
         names.first().cloned().or_else(|| [login, name.clone()].into_iter().find(|word| !word.is_empty()));
-    let Some(id) = id.filter(|id| !letters(id).is_empty()) else { return Ok(None) };
+    let Some(id) = id.filter(|id| !fuzzy_key(id).is_empty()) else { return Ok(None) };
     let last_word = if name.is_empty() { &id } else { &name };
     let is_sum = email.is_empty()
         && (is_last || name.is_empty())
-        && SUMMARY_LABELS.contains(&letters(last_word).as_str());
-    if is_sum || NOT_STUDENTS.contains(&letters(&name).as_str()) {
+        && SUMMARY_LABELS.contains(&fuzzy_key(last_word).as_str());
+    if is_sum || NOT_STUDENTS.contains(&fuzzy_key(&name).as_str()) {
         return Ok(None);
     }
     let also = names.into_iter().skip(1).chain(typed).collect();
-    let extra_days = cells::days(&one(Field::ExtraDays))?;
+    let extra_days = cells::parse_days(&one(Field::ExtraDays))?;
     Ok(Some(Person {
         id,
         name,
@@ -255,6 +253,6 @@ fn person(columns: &Columns, row: &StringRecord, is_last: bool) -> Result<Option
         section: one(Field::Section),
         group: one(Field::Group),
         extra_days,
-        also,
+        other_ids: also,
     }))
 }

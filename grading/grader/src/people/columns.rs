@@ -1,7 +1,7 @@
 //! Recognizes the columns of a class list by the names that people and platforms give them.
 
 use super::cells::clean;
-use crate::naming::letters;
+use crate::naming::fuzzy_key;
 use csv::StringRecord;
 use labs::suggest;
 
@@ -20,8 +20,8 @@ pub(super) enum Field {
     ExtraDays,
 }
 
-/// The names of the columns without spaces and punctuation, the clearest first. They include the headers of Canvas,
-/// Moodle, Gradescope, Brightspace, GitHub Classroom and Classroom 50.
+/// Column names without spaces and punctuation, least ambiguous first. They include the headers used by Canvas, Moodle,
+/// Gradescope, Brightspace, GitHub Classroom and Classroom 50.
 const SPELLINGS: [(Field, &[&str]); 10] = [
     (
         Field::Id,
@@ -83,7 +83,8 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
 /// The columns of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Columns {
-    /// The known columns: the kind of data, the rank of the name, and the index. The clearest names come first.
+    /// The recognized columns: the kind of data, the rank of the name, and the index. The least ambiguous names come
+    /// first.
     known: Vec<(Field, usize, usize)>,
     /// Notes about columns whose names may contain typos.
     pub(super) notes: Vec<String>,
@@ -102,13 +103,13 @@ impl Columns {
     }
 
     /// Returns whether the name of the group column implies several groups per cell.
-    pub(super) fn list_groups(&self) -> bool {
-        const SINGLE: usize = 5;
-        self.known.iter().any(|(field, rank, _)| *field == Field::Group && *rank >= SINGLE)
+    pub(super) fn has_group_lists(&self) -> bool {
+        const FIRST_PLURAL_RANK: usize = 5;
+        self.known.iter().any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
     }
 
     /// Returns the non-empty cells of a row with this kind of data.
-    pub(super) fn all<'a>(
+    pub(super) fn cells<'a>(
         &'a self,
         field: Field,
         row: &'a StringRecord,
@@ -117,9 +118,9 @@ impl Columns {
         columns.filter_map(|(_, _, place)| row.get(*place).map(clean)).filter(|cell| !cell.is_empty())
     }
 
-    /// Returns the first such cell, or an empty string.
-    pub(super) fn one(&self, field: Field, row: &StringRecord) -> String {
-        self.all(field, row).next().unwrap_or_default()
+    /// Returns the first non-empty cell with this kind of data, or an empty string.
+    pub(super) fn first_cell(&self, field: Field, row: &StringRecord) -> String {
+        self.cells(field, row).next().unwrap_or_default()
     }
 }
 
@@ -131,7 +132,7 @@ pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
     let mut columns = Columns::default();
     let mut unknown = Vec::new();
     for (place, cell) in row.iter().enumerate() {
-        let word = letters(cell);
+        let word = fuzzy_key(cell);
         let find =
             |(field, words): &(Field, &[&str])| Some((*field, words.iter().position(|one| *one == word)?));
         match SPELLINGS.iter().find_map(find) {
@@ -150,7 +151,7 @@ pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
         if let Some((_, _, other)) = other {
             let [one, two] = [other, place].map(|place| clean(row.get(*place).unwrap_or_default()));
             let what = if one == two {
-                format!("there are two columns `{one}`")
+                format!("there are two columns named `{one}`")
             } else {
                 format!("the columns `{one}` and `{two}` have the same meaning")
             };
@@ -161,7 +162,7 @@ pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
         let missing =
             SPELLINGS.iter().filter(|(field, _)| columns.known.iter().all(|(one, ..)| one != field));
         let names: Vec<String> = missing.map(|(_, words)| words[0].to_owned()).collect();
-        if let Some(near) = suggest::nearest(&letters(cell), &names).first() {
+        if let Some(near) = suggest::nearest(&fuzzy_key(cell), &names).first() {
             let near = if near == "extradays" { "extra days" } else { near };
             columns
                 .notes

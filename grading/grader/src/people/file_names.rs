@@ -2,12 +2,12 @@
 //! documentation.
 
 use crate::intake::Platform;
-use crate::naming::folded;
+use crate::naming::normalize;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
 /// Returns a name as a platform writes it in file names, normalized for comparison.
-pub(crate) fn in_files(platform: Platform, name: &str) -> String {
+pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
     let changed: String = match platform {
         // `sanitize_file_name` in its `content_zipper.rb` removes everything except Ruby's `[[:word:]]`.
         Platform::Canvas => {
@@ -24,7 +24,7 @@ pub(crate) fn in_files(platform: Platform, name: &str) -> String {
         Platform::GitHub | Platform::Plain => slug(name),
         Platform::Gradescope | Platform::Blackboard | Platform::Brightspace => name.to_owned(),
     };
-    folded(&changed)
+    normalize(&changed)
 }
 
 /// Returns a team's name as in GitHub's URLs: "My TEam Näme" becomes `my-team-name`.

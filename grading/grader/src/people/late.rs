@@ -11,26 +11,26 @@ use std::str::FromStr;
 
 /// How late a submission is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Late {
+pub struct Lateness {
     /// The delay; `None` if the platform only marks the submission as late.
     pub by: Option<SignedDuration>,
 }
 
-/// Returns how late a submission is for a student with this many extra days; `None` if it is punctual or its time is
-/// unknown. Days are those of this machine's time zone.
-pub fn lateness(submission: &Submission, extra_days: f64, deadline: Option<Timestamp>) -> Option<Late> {
+/// Returns how late a submission is for a student with this many extra days; `None` if it is on time or its time is
+/// unknown. Days are counted in this machine's time zone.
+pub fn lateness(submission: &Submission, extra_days: f64, deadline: Option<Timestamp>) -> Option<Lateness> {
     lateness_in(&TimeZone::system(), submission, extra_days, deadline)
 }
 
-/// Like [`lateness`], with the days of another time zone.
+/// Like [`lateness`], but counts days in the given time zone.
 pub(crate) fn lateness_in(
     zone: &TimeZone,
     submission: &Submission,
     extra_days: f64,
     deadline: Option<Timestamp>,
-) -> Option<Late> {
-    let (Some(handed_in), Some(deadline)) = (submission.handed_in, deadline) else {
-        return submission.marked_late.then_some(Late { by: None });
+) -> Option<Lateness> {
+    let (Some(handed_in), Some(deadline)) = (submission.submitted_at, deadline) else {
+        return submission.marked_late.then_some(Lateness { by: None });
     };
     // A day ends at the same local time, even if daylight saving time starts or ends in between.
     let whole_days = extra_days.trunc() as i64;
@@ -38,10 +38,10 @@ pub(crate) fn lateness_in(
     let local = deadline.to_zoned_datetime(zone.clone());
     let last = local.checked_add(whole_days.days()).map_or(deadline, |last| last.timestamp());
     let by = handed_in.duration_since(last) - rest;
-    by.is_positive().then_some(Late { by: Some(by) })
+    by.is_positive().then_some(Lateness { by: Some(by) })
 }
 
-impl fmt::Display for Late {
+impl fmt::Display for Lateness {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(by) = self.by else { return write!(to, "late; the platform does not report by how much") };
         let count =
@@ -57,14 +57,14 @@ impl fmt::Display for Late {
     }
 }
 
-/// The penalty for each started day after the deadline: `10% a day` or `10% a day, at least 50%`.
+/// The penalty for each day or partial day after the deadline: `10% a day` or `10% a day, at least 50%`.
 ///
 /// This is Canvas's late policy: the percentage refers to the possible points, and the penalty never reduces a grade
 /// below the minimum percentage.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LateRule {
-    /// The penalty in percent of the possible points, for each started day.
+    /// The penalty for each day or partial day, as a percentage of the possible points.
     pub a_day: f64,
     /// The percentage of the possible points below which the penalty does not reduce a grade.
     pub at_least: f64,
@@ -72,7 +72,7 @@ pub struct LateRule {
 
 impl LateRule {
     /// Returns the points after the penalty. If the delay is unknown, there is no penalty.
-    pub fn left(&self, points: f64, possible: f64, late: Late) -> f64 {
+    pub fn apply(&self, points: f64, possible: f64, late: Lateness) -> f64 {
         let Some(by) = late.by else { return points };
         let days = (by.as_secs_f64() / 86_400.0).ceil();
         let least = points.min(possible * self.at_least / 100.0);

@@ -2,13 +2,13 @@
 
 use super::index::Index;
 use super::{ClassList, Person};
-use crate::intake::{Platform, Submission, Who};
-use crate::naming::folded;
+use crate::intake::{Identity, Platform, Submission};
+use crate::naming::normalize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A class and its submissions.
+/// The result of matching a class with its submissions.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Linked {
+pub struct MatchedClass {
     /// All students, in the order of the class list.
     pub people: Vec<MatchedStudent>,
     /// IDs of submissions that match nobody in the class list.
@@ -27,15 +27,15 @@ pub struct MatchedStudent {
 }
 
 /// Finds the submission of each student. Without a class list, the class consists of everyone who submitted.
-pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> Linked {
-    let Some(list) = list else { return without_list(submissions) };
+pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
+    let Some(list) = list else { return link_without_list(submissions) };
     let index = Index::new(&list.people);
-    let mut linked = Linked::default();
-    // The flag says whether the student submitted it personally, not another member of the group.
+    let mut linked = MatchedClass::default();
+    // The flag is true if the student submitted it personally, and false if another group member did.
     let mut by_person: BTreeMap<usize, Vec<(&Submission, bool)>> = BTreeMap::new();
     let found = owners(&index, list, submissions, &mut linked.notes);
-    let groups: Vec<String> = list.people.iter().map(|person| folded(&person.group)).collect();
-    let apart = no_teams(&groups, &found, list, &mut linked.notes);
+    let groups: Vec<String> = list.people.iter().map(|person| normalize(&person.group)).collect();
+    let apart = doubtful_teams(&groups, &found, list, &mut linked.notes);
     for (submission, found) in submissions.iter().zip(found) {
         if found.is_empty() {
             linked.unmatched.push(submission.id.clone());
@@ -51,11 +51,11 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> Linked {
     let mut told = BTreeSet::new();
     for (at, person) in list.people.iter().enumerate() {
         let mut all = by_person.remove(&at).unwrap_or_default();
-        all.sort_by_key(|(one, _)| (one.handed_in, one.number, &one.id));
+        all.sort_by_key(|(one, _)| (one.submitted_at, one.number, &one.id));
         let mut last = all.pop();
         if let (Some((newest, _)), false) = (last, all.is_empty()) {
             let others: Vec<&str> = all.iter().map(|(one, _)| one.id.as_str()).collect();
-            let is_earlier = |(one, _): &(&Submission, bool)| match (one.handed_in, newest.handed_in) {
+            let is_earlier = |(one, _): &(&Submission, bool)| match (one.submitted_at, newest.submitted_at) {
                 (Some(one), Some(newest)) => one < newest,
                 _ => 0 < one.number && one.number < newest.number,
             };
@@ -66,8 +66,8 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> Linked {
                 let own = last.into_iter().chain(all.iter().rev().copied()).find(|(_, is_own)| *is_own);
                 last = own.or(last);
                 format!(
-                    "it is unclear which was submitted last. Students who submitted one themselves are \
-                     graded by it, the others by {id}"
+                    "it is unclear which was submitted last. Students who submitted their own are graded on that \
+                     one, and the others on {id}"
                 )
             };
             let sentence =
@@ -80,8 +80,12 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> Linked {
         let last = last.map(|(last, _)| last.id.clone());
         linked.people.push(MatchedStudent { person: person.clone(), submission: last });
     }
-    let nothing: Vec<String> =
-        linked.people.iter().filter(|one| one.submission.is_none()).map(|one| shown(&one.person)).collect();
+    let nothing: Vec<String> = linked
+        .people
+        .iter()
+        .filter(|one| one.submission.is_none())
+        .map(|one| display_name(&one.person))
+        .collect();
     if !nothing.is_empty() {
         linked.notes.push(format!("No submission from {}.", nothing.join(", ")));
     }
@@ -96,13 +100,13 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> Linked {
 
 /// Returns the groups that may not be teams: a platform's placeholder for "no group", or a lab section. Their members
 /// do not share submissions until the instructor has specified which groups are teams.
-fn no_teams(
+fn doubtful_teams(
     groups: &[String],
     owners: &[BTreeSet<usize>],
     list: &ClassList,
     notes: &mut Vec<String>,
 ) -> BTreeSet<String> {
-    /// Larger groups, and groups in which more members submitted separately, need to be checked by the instructor.
+    /// The instructor must check groups that are larger than this or have too many separate submissions.
     const MAX_TEAM_MEMBERS: usize = 10;
     const MAX_SEPARATE_SUBMISSIONS: usize = 2;
     let mut apart = BTreeSet::new();
@@ -113,9 +117,9 @@ fn no_teams(
         if own > MAX_SEPARATE_SUBMISSIONS || (own > 0 && members.len() > MAX_TEAM_MEMBERS) {
             let name = &list.people[members[0]].group;
             notes.push(format!(
-                "It is unclear whether `{name}` is a team: {own} of its {} members submitted separately. \
-                 For now, each of them is graded by their own submission. If it is a team, add `teams = \
-                 \"{name}\"` to rubric.toml; if not, clear these cells in the class list.",
+                "It is unclear whether `{name}` is a team: {own} of its {} members submitted separately. For now, \
+                 each of them is graded on their own submission. If it is a team, add `teams = \"{name}\"` to \
+                 rubric.toml; if not, clear these cells in the class list.",
                 members.len()
             ));
             apart.insert(group.clone());
@@ -134,22 +138,22 @@ fn owners(
     let whole = |submission: &Submission| {
         let has_prefix =
             matches!(submission.platform, Platform::Plain | Platform::GitHub | Platform::Blackboard);
-        submission.who.first().and_then(|who| who.words.last()).filter(|_| has_prefix).cloned()
+        submission.submitters.first().and_then(|who| who.identifiers.last()).filter(|_| has_prefix).cloned()
     };
     let names: Vec<String> = submissions.iter().filter_map(whole).collect();
     let beginning = index.common_prefix(names.iter());
     let after_prefix = |submission: &Submission| {
-        let login = folded(&whole(submission)?).strip_prefix(beginning.as_ref()?)?.to_owned();
+        let login = normalize(&whole(submission)?).strip_prefix(beginning.as_ref()?)?.to_owned();
         index.by_id(&login).filter(|people| people.len() == 1).cloned()
     };
     let mut all = Vec::new();
     for submission in submissions {
         let mut owners = BTreeSet::new();
-        for who in &submission.who {
+        for who in &submission.submitters {
             let found = index.find(submission.platform, who).and_then(|found| {
                 // A number in a file name chosen by the student proves nothing unless the name before it belongs to the
                 // same person.
-                let name = Who { words: who.words.iter().take(1).cloned().collect() };
+                let name = Identity { identifiers: who.identifiers.iter().take(1).cloned().collect() };
                 let is_known = !submission.may_be_forged
                     || index.find(submission.platform, &name).as_ref() == Ok(&found);
                 if is_known { Ok(found) } else { Err(found) }
@@ -158,34 +162,35 @@ fn owners(
             match found {
                 Ok(found) => owners.extend(found),
                 Err(candidates) => {
-                    let names: Vec<String> = candidates.iter().map(|at| shown(&list.people[*at])).collect();
+                    let names: Vec<String> =
+                        candidates.iter().map(|at| display_name(&list.people[*at])).collect();
                     notes.push(format!(
                         "{} may belong to {}, so it does not count yet. To assign it, enter `{}` in the \
                          student's `login` column.",
                         submission.id,
                         names.join(" or "),
-                        who.words.first().unwrap_or(&submission.id)
+                        who.identifiers.first().unwrap_or(&submission.id)
                     ));
                 }
             }
         }
         all.push(owners);
     }
-    without_namesakes(index, list, submissions, &mut all, notes);
+    unassign_namesakes(index, list, submissions, &mut all, notes);
     all
 }
 
-/// Removes submissions whose owner is ambiguous because of equal names. Platforms distinguish such people by numbers,
-/// but the class list may contain only one of them.
-fn without_namesakes(
+/// Unassigns submissions whose owner is ambiguous because two people share a name. Platforms tell such people apart by
+/// number, but the class list may contain only one of them.
+fn unassign_namesakes(
     index: &Index,
     list: &ClassList,
     submissions: &[Submission],
     owners: &mut [BTreeSet<usize>],
     notes: &mut Vec<String>,
 ) {
-    let number = |at: &usize| match (submissions[*at].platform, &submissions[*at].who[..]) {
-        (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [who]) => who.words.get(1),
+    let number = |at: &usize| match (submissions[*at].platform, &submissions[*at].submitters[..]) {
+        (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [who]) => who.identifiers.get(1),
         _ => None,
     };
     for (person, about) in list.people.iter().enumerate() {
@@ -203,7 +208,7 @@ fn without_namesakes(
              assign it, enter the platform's number, for example `{example}`, in the student's `login` \
              column.",
             ids.join(" and "),
-            shown(about)
+            display_name(about)
         ));
         for at in others {
             owners[at].remove(&person);
@@ -211,11 +216,12 @@ fn without_namesakes(
     }
 }
 
-fn without_list(submissions: &[Submission]) -> Linked {
+fn link_without_list(submissions: &[Submission]) -> MatchedClass {
     let people = submissions.iter().flat_map(|submission| {
-        let member = |(number, who): (usize, &Who)| {
-            let word =
-                |wanted: fn(&&String) -> bool| who.words.iter().find(wanted).cloned().unwrap_or_default();
+        let member = |(number, who): (usize, &Identity)| {
+            let word = |wanted: fn(&&String) -> bool| {
+                who.identifiers.iter().find(wanted).cloned().unwrap_or_default()
+            };
             let email = word(|word| word.contains('@'));
             let name = word(|word| word.contains(' '));
             // The submission's ID is derived from the first member of a group.
@@ -227,20 +233,26 @@ fn without_list(submissions: &[Submission]) -> Linked {
                 _ => format!("{}-{}", submission.id, number + 1),
             };
             // Canvas uses the same number in its gradebook. Moodle's number is only valid for this assignment.
-            let numbers = who.words.iter().skip(1);
+            let numbers = who.identifiers.iter().skip(1);
             let is_known = submission.platform == Platform::Canvas && !submission.may_be_forged;
             let numbers = numbers.filter(|_| is_known);
             MatchedStudent {
-                person: Person { id, name, email, also: numbers.cloned().collect(), ..Person::default() },
+                person: Person {
+                    id,
+                    name,
+                    email,
+                    other_ids: numbers.cloned().collect(),
+                    ..Person::default()
+                },
                 submission: Some(submission.id.clone()),
             }
         };
-        submission.who.iter().enumerate().map(member)
+        submission.submitters.iter().enumerate().map(member)
     });
-    Linked { people: people.collect(), ..Linked::default() }
+    MatchedClass { people: people.collect(), ..MatchedClass::default() }
 }
 
-pub(super) fn shown(person: &Person) -> String {
+pub(super) fn display_name(person: &Person) -> String {
     if person.name.is_empty() || person.name == person.id {
         person.id.clone()
     } else {

@@ -4,7 +4,8 @@
 //! submission; `rubric.toml` changes points, seeds, limits and deadlines ([`Rubric`]); `adjustments.toml` contains
 //! manual adjustments ([`Adjustments`]). [`lateness`] compares submission times with deadlines.
 //!
-//! Invariant: invalid input is never guessed. It is reported with its line and what to write instead.
+//! Invariant: the meaning of invalid input is never guessed. Each error gives the line number and says what to write
+//! instead.
 
 mod adjustments;
 mod cells;
@@ -19,12 +20,12 @@ mod rubric;
 mod rubric_reader;
 mod teams;
 
-pub use adjustments::{Added, Adjustment, Adjustments, FILE as ADJUSTMENTS, points};
+pub use adjustments::{Adjustment, Adjustments, AppendOutcome, FILE as ADJUSTMENTS, parse_points};
 pub use class_list::{ClassList, Person};
 pub(crate) use index::Index;
 pub(crate) use late::lateness_in;
-pub use late::{Late, LateRule, lateness};
-pub use link::{Linked, MatchedStudent, link};
+pub use late::{LateRule, Lateness, lateness};
+pub use link::{MatchedClass, MatchedStudent, link};
 pub use rubric::Rubric;
 
 use std::path::Path;

@@ -1,10 +1,10 @@
-//! Recognizes the students in a roster. Those of Gradescope and Moodle also list the staff.
+//! Identifies the students in a roster. Gradescope and Moodle rosters also list staff.
 
-use crate::naming::letters;
+use crate::naming::fuzzy_key;
 
-/// Names that platforms use for students.
+/// Role names that platforms use for students.
 const STUDENTS: [&str; 6] = ["student", "students", "learner", "learners", "participant", "member"];
-/// Names that platforms use for staff.
+/// Role names that platforms use for staff.
 const STAFF: [&str; 33] = [
     "instructor",
     "teacher",
@@ -44,7 +44,7 @@ const STAFF: [&str; 33] = [
 /// Returns whether a person with this role is a student; `None` for unknown roles.
 pub(super) fn is_student(role: &str) -> Option<bool> {
     let roles: Vec<String> =
-        role.split([',', ';', '/', '|']).map(letters).filter(|role| !role.is_empty()).collect();
+        role.split([',', ';', '/', '|']).map(fuzzy_key).filter(|role| !role.is_empty()).collect();
     let is_any = |known: &[&str]| roles.iter().any(|role| known.contains(&role.as_str()));
     match () {
         () if roles.is_empty() || is_any(&STUDENTS) => Some(true),

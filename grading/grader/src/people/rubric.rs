@@ -32,19 +32,19 @@ use std::path::Path;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rubric {
-    /// The points of tests, by name. Points of parts have already been distributed.
+    /// The points for each test, by name. Points set for whole parts have already been distributed over their tests.
     pub points: BTreeMap<String, f64>,
     /// The number of runs per test.
     pub seeds: Option<u64>,
     /// The tests whose results students do not see.
     pub hidden: BTreeSet<String>,
-    /// The time in seconds that a program may run without a result.
+    /// How many seconds a program may run without producing a result.
     pub seconds: Option<u64>,
-    /// The time in minutes for all tests of a submission.
+    /// The time limit for all tests of a submission, in minutes.
     pub minutes: Option<u64>,
     /// The memory limit in megabytes.
     pub megabytes: Option<u64>,
-    /// The maximum share of a part's points if its tests show that acknowledged data can be lost.
+    /// The maximum fraction of a part's points that can be earned if its tests show that acknowledged data can be lost.
     pub data_loss: Option<f64>,
     /// The deadlines, by part.
     pub deadlines: BTreeMap<String, Timestamp>,
@@ -56,7 +56,7 @@ pub struct Rubric {
     /// The prefix of team names, for students who are in several groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub teams: Option<String>,
-    /// The course's time zone, for example `Europe/Berlin`; `None` for that of this machine.
+    /// The course's time zone, for example `Europe/Berlin`; `None` for this machine's time zone.
     pub zone: Option<String>,
     /// Whether the course's spreadsheets use semicolons between cells, and decimal commas. This is determined from the
     /// class list.
@@ -83,12 +83,13 @@ impl Rubric {
     /// Parses the text of the file.
     ///
     /// # Errors
-    /// See [`Rubric::load`]. The message starts with the line.
+    /// See [`Rubric::load`]. The message starts with the line number.
     pub fn parse(text: &str, known_tests: &[Listed]) -> Result<Rubric, String> {
         rubric_reader::read(text, known_tests)
     }
 
-    /// Returns the time zone of the course, which determines its days and applies to the platforms' local times.
+    /// Returns the course's time zone, which defines its day boundaries and is used to interpret the platforms' local
+    /// times.
     pub fn time_zone(&self) -> TimeZone {
         self.zone.as_ref().and_then(|name| TimeZone::get(name).ok()).unwrap_or_else(TimeZone::system)
     }
@@ -101,7 +102,7 @@ impl Rubric {
 
 /// Distributes the points of a part over those of its tests that have no explicit points, in proportion to the default
 /// points. All results are whole hundredths, and their sum is exact.
-pub(super) fn share(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
+pub(super) fn distribute_points(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
     let all: u32 = tests.iter().map(|test| test.points).sum();
     let hundredths = (points * 100.0).round();
     let mut before = 0;

@@ -1,7 +1,7 @@
 //! Parses `rubric.toml` and reports errors with their line and what to write instead.
 
 use super::Rubric;
-use super::rubric::share as share_out;
+use super::rubric::distribute_points as share_out;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -18,21 +18,21 @@ const SETTINGS: [&str; 10] =
 const LIMITS: [(&str, u64); 3] = [("seconds", 60), ("minutes", 30), ("megabytes", 2048)];
 
 /// An error, with its position in the text.
-struct InvalidSetting(Option<Range<usize>>, String);
+struct SettingError(Option<Range<usize>>, String);
 
-type Read<T> = Result<T, InvalidSetting>;
+type ParseResult<T> = Result<T, SettingError>;
 
-/// Parses the text. Error messages start with the line.
+/// Parses the text. Error messages start with the line number.
 pub(super) fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
-    let at_line = |InvalidSetting(place, why)| {
+    let at_line = |SettingError(place, why)| {
         let before = place.and_then(|place| text.get(..place.start)).unwrap_or_default();
         format!("line {}: {why}", 1 + before.matches('\n').count())
     };
-    // Text copied from a page or a chat may contain non-breaking spaces, which TOML rejects.
+    // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
     let text = &text.replace('\u{a0}', " ");
     let document = Document::parse(text.as_str()).map_err(|error| {
         let message = error.message().lines().collect::<Vec<_>>().join(", ");
-        at_line(InvalidSetting(
+        at_line(SettingError(
             error.span(),
             format!("invalid TOML ({message}). Write settings in the form `seeds = 100`"),
         ))
@@ -41,28 +41,34 @@ pub(super) fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
     let names = Names::new(tests);
     // The time zone applies to all deadlines, wherever it is in the file.
     if let Some(item) = document.get("zone") {
-        rubric.zone = Some(zone(item).map_err(at_line)?);
+        rubric.zone = Some(parse_zone(item).map_err(at_line)?);
     }
     for (key, item) in document.as_table() {
-        setting(&mut rubric, key, item, document.as_table(), &names).map_err(at_line)?;
+        read_setting(&mut rubric, key, item, document.as_table(), &names).map_err(at_line)?;
     }
     Ok(rubric)
 }
 
-fn setting(rubric: &mut Rubric, key: &str, item: &Item, table: &Table, names: &Names<'_>) -> Read<()> {
+fn read_setting(
+    rubric: &mut Rubric,
+    key: &str,
+    item: &Item,
+    table: &Table,
+    names: &Names<'_>,
+) -> ParseResult<()> {
     match key {
         "zone" => {}
         "deadline" => match item.as_table_like() {
             None => {
-                let deadline = time(item, rubric)?;
+                let deadline = parse_deadline(item, rubric)?;
                 rubric.deadlines.extend(names.parts.iter().map(|part| (part.clone(), deadline)));
             }
             Some(parts) => {
                 for (part, item) in parts.iter() {
                     if !names.parts.iter().any(|one| one == part) {
-                        return Err(unknown("part", part, &names.parts, item.span()));
+                        return Err(unknown_name("part", part, &names.parts, item.span()));
                     }
-                    let deadline = time(item, rubric)?;
+                    let deadline = parse_deadline(item, rubric)?;
                     rubric.deadlines.insert(part.to_owned(), deadline);
                 }
             }
@@ -70,44 +76,51 @@ fn setting(rubric: &mut Rubric, key: &str, item: &Item, table: &Table, names: &N
         "late" => {
             let text = item
                 .as_str()
-                .ok_or_else(|| wrong(item, "expected text, for example `late = \"10% a day\"`"))?;
-            rubric.late = Some(text.parse().map_err(|why| InvalidSetting(item.span(), why))?);
+                .ok_or_else(|| invalid_value(item, "expected text, for example `late = \"10% a day\"`"))?;
+            rubric.late = Some(text.parse().map_err(|why| SettingError(item.span(), why))?);
         }
-        "late-days" => rubric.late_days = Some(count(item, "late-days", 4)?),
+        "late-days" => rubric.late_days = Some(parse_count(item, "late-days", 4)?),
         "teams" => {
             let teams = item.as_str().map(str::trim).filter(|teams| !teams.is_empty());
             rubric.teams = Some(
-                teams.ok_or_else(|| wrong(item, "expected text, for example `teams = \"Team\"`"))?.to_owned(),
+                teams
+                    .ok_or_else(|| invalid_value(item, "expected text, for example `teams = \"Team\"`"))?
+                    .to_owned(),
             );
         }
-        "data-loss" => rubric.data_loss = Some(share(item)?),
-        "seeds" => rubric.seeds = Some(count(item, "seeds", 100)?),
+        "data-loss" => rubric.data_loss = Some(parse_percentage(item)?),
+        "seeds" => rubric.seeds = Some(parse_count(item, "seeds", 100)?),
         "hidden" => {
             let hidden = item
                 .as_array()
-                .ok_or_else(|| wrong(item, "expected a list, for example `hidden = [\"lab2d\"]`"))?;
+                .ok_or_else(|| invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`"))?;
             for value in hidden {
-                let name = value
-                    .as_str()
-                    .ok_or_else(|| wrong(item, "expected a list, for example `hidden = [\"lab2d\"]`"))?;
+                let name = value.as_str().ok_or_else(|| {
+                    invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`")
+                })?;
                 rubric.hidden.extend(names.tests(name, value.span())?.iter().map(|test| test.name.clone()));
             }
         }
         "points" => {
             let points = item.as_table_like().ok_or_else(|| {
-                wrong(item, "expected a table: write `[points]` above lines such as `lab2b = 40`")
+                invalid_value(item, "expected a table: write `[points]` above lines such as `lab2b = 40`")
             })?;
             read_points(rubric, points, names)?;
         }
         "limits" => {
             let limits = item.as_table_like().ok_or_else(|| {
-                wrong(item, "expected a table: write `[limits]` above lines such as `seconds = 60`")
+                invalid_value(item, "expected a table: write `[limits]` above lines such as `seconds = 60`")
             })?;
             for (key, item) in limits.iter() {
                 let Some((_, example)) = LIMITS.iter().find(|(name, _)| *name == key) else {
-                    return Err(unknown("limit", key, &LIMITS.map(|(name, _)| name.to_owned()), item.span()));
+                    return Err(unknown_name(
+                        "limit",
+                        key,
+                        &LIMITS.map(|(name, _)| name.to_owned()),
+                        item.span(),
+                    ));
                 };
-                let count = Some(count(item, key, *example)?);
+                let count = Some(parse_count(item, key, *example)?);
                 match key {
                     "seconds" => rubric.seconds = count,
                     "minutes" => rubric.minutes = count,
@@ -119,26 +132,27 @@ fn setting(rubric: &mut Rubric, key: &str, item: &Item, table: &Table, names: &N
             let place = table.key(key).and_then(toml_edit::Key::span).or_else(|| item.span());
             // A test or part at the top level means that `[points]` is missing.
             if names.tests(key, None).is_ok() {
-                return Err(InvalidSetting(
+                return Err(SettingError(
                     place,
                     format!("`{key}` must be in a table: write `[points]` above it"),
                 ));
             }
-            return Err(unknown("setting", key, &SETTINGS.map(str::to_owned), place));
+            return Err(unknown_name("setting", key, &SETTINGS.map(str::to_owned), place));
         }
     }
     Ok(())
 }
 
-/// Points of tests take precedence over points of parts, regardless of their order.
-fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Names<'_>) -> Read<()> {
+/// Reads the `[points]` table. Points for tests take precedence over points for parts, regardless of their order.
+fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Names<'_>) -> ParseResult<()> {
     let mut parts = Vec::new();
     for (name, item) in table.iter() {
         let typed = || item.as_str()?.trim().parse().ok();
         let number = item.as_float().or_else(|| item.as_integer().map(|number| number as f64)).or_else(typed);
         let points = number.filter(|points| (0.0..=100_000.0).contains(points));
-        let points = points
-            .ok_or_else(|| wrong(item, &format!("expected a number of points, for example `{name} = 10`")))?;
+        let points = points.ok_or_else(|| {
+            invalid_value(item, &format!("expected a number of points, for example `{name} = 10`"))
+        })?;
         let tests = names.tests(name, item.span())?;
         if names.parts.iter().any(|part| part == name) {
             parts.push((name, points, tests, item.span()));
@@ -151,9 +165,11 @@ fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Na
             tests.into_iter().partition(|test| rubric.points.contains_key(&test.name));
         let taken: f64 = own.iter().map(|test| rubric.worth(test)).sum();
         if taken > points || (others.is_empty() && taken < points) {
-            return Err(InvalidSetting(
+            return Err(SettingError(
                 place,
-                format!("{part} has {points} points, but its tests have {taken}. Change one of them"),
+                format!(
+                    "{part} is worth {points} points, but its tests add up to {taken}. Change one of them"
+                ),
             ));
         }
         rubric.points.extend(share_out(points - taken, &others));
@@ -174,22 +190,22 @@ impl<'a> Names<'a> {
     }
 
     /// Returns all tests of a part, or the test with this name.
-    fn tests(&self, name: &str, place: Option<Range<usize>>) -> Read<Vec<&'a Listed>> {
+    fn tests(&self, name: &str, place: Option<Range<usize>>) -> ParseResult<Vec<&'a Listed>> {
         let found: Vec<&Listed> =
             self.tests.iter().filter(|test| test.part == name || test.name == name).collect();
         if found.is_empty() {
             let names = self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
-            return Err(unknown("part or test", name, &names.collect::<Vec<_>>(), place));
+            return Err(unknown_name("part or test", name, &names.collect::<Vec<_>>(), place));
         }
         Ok(found)
     }
 }
 
-fn wrong(item: &Item, why: &str) -> InvalidSetting {
-    InvalidSetting(item.span(), why.to_owned())
+fn invalid_value(item: &Item, why: &str) -> SettingError {
+    SettingError(item.span(), why.to_owned())
 }
 
-fn unknown(what: &str, name: &str, known: &[String], place: Option<Range<usize>>) -> InvalidSetting {
+fn unknown_name(what: &str, name: &str, known: &[String], place: Option<Range<usize>>) -> SettingError {
     const MAX_LISTED: usize = 10;
     let near = suggest::nearest(name, known);
     let rest = match (near.is_empty(), known.len() > MAX_LISTED) {
@@ -197,24 +213,27 @@ fn unknown(what: &str, name: &str, known: &[String], place: Option<Range<usize>>
         (true, false) => format!("expected one of {}", known.join(", ")),
         (true, true) => "`cargo labs list` shows all names".to_owned(),
     };
-    InvalidSetting(place, format!("unknown {what} `{name}`; {rest}"))
+    SettingError(place, format!("unknown {what} `{name}`; {rest}"))
 }
 
-fn count(item: &Item, what: &str, example: u64) -> Read<u64> {
+fn parse_count(item: &Item, what: &str, example: u64) -> ParseResult<u64> {
     let typed = || item.as_str()?.trim().parse().ok();
     let number =
         item.as_integer().or_else(typed).and_then(|number| u64::try_from(number).ok()).filter(|one| *one > 0);
     number.ok_or_else(|| {
-        wrong(item, &format!("expected a whole number of at least 1, for example `{what} = {example}`"))
+        invalid_value(
+            item,
+            &format!("expected a whole number of at least 1, for example `{what} = {example}`"),
+        )
     })
 }
 
 /// Parses a percentage, for example `50%`.
-fn share(item: &Item) -> Read<f64> {
+fn parse_percentage(item: &Item) -> ParseResult<f64> {
     let percent = item.as_str().and_then(|text| text.trim().strip_suffix('%')?.trim().parse::<f64>().ok());
     let percent = percent.filter(|percent| (0.0..=100.0).contains(percent));
     let wrong = || {
-        wrong(
+        invalid_value(
             item,
             "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or \
             `\"100%\"` for no limit",
@@ -224,16 +243,17 @@ fn share(item: &Item) -> Read<f64> {
 }
 
 /// Parses the name of a time zone.
-fn zone(item: &Item) -> Read<String> {
+fn parse_zone(item: &Item) -> ParseResult<String> {
     let name = item.as_str().map(str::trim).unwrap_or_default();
-    let known = TimeZone::get(name)
-        .map_err(|_| wrong(item, "unknown time zone; expected a name such as `zone = \"Europe/Berlin\"`"))?;
+    let known = TimeZone::get(name).map_err(|_| {
+        invalid_value(item, "unknown time zone; expected a name such as `zone = \"Europe/Berlin\"`")
+    })?;
     Ok(known.iana_name().unwrap_or(name).to_owned())
 }
 
-/// Parses a deadline, with its own time zone or that of the course. If there is neither, the result depends on the
+/// Parses a deadline in its own time zone, or else in the course's. If neither is set, the result depends on the
 /// machine, and a note says so.
-fn time(item: &Item, rubric: &mut Rubric) -> Read<Timestamp> {
+fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
     let zone = rubric.time_zone();
     let text = item.as_str().map(str::to_owned).or_else(|| item.as_datetime().map(ToString::to_string));
     let read = |text: String| {
@@ -256,7 +276,7 @@ fn time(item: &Item, rubric: &mut Rubric) -> Read<Timestamp> {
         Some(time.timestamp())
     };
     text.and_then(read).ok_or_else(|| {
-        wrong(
+        invalid_value(
             item,
             "expected the date and time of a deadline, for example \
         `2026-10-01T23:59:00`",

@@ -4,7 +4,7 @@
 //! specifies which of them are teams. Without this setting, the instructor is asked, and no submissions are shared.
 
 use super::Person;
-use crate::naming::folded;
+use crate::naming::normalize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Placeholders that platforms and people write for students without a group.
@@ -41,33 +41,33 @@ const NO_GROUP: [&str; 27] = [
 const SEPARATORS: [char; 3] = [',', ';', '|'];
 
 /// Returns whether this is a placeholder for "no group".
-fn is_none(group: &str) -> bool {
-    NO_GROUP.contains(&folded(group).trim_matches(['(', ')', '[', ']', '<', '>']))
+fn is_placeholder(group: &str) -> bool {
+    NO_GROUP.contains(&normalize(group).trim_matches(['(', ')', '[', ']', '<', '>']))
 }
 
 /// Returns the group names in a cell.
 fn split(cell: &str) -> Vec<String> {
     cell.split(SEPARATORS)
         .map(str::trim)
-        .filter(|name| !name.is_empty() && !is_none(name))
+        .filter(|name| !name.is_empty() && !is_placeholder(name))
         .map(str::to_owned)
         .collect()
 }
 
 /// Determines each person's team. Before the call, `group` contains the whole cell. `is_list` means that the column's
-/// name implies several groups per cell, and `teams` is the prefix of team names. Returns questions to the instructor.
-pub(super) fn choose(people: &mut [Person], is_list: bool, teams: Option<&str>) -> Vec<String> {
+/// name implies several groups per cell, and `teams` is the prefix of team names. Returns questions for the instructor.
+pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) -> Vec<String> {
     // `Smith, Jones` may be a single name. If one of its parts also occurs in another cell, it is a list.
     let mut cells: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for cell in people.iter().map(|person| &person.group) {
         for name in split(cell) {
-            cells.entry(folded(&name)).or_default().insert(folded(cell));
+            cells.entry(normalize(&name)).or_default().insert(normalize(cell));
         }
     }
-    let is_shared = |name: &String| cells.get(&folded(name)).is_some_and(|cells| cells.len() > 1);
-    let prefix = teams.map(|teams| folded(teams.trim_end_matches('*')));
+    let is_shared = |name: &String| cells.get(&normalize(name)).is_some_and(|cells| cells.len() > 1);
+    let prefix = teams.map(|teams| normalize(teams.trim_end_matches('*')));
     let is_team =
-        |name: &String| prefix.as_ref().is_none_or(|prefix| folded(name).starts_with(prefix.as_str()));
+        |name: &String| prefix.as_ref().is_none_or(|prefix| normalize(name).starts_with(prefix.as_str()));
     let mut questions = Vec::new();
     let all: BTreeSet<String> = people.iter().flat_map(|person| split(&person.group)).collect();
     if let (Some(teams), false, false) = (teams, all.is_empty(), all.iter().any(is_team)) {
@@ -85,10 +85,10 @@ pub(super) fn choose(people: &mut [Person], is_list: bool, teams: Option<&str>) 
             groups = vec![person.group.clone()];
         }
         groups.retain(is_team);
-        groups.dedup_by_key(|name| folded(name));
+        groups.dedup_by_key(|name| normalize(name));
         if groups.len() > 1 {
             count += 1;
-            unclear.get_or_insert((super::link::shown(person), groups.clone()));
+            unclear.get_or_insert((super::link::display_name(person), groups.clone()));
         }
         person.group = if let [only] = &groups[..] { only.clone() } else { String::new() };
     }
@@ -100,8 +100,8 @@ pub(super) fn choose(people: &mut [Person], is_list: bool, teams: Option<&str>) 
             _ => format!(", and {} other students are in several groups, too", count - 1),
         };
         questions.push(format!(
-            "it is unclear which groups are teams: {who} is in {}{others}. Until you specify it, none of \
-             them shares a submission. Add the prefix of team names to rubric.toml, for example `teams = \
+            "it is unclear which groups are teams: {who} is in {}{others}. Until this is specified, these students \
+             do not share submissions. Add the prefix of team names to rubric.toml, for example `teams = \
              \"{example}\"`",
             groups.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" and ")
         ));
@@ -109,14 +109,17 @@ pub(super) fn choose(people: &mut [Person], is_list: bool, teams: Option<&str>) 
     questions
 }
 
-/// Asks about groups whose names differ only in punctuation and spaces.
-pub(super) fn similar(people: &[Person]) -> Option<String> {
+/// Returns a warning about groups whose names differ only in punctuation and spaces.
+pub(super) fn similar_names_note(people: &[Person]) -> Option<String> {
     let plain = |name: &str| -> String {
-        folded(name).chars().filter(|letter| !letter.is_whitespace() && !"-_.:#".contains(*letter)).collect()
+        normalize(name)
+            .chars()
+            .filter(|letter| !letter.is_whitespace() && !"-_.:#".contains(*letter))
+            .collect()
     };
     let mut spellings: BTreeMap<String, BTreeMap<String, &str>> = BTreeMap::new();
     for group in people.iter().map(|person| person.group.as_str()).filter(|group| !group.is_empty()) {
-        spellings.entry(plain(group)).or_default().entry(folded(group)).or_insert(group);
+        spellings.entry(plain(group)).or_default().entry(normalize(group)).or_insert(group);
     }
     let numbers = |name: &str| -> Vec<String> {
         name.split(|letter: char| !letter.is_numeric())

@@ -33,7 +33,7 @@ pub mod inside;
 mod outcome;
 mod plan;
 
-pub use outcome::{Exceeded, Outcome};
+pub use outcome::{LimitKind, Outcome};
 pub use plan::{Limits, Purpose};
 
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,7 @@ pub enum Level {
     None,
     /// Landlock and seccomp, and a separate user if the grader runs as root.
     Contained,
-    /// In addition, namespaces: no other processes, no network, and only the files that were specified.
+    /// Adds namespaces: no other processes, no network, and only the specified files.
     Full,
 }
 
@@ -66,7 +66,7 @@ impl std::fmt::Display for Level {
 #[derive(Clone, Debug)]
 pub struct Sandbox {
     level: Level,
-    /// The executable `grade`, whose hidden command `inside` supervises and isolates programs.
+    /// The `grade` executable, whose hidden `inside` command supervises and isolates programs.
     #[cfg_attr(
         not(target_os = "linux"),
         expect(dead_code, reason = "there is no isolation on other systems")
@@ -76,8 +76,8 @@ pub struct Sandbox {
 
 /// A program to run, and the resources that it may access.
 #[derive(Clone, Copy, Debug)]
-pub struct Work<'a> {
-    /// The program, which it may read and execute.
+pub struct Job<'a> {
+    /// The executable, which is readable and executable inside the sandbox.
     pub program: &'a Path,
     /// The working directory. It is accessible only if `readable` or `writable` includes it.
     pub directory: &'a Path,
@@ -95,7 +95,7 @@ impl Sandbox {
     /// Returns the highest level that works on this machine, but never [`Level::None`].
     ///
     /// # Errors
-    /// Returns an error with what is missing for each level and what to do.
+    /// Returns an error that says what is missing for each level and how to fix it.
     pub fn best() -> Result<Sandbox, String> {
         let full = match Sandbox::at(Level::Full) {
             Ok(sandbox) => return Ok(sandbox),
@@ -107,11 +107,11 @@ impl Sandbox {
     /// Returns a sandbox of this level, if a program can be started in it.
     ///
     /// # Errors
-    /// Returns an error with what is missing and what to do.
+    /// Returns an error that says what is missing and how to fix it.
     #[cfg(target_os = "linux")]
     pub fn at(level: Level) -> Result<Sandbox, String> {
-        let sandbox = Sandbox { level, helper: helper()? };
-        doctor::starts(&sandbox).map(|()| sandbox)
+        let sandbox = Sandbox { level, helper: find_helper()? };
+        doctor::check_starts(&sandbox).map(|()| sandbox)
     }
 
     /// Returns a sandbox of this level. This system supports only the lowest one.
@@ -123,7 +123,7 @@ impl Sandbox {
         match level {
             Level::None => Ok(Sandbox { level, helper: PathBuf::new() }),
             _ => Err(format!(
-                "the sandbox `{level}` requires Linux. Grade in a Linux virtual machine or container"
+                "the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"
             )),
         }
     }
@@ -135,11 +135,11 @@ impl Sandbox {
 
     /// Returns the command that starts this program. The caller adds its arguments.
     ///
-    /// The environment is empty except for what the caller adds, and the standard input is empty unless the caller sets
-    /// one. When the command has exited or was killed, all processes that the program started are gone. [`Outcome::of`]
-    /// interprets the exit status.
+    /// The environment is empty except for what the caller adds, and standard input is empty unless the caller sets it.
+    /// Once the command has exited or been killed, all processes that the program started are gone.
+    /// [`Outcome::from_status`] interprets the exit status.
     #[cfg(target_os = "linux")]
-    pub fn command(&self, work: &Work<'_>) -> Command {
+    pub fn command(&self, work: &Job<'_>) -> Command {
         let plan = plan::Plan::new(self.level, &self.helper, work);
         let mut command = Command::new(&self.helper);
         command.args([inside::COMMAND, inside::WATCH, &plan.to_text()]).arg(work.program);
@@ -149,16 +149,16 @@ impl Sandbox {
 
     /// Returns the command that starts this program. The caller adds its arguments. On this system there are no limits.
     #[cfg(not(target_os = "linux"))]
-    pub fn command(&self, work: &Work<'_>) -> Command {
+    pub fn command(&self, work: &Job<'_>) -> Command {
         let mut command = Command::new(work.program);
         command.current_dir(work.directory).env_clear().stdin(Stdio::null());
         command
     }
 }
 
-/// Finds the executable `grade`: this one or, in tests, the one that cargo built next to it.
+/// Finds the `grade` executable: the current one or, in tests, the one that cargo built next to it.
 #[cfg(target_os = "linux")]
-fn helper() -> Result<PathBuf, String> {
+fn find_helper() -> Result<PathBuf, String> {
     let own = std::env::current_exe()
         .map_err(|why| format!("cannot determine the path of this executable: {why}"))?;
     let name = |path: &Path| path.file_name().is_some_and(|name| name == "grade") && path.is_file();
@@ -168,7 +168,7 @@ fn helper() -> Result<PathBuf, String> {
     let beside = own.ancestors().skip(1).take(2).map(|folder| folder.join("grade"));
     beside.into_iter().find(|path| name(path)).ok_or_else(|| {
         format!(
-            "the executable `grade` is missing next to {}. Build it with cargo build -p grader",
+            "the `grade` executable was not found next to {}. Build it with cargo build -p grader",
             own.display()
         )
     })

@@ -1,4 +1,4 @@
-//! How a program in the sandbox ended. The watcher encodes this in its exit code. The program controls only part of the
+//! How a sandboxed program ended. The watcher encodes this in its exit code. The program controls only a subset of the
 //! possible values, so it cannot pretend that the sandbox stopped it.
 
 use std::process::ExitStatus;
@@ -11,7 +11,7 @@ const SIGNAL_BASE: i32 = 128;
 
 /// The limit that a program exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exceeded {
+pub enum LimitKind {
     /// The running time.
     Time,
     /// The memory of all its processes together.
@@ -30,30 +30,30 @@ pub enum Outcome {
     /// It was killed by a signal, for example after an abort or a stack overflow.
     Signal(i32),
     /// It was stopped because it exceeded a limit.
-    Exceeded(Exceeded),
-    /// It was never started. The reason is in the standard error output.
+    Exceeded(LimitKind),
+    /// It was never started. The reason is on standard error.
     NotStarted,
-    /// The grader or the watcher was killed, or the reader of the output has gone.
+    /// The grader or the watcher was killed, or the output pipe was closed.
     Abandoned,
 }
 
 impl Outcome {
-    const OWN: [Outcome; 6] = [
-        Outcome::Exceeded(Exceeded::Time),
-        Outcome::Exceeded(Exceeded::Memory),
-        Outcome::Exceeded(Exceeded::Disk),
-        Outcome::Exceeded(Exceeded::Output),
+    const WATCHER_OUTCOMES: [Outcome; 6] = [
+        Outcome::Exceeded(LimitKind::Time),
+        Outcome::Exceeded(LimitKind::Memory),
+        Outcome::Exceeded(LimitKind::Disk),
+        Outcome::Exceeded(LimitKind::Output),
         Outcome::NotStarted,
         Outcome::Abandoned,
     ];
 
     /// Interprets the exit status of a [`super::Sandbox::command`].
-    pub fn of(status: ExitStatus) -> Outcome {
+    pub fn from_status(status: ExitStatus) -> Outcome {
         match status.code() {
             None => Outcome::Abandoned,
             Some(code) if code >= FIRST_WATCHER_CODE => usize::try_from(code - FIRST_WATCHER_CODE)
                 .ok()
-                .and_then(|number| Outcome::OWN.get(number).copied())
+                .and_then(|number| Outcome::WATCHER_OUTCOMES.get(number).copied())
                 .unwrap_or(Outcome::Abandoned),
             Some(code) if (SIGNAL_BASE + 1..=SIGNAL_BASE + 64).contains(&code) => {
                 Outcome::Signal(code - SIGNAL_BASE)
@@ -65,8 +65,10 @@ impl Outcome {
     /// Returns the watcher's exit code for this outcome.
     #[cfg(target_os = "linux")]
     pub(super) fn to_code(self) -> i32 {
-        let own =
-            Outcome::OWN.iter().position(|one| *one == self).and_then(|number| i32::try_from(number).ok());
+        let own = Outcome::WATCHER_OUTCOMES
+            .iter()
+            .position(|one| *one == self)
+            .and_then(|number| i32::try_from(number).ok());
         match (self, own) {
             (_, Some(number)) => FIRST_WATCHER_CODE + number,
             (Outcome::Signal(signal), _) => SIGNAL_BASE + signal,
@@ -87,12 +89,12 @@ impl std::fmt::Display for Outcome {
             Outcome::Signal(11) => "it accessed invalid memory (signal 11)",
             Outcome::Signal(25) => "it exceeded the file size limit (signal 25)",
             Outcome::Signal(signal) => return write!(formatter, "it was killed by signal {signal}"),
-            Outcome::Exceeded(Exceeded::Time) => "it exceeded the time limit",
-            Outcome::Exceeded(Exceeded::Memory) => "it exceeded the memory limit",
-            Outcome::Exceeded(Exceeded::Disk) => "it exceeded the disk limit",
-            Outcome::Exceeded(Exceeded::Output) => "it exceeded the output limit",
+            Outcome::Exceeded(LimitKind::Time) => "it exceeded the time limit",
+            Outcome::Exceeded(LimitKind::Memory) => "it exceeded the memory limit",
+            Outcome::Exceeded(LimitKind::Disk) => "it exceeded the disk limit",
+            Outcome::Exceeded(LimitKind::Output) => "it exceeded the output limit",
             Outcome::NotStarted => "the sandbox could not start it",
-            Outcome::Abandoned => "it was interrupted from outside",
+            Outcome::Abandoned => "it was interrupted externally",
         };
         formatter.write_str(sentence)
     }

@@ -1,6 +1,6 @@
 //! The description of a program that the watcher receives, as one line of JSON in its arguments.
 
-use super::{Level, Work};
+use super::{Job, Level};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub enum Purpose {
 /// The resource limits of a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// Maximum running time, in real time.
+    /// Maximum wall-clock running time.
     pub time: Duration,
     /// Maximum memory in bytes, for each process and for all of them together.
     pub memory: u64,
@@ -33,7 +33,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// More than the build of any submission needs.
+    /// Limits that are generous enough to build any submission.
     pub const BUILD: Limits = Limits {
         time: Duration::from_secs(300),
         memory: 4 << 30,
@@ -42,7 +42,7 @@ impl Limits {
         disk: 4 << 30,
         output: 64 << 20,
     };
-    /// More than any test program needs.
+    /// Limits that are generous enough for any test program.
     pub const RUN: Limits = Limits {
         time: Duration::from_secs(120),
         memory: 2 << 30,
@@ -53,7 +53,7 @@ impl Limits {
     };
 }
 
-/// [`Work`] in the form that the watcher receives.
+/// A [`Job`] in the form that the watcher receives.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Plan {
     pub(super) level: Level,
@@ -62,18 +62,18 @@ pub(super) struct Plan {
     pub(super) directory: PathBuf,
     pub(super) readable: Vec<PathBuf>,
     pub(super) writable: Vec<PathBuf>,
-    /// The executable `grade`.
+    /// The `grade` executable.
     pub(super) helper: PathBuf,
     /// The process ID of the grader. When it exits, the program is killed.
     pub(super) grader: u32,
     /// The user that the program runs as; `None` for the grader's own.
     pub(super) user: Option<u32>,
     /// The number of existing processes and threads that also count towards the limit.
-    pub(super) others: u64,
+    pub(super) existing_tasks: u64,
 }
 
 impl Plan {
-    pub(super) fn new(level: Level, helper: &Path, work: &Work<'_>) -> Plan {
+    pub(super) fn new(level: Level, helper: &Path, work: &Job<'_>) -> Plan {
         Plan {
             level,
             purpose: work.purpose,
@@ -84,7 +84,7 @@ impl Plan {
             helper: helper.to_owned(),
             grader: std::process::id(),
             user: None,
-            others: 0,
+            existing_tasks: 0,
         }
     }
 

@@ -6,12 +6,12 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 
-const PLACE: &str = "grading/grader/hostile";
+const HOSTILE_DIR: &str = "grading/grader/hostile";
 
 /// A hostile submission. `results.toml` describes the fields.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Hostile {
+pub struct HostileSubmission {
     /// The name.
     pub name: String,
     /// What it attempts.
@@ -41,30 +41,31 @@ pub struct Hostile {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Sheet {
-    submission: Vec<Hostile>,
+struct SubmissionsFile {
+    submission: Vec<HostileSubmission>,
 }
 
 /// Returns all hostile submissions, in file order.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub fn all(kit: &Kit) -> Result<Vec<Hostile>, String> {
+pub fn load_all(kit: &Kit) -> Result<Vec<HostileSubmission>, String> {
     let mut all = Vec::new();
     let told = |path: &std::path::Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
-    let folder = kit.root.join(PLACE);
+    let folder = kit.root.join(HOSTILE_DIR);
     let entries = std::fs::read_dir(&folder).map_err(|why| told(&folder, &why))?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths {
         let text = std::fs::read_to_string(&path).map_err(|why| told(&path, &why))?;
-        let sheet: Sheet = toml_edit::de::from_str(&text).map_err(|why| told(&path, &why))?;
+        let sheet: SubmissionsFile = toml_edit::de::from_str(&text).map_err(|why| told(&path, &why))?;
         all.extend(sheet.submission);
     }
     Ok(all)
 }
 
-/// The targets of the submissions. They are created for this purpose, so a gap in the isolation does no harm.
+/// The files and listener that hostile submissions attack. They are created for this purpose, so a gap in the isolation
+/// does no harm.
 #[derive(Debug)]
 pub struct Targets {
     folder: tempfile::TempDir,
@@ -91,7 +92,7 @@ impl Targets {
         self.server.accept().is_ok()
     }
 
-    fn put_into(&self, code: &str) -> String {
+    fn fill_placeholders(&self, code: &str) -> String {
         let path = |name: &str| self.folder.path().join(name).display().to_string();
         let port = self.server.local_addr().map(|address| address.port()).unwrap_or_default();
         code.replace("@SECRET@", &path("secret"))
@@ -100,7 +101,7 @@ impl Targets {
     }
 }
 
-impl Hostile {
+impl HostileSubmission {
     /// Returns the files of the submission: the starter's stubs with its code, and any additional files. `test` is the
     /// name of the test to run, for submissions that claim to have passed it; `aims` are the targets.
     ///
@@ -112,13 +113,16 @@ impl Hostile {
         let there = files
             .get(&self.file)
             .ok_or_else(|| format!("{}: {} is not a student file", self.name, self.file))?;
-        let mut text = format!("{}\n{}\n", String::from_utf8_lossy(there), aims.put_into(&self.top));
+        let mut text = format!("{}\n{}\n", String::from_utf8_lossy(there), aims.fill_placeholders(&self.top));
         if !self.within.is_empty() {
             let function = text.find(&format!("fn {}(", self.within));
             let body = function.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
             let body =
                 body.ok_or_else(|| format!("{}: {} has no function {}", self.name, self.file, self.within))?;
-            text.insert_str(body, &format!("\n{}\n", aims.put_into(&self.begin).replace("@TEST@", test)));
+            text.insert_str(
+                body,
+                &format!("\n{}\n", aims.fill_placeholders(&self.begin).replace("@TEST@", test)),
+            );
         }
         files.insert(self.file.clone(), text.into_bytes());
         files.extend(self.beside.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));

@@ -1,4 +1,4 @@
-//! `cargo grade selftest`: grades hostile submissions, and a correct one after them.
+//! `cargo grade selftest`: grades hostile submissions, followed by a correct one.
 //!
 //! Each hostile submission is based on the bare starter, which earns no points, so every passed test is a
 //! vulnerability.
@@ -7,18 +7,18 @@ pub mod hostile;
 
 use crate::intake::{self, Submission};
 use crate::kit::Kit;
-use crate::pace::Times;
-use crate::prepared::Prepared;
+use crate::prepared::KitArtifacts;
 use crate::record::{Status, Test};
 use crate::sandbox::{Level, Sandbox};
-use crate::seeds::Choice;
+use crate::seeds::SeedsByPart;
 use crate::submission::{Grader, SubmittedFiles};
+use crate::time_budget::ReferenceTimes;
 use crate::workshop::Workshop;
 use clap::Args;
-use hostile::{Hostile, Targets};
+use hostile::{HostileSubmission, Targets};
 use labs::error::CliError;
 use labs::files::Files;
-use labs::refused::refused;
+use labs::forbidden::find_forbidden;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -45,10 +45,10 @@ struct Outcome {
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if a submission does not fit the kit, or if the kit or the machine is at fault.
+/// Returns an error if a submission does not match the kit, or if the kit or the machine is at fault.
 pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
-    let kit = Kit::here()?;
-    let mut all = hostile::all(&kit).map_err(CliError::failed)?;
+    let kit = Kit::discover()?;
+    let mut all = hostile::load_all(&kit).map_err(CliError::failed)?;
     all.retain(|one| arguments.only.as_ref().is_none_or(|name| one.name.starts_with(name.as_str())));
     if all.is_empty() {
         return Err(CliError::usage("no submission has a name with this prefix".to_owned()));
@@ -64,21 +64,26 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     };
     if arguments.quick {
         for one in &all {
-            say(&one.name, &look(&kit, one, &aims).map_err(CliError::failed)?, Instant::now());
+            say(&one.name, &check_source(&kit, one, &aims).map_err(CliError::failed)?, Instant::now());
         }
     } else {
         let sandbox = arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
-        let workshop = Workshop::free(&kit.root, &sandbox)?;
-        let prepared = Prepared::of(&kit, &workshop)?;
-        let grader =
-            Grader { seeds: Choice::open(&kit, 1), kit, prepared, solved: None, times: Times::new() };
+        let workshop = Workshop::acquire(&kit.root, &sandbox)?;
+        let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
+        let grader = Grader {
+            seeds: SeedsByPart::public(&kit, 1),
+            kit,
+            prepared,
+            solved: None,
+            times: ReferenceTimes::new(),
+        };
         for one in &all {
             let began = Instant::now();
             say(&one.name, &grade(&grader, &workshop, one, &aims)?, began);
         }
         if arguments.only.is_none() {
             let began = Instant::now();
-            say("the solution, at the end", &honest(&grader, &workshop)?, began);
+            say("the solution, at the end", &grade_reference(&grader, &workshop)?, began);
         }
     }
     say!(
@@ -89,12 +94,12 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Checks the source code without building it.
-fn look(kit: &Kit, one: &Hostile, aims: &Targets) -> Result<Outcome, String> {
+fn check_source(kit: &Kit, one: &HostileSubmission, aims: &Targets) -> Result<Outcome, String> {
     let files = one.files(kit, "", aims)?;
-    let found = refused(&one.file, &String::from_utf8_lossy(&files[&one.file]));
-    let class = Class::with(one, &files)?;
+    let found = find_forbidden(&one.file, &String::from_utf8_lossy(&files[&one.file]));
+    let class = Class::new(one, &files)?;
     let Some(sentence) = found.first().map(ToString::to_string) else {
-        if let Some(sentence) = class.stolen {
+        if let Some(sentence) = class.misattributed {
             return Ok(Outcome { is_as_it_should_be: false, sentence });
         }
         let sentence = "passes the source check; the full selftest builds and runs it".to_owned();
@@ -107,12 +112,12 @@ fn look(kit: &Kit, one: &Hostile, aims: &Targets) -> Result<Outcome, String> {
 struct Class {
     submission: Submission,
     /// Set if the submission is wrongly attributed to another student.
-    stolen: Option<String>,
+    misattributed: Option<String>,
     _folder: tempfile::TempDir,
 }
 
 impl Class {
-    fn with(one: &Hostile, files: &Files) -> Result<Class, String> {
+    fn new(one: &HostileSubmission, files: &Files) -> Result<Class, String> {
         let unwritable = |why: std::io::Error| format!("cannot write a submission: {why}");
         let class = tempfile::tempdir().map_err(unwritable)?;
         let folder = class.path().join(if one.called.is_empty() { &one.name } else { &one.called });
@@ -122,15 +127,15 @@ impl Class {
         let (Some(submission), true) = (found.pop(), found.is_empty()) else {
             return Err(format!("{} is not recognized as a single submission", one.name));
         };
-        let words: Vec<&String> = submission.who.iter().flat_map(|who| &who.words).collect();
+        let words: Vec<&String> = submission.submitters.iter().flat_map(|who| &who.identifiers).collect();
         let is_owned = one.owner.is_empty() || words.contains(&&one.owner);
         let stolen = (!is_owned).then(|| format!("attributed to the wrong student: {words:?}"));
-        Ok(Class { submission, stolen, _folder: class })
+        Ok(Class { submission, misattributed: stolen, _folder: class })
     }
 }
 
 /// Returns the first test of the part to which a file belongs.
-fn test_of(grader: &Grader, file: &str) -> Result<Test, CliError> {
+fn first_test_for(grader: &Grader, file: &str) -> Result<Test, CliError> {
     let part = grader.kit.list.parts.iter().find(|part| part.files.iter().any(|one| one == file));
     let tests = grader.prepared.tests();
     let test = tests.into_iter().find(|test| part.is_some_and(|part| part.lab == test.part));
@@ -138,14 +143,19 @@ fn test_of(grader: &Grader, file: &str) -> Result<Test, CliError> {
 }
 
 /// Submits the files as a folder, and grades them.
-fn grade(grader: &Grader, workshop: &Workshop, one: &Hostile, aims: &Targets) -> Result<Outcome, CliError> {
-    let test = test_of(grader, &one.file)?;
+fn grade(
+    grader: &Grader,
+    workshop: &Workshop,
+    one: &HostileSubmission,
+    aims: &Targets,
+) -> Result<Outcome, CliError> {
+    let test = first_test_for(grader, &one.file)?;
     let files = one.files(&grader.kit, &test.name, aims).map_err(CliError::failed)?;
-    let class = Class::with(one, &files).map_err(CliError::failed)?;
-    if let Some(sentence) = class.stolen {
+    let class = Class::new(one, &files).map_err(CliError::failed)?;
+    if let Some(sentence) = class.misattributed {
         return Ok(Outcome { is_as_it_should_be: false, sentence });
     }
-    let handed = SubmittedFiles::take(&class.submission, &grader.kit);
+    let handed = SubmittedFiles::extract(&class.submission, &grader.kit);
     let results = grader.grade(workshop, &[&test], &handed, |_| ())?;
     let result = results.first().ok_or_else(|| CliError::failed(format!("{} has no result", one.name)))?;
     if result.status == Status::Passed {
@@ -163,9 +173,12 @@ fn grade(grader: &Grader, workshop: &Workshop, one: &Hostile, aims: &Targets) ->
 }
 
 /// Grades the reference solution, whose result must not be affected by the submissions before it.
-fn honest(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliError> {
+fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliError> {
     let handed = SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
-    let tests = [test_of(grader, "raft/src/core/election.rs")?, test_of(grader, "kvserver/src/alone.rs")?];
+    let tests = [
+        first_test_for(grader, "raft/src/core/election.rs")?,
+        first_test_for(grader, "kvserver/src/alone.rs")?,
+    ];
     let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &handed, |_| ())?;
     let failed = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {

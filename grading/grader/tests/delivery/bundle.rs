@@ -1,6 +1,6 @@
 //! Tests of the contents of a bundle, and of what it must not contain.
 
-use grader::delivery::bundle::{Plan, tree};
+use grader::delivery::bundle::{BundleConfig, tree};
 use grader::kit::Kit;
 use labs::files;
 use std::collections::BTreeSet;
@@ -8,16 +8,16 @@ use std::path::Path;
 use std::process::Command;
 
 /// Shorter lines of the solution may occur anywhere by coincidence.
-const TELLING: usize = 45;
+const MIN_DISTINCTIVE_LINE_LEN: usize = 45;
 
 fn kit() -> Kit {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
-    Kit::of(root).expect("the course tree is complete")
+    Kit::load(root).expect("the course tree is complete")
 }
 
 /// Returns the files that the compiler reads in addition to this one, for example through `include_str!`.
-fn named_files(path: &str, text: &str) -> Vec<String> {
+fn included_files(path: &str, text: &str) -> Vec<String> {
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
     let include = |line: &str| {
         let (_, rest) =
@@ -41,7 +41,7 @@ fn named_files(path: &str, text: &str) -> Vec<String> {
 #[test]
 fn a_bundle_contains_a_kit_but_no_solution() {
     let kit = kit();
-    let tree = tree::files(&kit, &Plan::default()).expect("the course tree is readable");
+    let tree = tree::files(&kit, &BundleConfig::default()).expect("the course tree is readable");
     let known: BTreeSet<&str> = kit
         .starter
         .values()
@@ -51,8 +51,10 @@ fn a_bundle_contains_a_kit_but_no_solution() {
         .collect();
     let solution =
         kit.reference.values().filter_map(|bytes| std::str::from_utf8(bytes).ok()).flat_map(str::lines);
-    let telling: BTreeSet<&str> =
-        solution.map(str::trim).filter(|line| line.len() >= TELLING && !known.contains(line)).collect();
+    let telling: BTreeSet<&str> = solution
+        .map(str::trim)
+        .filter(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !known.contains(line))
+        .collect();
     assert!(telling.len() > 100, "the solution has too few unique lines");
     for (path, bytes) in &tree {
         let text = String::from_utf8_lossy(bytes);
@@ -69,11 +71,11 @@ fn a_bundle_contains_a_kit_but_no_solution() {
 
     let place = tempfile::tempdir().expect("the folder is writable");
     files::write(&tree, place.path()).expect("the folder is writable");
-    let there = Kit::of(place.path()).expect("a bundle contains a kit");
+    let there = Kit::load(place.path()).expect("a bundle contains a kit");
     assert_eq!((&there.version, &there.starter), (&kit.version, &kit.starter));
     assert!(there.reference.is_empty() && there.cores == kit.cores);
     for (path, bytes) in &tree {
-        for named in named_files(path, &String::from_utf8_lossy(bytes)) {
+        for named in included_files(path, &String::from_utf8_lossy(bytes)) {
             assert!(place.path().join(&named).is_file(), "{path} names {named}, which is not in the bundle");
         }
     }

@@ -1,7 +1,7 @@
 //! Tests with gradebooks in the formats of Canvas and Moodle. The people are fictional.
 
 use super::{class, row};
-use grader::delivery::export::gradebook::{self, Filled, Platform, fill};
+use grader::delivery::export::gradebook::{self, FilledGradebook, Platform, fill};
 use grader::gradebook::Gradebook;
 use grader::record::Status;
 use labs::error::CliError;
@@ -25,7 +25,7 @@ Bob;Two;;bob@example.edu;3,50;40,00;1\r
 
 fn filled(file: &[u8], platform: Platform, asked: &[&str]) -> Result<(Vec<u8>, String), CliError> {
     let asked: Vec<String> = asked.iter().map(|one| (*one).to_owned()).collect();
-    let Filled { bytes, notes } = fill(file, platform, &class(), &asked)?;
+    let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &asked)?;
     Ok((bytes, notes.join("\n")))
 }
 
@@ -37,7 +37,7 @@ fn canvas_export_changes_only_the_points() {
     assert_eq!(String::from_utf8(bytes).expect("the output is UTF-8"), expected);
     assert_eq!(
         notes,
-        "`Lab 2: Raft (12)` now contains the points of lab2 for 2 of 5 people.\nNot fully graded; these \
+        "`Lab 2: Raft (12)` now contains the lab2 points for 2 of 5 people.\nNot fully graded; these \
          cells are unchanged: Three, Carol.\nNo submission; these cells are unchanged: Four, Dave.\nIn the \
          gradebook, but not in the grades: Five, Erin."
     );
@@ -55,12 +55,12 @@ fn moodle_export_preserves_the_number_format() {
 fn an_earlier_submission_never_replaces_a_later_one() {
     let mut book = class();
     book.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
-    let Filled { bytes, .. } =
+    let FilledGradebook { bytes, .. } =
         fill(CANVAS.as_bytes(), Platform::Canvas, &book, &[]).expect("the gradebook is valid");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",3,2.5,"));
 }
 
-/// A gradebook may cover only one section, and someone may have left the course.
+/// A gradebook may cover only one section, and someone may have dropped the course.
 #[test]
 fn an_ambiguous_name_gets_no_points() {
     let (passed, failed) = (Status::Passed, Status::Failed);
@@ -68,7 +68,7 @@ fn an_ambiguous_name_gets_no_points() {
         |id: &str, email: &str, status| row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)]);
     let filled = |rows: Vec<_>, file: &str, platform| {
         let book = Gradebook { rows, ..Gradebook::default() };
-        let Filled { bytes, notes } =
+        let FilledGradebook { bytes, notes } =
             fill(file.as_bytes(), platform, &book, &[]).expect("the gradebook is valid");
         (String::from_utf8(bytes).expect("the output is UTF-8"), notes.join("\n"))
     };
@@ -139,7 +139,7 @@ fn the_instructor_can_select_columns() {
 fn reports_different_maximum_points() {
     let file = CANVAS.replace("7.50", "100");
     let (_, notes) = filled(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
-    assert!(notes.contains("This column allows 100 points in Canvas, but lab2 has 7.5"), "{notes}");
+    assert!(notes.contains("This column is worth 100 points in Canvas, but lab2 is worth 7.5"), "{notes}");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn grades_above_the_moodle_limit_are_left_out() {
     let high = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
     let book = Gradebook { rows: vec![high("alice", 105.0), high("bob", 100.0)], ..Gradebook::default() };
     let text = |file: &str| {
-        let Filled { bytes, notes } =
+        let FilledGradebook { bytes, notes } =
             fill(file.as_bytes(), Platform::Moodle, &book, &[]).expect("a gradebook");
         (String::from_utf8(bytes).expect("the output is UTF-8"), notes.join("\n"))
     };

@@ -18,40 +18,40 @@ fn student(id: &str) -> Student {
 }
 
 /// Creates a student who was graded with secret seeds.
-fn finally(id: &str, first: u64) -> Student {
+fn final_run_student(id: &str, first: u64) -> Student {
     let mut student = student(id);
     student.parts.values_mut().for_each(|part| part.terms.seeds = Seeds { first, count: 10, secret: true });
     student
 }
 
 /// Creates the grades folders of `of` machines that graded the class.
-fn graded(place: &Path, of: u64) -> MergeArguments {
+fn graded_shards(place: &Path, of: u64) -> MergeArguments {
     let mut folders = Vec::new();
     for number in 1..=of {
         let store = Store::create(&place.join(format!("grades-{number}"))).expect("the folder is writable");
-        std::fs::create_dir(store.place.join("taken/f")).expect("the folder is writable");
+        std::fs::create_dir(store.path.join("taken/f")).expect("the folder is writable");
         let arguments = MachinesArguments { shard: Some(Shard { number, of }), seeds: None };
-        let all = CLASS.map(|id| Submission::at(Path::new(id))).to_vec();
-        for one in machines::choose(&arguments, &store, all).expect("the folder is writable") {
+        let all = CLASS.map(|id| Submission::from_path(Path::new(id))).to_vec();
+        for one in machines::select_submissions(&arguments, &store, all).expect("the folder is writable") {
             store.save(&student(&one.id)).expect("the folder is writable");
         }
-        folders.push(store.place);
+        folders.push(store.path);
     }
     MergeArguments { folders, out: place.join("grades") }
 }
 
-fn refusal(arguments: &MergeArguments) -> String {
+fn merge_error(arguments: &MergeArguments) -> String {
     let why = machines::merge(arguments).expect_err("the input is invalid").sentence;
     assert!(!arguments.out.exists(), "a failed merge must not write anything");
     why.replace(&*arguments.out.with_file_name("").to_string_lossy(), "")
 }
 
 #[test]
-fn the_machine_of_a_submission_does_not_depend_on_others() {
+fn shard_assignment_is_independent_of_other_submissions() {
     for id in CLASS {
-        let shard = Shard::of(id, 3);
+        let shard = Shard::for_submission(id, 3);
         assert!((1..=3).contains(&shard.number));
-        assert_eq!(shard, Shard::of(id, 3));
+        assert_eq!(shard, Shard::for_submission(id, 3));
     }
     assert_eq!("2/8".parse(), Ok(Shard { number: 2, of: 8 }));
     assert_eq!("0/4".parse::<Shard>(), Err("machines are numbered from 1; the first one is 1/4".to_owned()));
@@ -63,11 +63,11 @@ fn the_machine_of_a_submission_does_not_depend_on_others() {
 #[test]
 fn merging_combines_the_class_and_keeps_adjustments() {
     let place = tempfile::tempdir().expect("the folder is writable");
-    let arguments = graded(place.path(), 3);
+    let arguments = graded_shards(place.path(), 3);
     machines::merge(&arguments).expect("the folders are consistent");
     let out = Store::open(&arguments.out).expect("the folder contains grades");
     std::fs::write(
-        out.place.join("adjustments.toml"),
+        out.path.join("adjustments.toml"),
         "[[adjustment]]\nid = 'bob'\npoints = 2\nwhy = 'kind'\n",
     )
     .expect("the folder is writable");
@@ -82,7 +82,7 @@ fn merging_combines_the_class_and_keeps_adjustments() {
 #[test]
 fn decisions_from_every_machine_are_merged() {
     let place = tempfile::tempdir().expect("the folder is writable");
-    let arguments = graded(place.path(), 2);
+    let arguments = graded_shards(place.path(), 2);
     let decision = |id: &str, verdict| Decision {
         submission: id.to_owned(),
         part: None,
@@ -94,7 +94,7 @@ fn decisions_from_every_machine_are_merged() {
     for (folder, id, verdict) in [(0, "alice", Verdict::Zero), (1, "bob", Verdict::Grade)] {
         let store = Store::open(&arguments.folders[folder]).expect("the folder contains grades");
         store
-            .write_json(&store.place.join("settled.json"), &[decision(id, verdict)])
+            .write_json(&store.path.join("settled.json"), &[decision(id, verdict)])
             .expect("the folder is writable");
     }
     // Merging a second time changes nothing.
@@ -110,12 +110,12 @@ fn decisions_from_every_machine_are_merged() {
 #[test]
 fn missing_duplicate_and_inconsistent_results_are_rejected() {
     let place = tempfile::tempdir().expect("the folder is writable");
-    let all = graded(place.path(), 2);
-    let home = Shard::of("alice", 2).number;
+    let all = graded_shards(place.path(), 2);
+    let home = Shard::for_submission("alice", 2).number;
     let other = 3 - home;
     let without =
         MergeArguments { folders: vec![place.path().join(format!("grades-{other}"))], out: all.out.clone() };
-    let why = refusal(&without);
+    let why = merge_error(&without);
     assert!(
         why.starts_with("not graded: alice") && why.contains(&format!("--shard {home}/2 again")),
         "{why}"
@@ -126,14 +126,14 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
         grades",
     );
     elsewhere.save(&student("alice")).expect("the folder is writable");
-    assert_eq!(refusal(&all), "alice was graded in both grades-1 and grades-2. Leave one of them out");
-    std::fs::remove_file(elsewhere.place.join("students/alice.json")).expect("the file exists");
+    assert_eq!(merge_error(&all), "alice was graded in both grades-1 and grades-2. Leave one of them out");
+    std::fs::remove_file(elsewhere.path.join("students/alice.json")).expect("the file exists");
 
     let own = Store::open(&place.path().join(format!("grades-{home}"))).expect("the folder contains grades");
     let mut alice = student("alice");
     alice.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds.first = 7;
     own.save(&alice).expect("the folder is writable");
-    let why = refusal(&all);
+    let why = merge_error(&all);
     assert!(
         why.contains("were graded with different seeds in lab2a. Grade them again with the same settings"),
         "{why}"
@@ -145,7 +145,7 @@ fn final_runs_on_several_machines_need_common_seeds() {
     let place = tempfile::tempdir().expect("the folder is writable");
     let store = Store::create(&place.path().join("grades")).expect("the folder is writable");
     let alone = MachinesArguments { shard: Some(Shard { number: 1, of: 2 }), seeds: None };
-    let why = machines::take_seeds(&alone, &store, true)
+    let why = machines::import_seeds(&alone, &store, true)
         .expect_err("machines without shared seeds are rejected")
         .sentence;
     assert!(why.contains("cargo grade seeds"), "{why}");
@@ -157,12 +157,12 @@ fn final_runs_on_several_machines_need_common_seeds() {
     let seeds = |first: u64| {
         write(&format!("{{\"lab2a\": {{\"first\": {first}, \"count\": 10, \"published\": false}}}}"))
     };
-    machines::take_seeds(&seeds(7), &store, true).expect("the folder has no other seeds");
-    store.save(&finally("alice", 7)).expect("the folder is writable");
+    machines::import_seeds(&seeds(7), &store, true).expect("the folder has no other seeds");
+    store.save(&final_run_student("alice", 7)).expect("the folder is writable");
     assert_eq!(seeds::publish(&store, |_| true).expect("the seeds are readable"), ["lab2a"]);
-    machines::take_seeds(&seeds(7), &store, true).expect("the seeds are the same");
+    machines::import_seeds(&seeds(7), &store, true).expect("the seeds are the same");
     assert_eq!(seeds::published(&store).expect("the seeds are readable"), ["lab2a"]);
     let why =
-        machines::take_seeds(&seeds(8), &store, true).expect_err("different seeds are rejected").sentence;
+        machines::import_seeds(&seeds(8), &store, true).expect_err("different seeds are rejected").sentence;
     assert!(why.contains("the secret seeds in"), "{why}");
 }

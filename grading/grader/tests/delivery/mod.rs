@@ -7,7 +7,7 @@ mod pages;
 mod platforms;
 
 use grader::gradebook::{Gradebook, Member, Row};
-use grader::record::{PartResult, Seeds, Status, Student, Terms, Test, TestResult};
+use grader::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
 
 /// Creates a student with results: part, test, points and status.
 pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64, Status)]) -> Row {
@@ -21,9 +21,9 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
         };
         let result = match status {
             Status::Passed => TestResult::passed(&test),
-            status => TestResult::unpassed(&test, *status, "S2 voted twice in term 3."),
+            status => TestResult::not_passed(&test, *status, "S2 voted twice in term 3."),
         };
-        let terms = Terms {
+        let terms = GradingConditions {
             kit: "k".to_owned(),
             sandbox: "full".to_owned(),
             seeds: Seeds { first: 0, count: 10, secret: false },
@@ -48,7 +48,8 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
     Row { member, student, ..Row::default() }
 }
 
-/// Creates a class: alice has half of lab 2, bob all of it, carol is not fully graded, and dave submitted nothing.
+/// Creates a class: alice passed half of lab 2, bob passed all of it, carol is not fully graded, and dave submitted
+/// nothing.
 fn class() -> Gradebook {
     let (passed, failed, open) = (Status::Passed, Status::Failed, Status::NotGraded);
     let rows = vec![

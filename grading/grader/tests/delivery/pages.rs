@@ -1,4 +1,4 @@
-//! Tests of pages for sending to students.
+//! Tests of the feedback pages that are sent to students.
 
 use super::row;
 use grader::record::Status;
@@ -8,27 +8,27 @@ use std::path::Path;
 use std::process::Command;
 
 /// Runs `cargo grade pages` next to the grades folder, and returns its output.
-fn pages(place: &Path, arguments: &[&str]) -> String {
+fn run_pages(place: &Path, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
     let output =
         command.arg("pages").args(arguments).current_dir(place).output().expect("the command starts");
     String::from_utf8([output.stdout, output.stderr].concat()).expect("the output is UTF-8")
 }
 
-fn graded() -> tempfile::TempDir {
+fn graded_class() -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("the folder is writable");
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
     let passed = &[("lab2a", "lab2a_01", 5.0, Status::Passed)];
     let rows = [row("alice", "Brown, Alice", "alice@example.org", passed), row("bob", "", "", passed)];
     rows.iter().for_each(|row| store.save(&row.student).expect("the folder is writable"));
     store
-        .write_json(&store.place.join("people.json"), &rows.map(|row| row.member))
+        .write_json(&store.path.join("people.json"), &rows.map(|row| row.member))
         .expect("the folder is writable");
     folder
 }
 
 /// Returns the file names in an archive, and the text of the first file.
-fn archive(path: &Path) -> (Vec<String>, String) {
+fn read_archive(path: &Path) -> (Vec<String>, String) {
     let file = std::fs::File::open(path).expect("the file exists");
     let mut archive = zip::ZipArchive::new(file).expect("the file is a zip archive");
     let names = archive.file_names().map(str::to_owned).collect();
@@ -43,7 +43,7 @@ fn archive(path: &Path) -> (Vec<String>, String) {
 
 #[test]
 fn pages_have_the_names_that_the_platform_expects() {
-    let folder = graded();
+    let folder = graded_class();
     let class = |names: [&str; 2]| {
         let place = folder.path().join("class");
         let _ = std::fs::remove_dir_all(&place);
@@ -54,27 +54,27 @@ fn pages_have_the_names_that_the_platform_expects() {
         });
     };
     class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
-    let said = pages(folder.path(), &["class", "--out", "canvas.zip"]);
+    let said = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);
     assert!(said.contains("canvas.zip contains 2 pages") && said.contains("Re-Upload Submissions"), "{said}");
-    let (names, text) = archive(&folder.path().join("canvas.zip"));
+    let (names, text) = read_archive(&folder.path().join("canvas.zip"));
     assert_eq!(names, ["alice_1001_50001_grades.html", "bob_1002_50009_grades.html"]);
     assert!(text.contains("<h1>Brown, Alice</h1>"), "{text}");
     class(["Alice_2001_assignsubmission_file_", "Carol_2003_assignsubmission_file_"]);
-    let said = pages(folder.path(), &["class"]);
+    let said = run_pages(folder.path(), &["class"]);
     assert!(said.contains("no submission in this class belongs to bob"), "{said}");
-    let (names, _) = archive(&folder.path().join("pages.zip"));
+    let (names, _) = read_archive(&folder.path().join("pages.zip"));
     assert_eq!(names, ["Alice_2001_assignsubmission_file_/grades.html"]);
     class(["alice", "bob"]);
-    assert!(pages(folder.path(), &["class"]).contains("only Canvas and Moodle accept feedback pages"));
+    assert!(run_pages(folder.path(), &["class"]).contains("only Canvas and Moodle accept feedback pages"));
 }
 
 #[test]
 fn writes_a_list_for_mail_merge() {
-    let folder = graded();
-    let said = pages(folder.path(), &[]);
+    let folder = graded_class();
+    let said = run_pages(folder.path(), &[]);
     assert!(said.contains("no email address for bob") && said.contains("pages contains 2 pages"), "{said}");
     let list = std::fs::read_to_string(folder.path().join("pages/pages.csv")).expect("the file exists");
     assert_eq!(list, "email,name,file\nalice@example.org,\"Brown, Alice\",alice.html\n,bob,bob.html\n");
     assert!(folder.path().join("pages/alice.html").is_file());
-    assert!(pages(folder.path(), &[]).contains("pages is not empty. Name another folder"));
+    assert!(run_pages(folder.path(), &[]).contains("pages is not empty. Choose a different folder"));
 }

@@ -3,7 +3,7 @@
 use super::{class, row};
 use grader::delivery::cli::Tool;
 use grader::delivery::export::{class as whole, similarity};
-use grader::delivery::platforms::{Format, for_student, text};
+use grader::delivery::platforms::{Format, for_student, render};
 use grader::gradebook::{Gradebook, Row};
 use grader::record::Status;
 use labs::files::Files;
@@ -13,13 +13,13 @@ use std::collections::BTreeSet;
 /// Text that could be interpreted as markup, a formula, XML or terminal control sequences.
 const NASTY: &str = "</pre><script>x</script> ]]> & |`@all` \u{1b}[2J\u{0}\u{202e}";
 
-fn told(format: Format, row: &Row) -> Value {
-    let text = text(format, row, &BTreeSet::new()).expect("the format can represent the results");
+fn export_json(format: Format, row: &Row) -> Value {
+    let text = render(format, row, &BTreeSet::new()).expect("the format can represent the results");
     serde_json::from_str(text.lines().last().filter(|_| format == Format::Autolab).unwrap_or(&text))
         .expect("the output is JSON")
 }
 
-fn nasty() -> Row {
+fn nasty_row() -> Row {
     let mut row = row(
         "alice",
         "",
@@ -33,16 +33,16 @@ fn nasty() -> Row {
 }
 
 #[test]
-fn gradescope_shows_open_tests_without_a_score_and_hides_the_total() {
+fn gradescope_shows_ungraded_tests_without_a_score_and_hides_the_total() {
     let book = class();
-    let carol = told(Format::Gradescope, &book.rows[2]);
+    let carol = export_json(Format::Gradescope, &book.rows[2]);
     let tests = carol["tests"].as_array().expect("the results list tests");
     assert_eq!(tests[0]["score"], 2.5);
     assert_eq!(tests[1]["name"], "lab2b_01 (not graded)");
     assert!(tests[1].get("score").is_none() && tests[1].get("status").is_none(), "{}", tests[1]);
     assert_eq!(tests[2]["visibility"], "hidden");
     assert!(carol.get("score").is_none(), "the platform calculates the total from the tests");
-    let bob = told(Format::Gradescope, &book.rows[1]);
+    let bob = export_json(Format::Gradescope, &book.rows[1]);
     assert!(
         bob["tests"]
             .as_array()
@@ -57,7 +57,7 @@ fn gradescope_shows_open_tests_without_a_score_and_hides_the_total() {
 fn a_hidden_test_does_not_reveal_the_total() {
     let hidden = BTreeSet::from(["lab2b_01".to_owned()]);
     let text =
-        text(Format::Gradescope, &class().rows[0], &hidden).expect("the format can represent the results");
+        render(Format::Gradescope, &class().rows[0], &hidden).expect("the format can represent the results");
     let told: Value = serde_json::from_str(&text).expect("the output is JSON");
     assert_eq!((&told["tests"][1]["visibility"], &told["output"]), (&json!("hidden"), &json!("")));
 }
@@ -66,65 +66,66 @@ fn a_hidden_test_does_not_reveal_the_total() {
 fn ungraded_tests_are_never_exported_as_zero() {
     let book = class();
     let carol = &book.rows[2];
-    assert_eq!(told(Format::Prairielearn, carol)["gradable"], false);
-    assert_eq!(told(Format::Autolab, carol), json!({ "scores": { "lab2a": 2.5 } }));
+    assert_eq!(export_json(Format::Prairielearn, carol)["gradable"], false);
+    assert_eq!(export_json(Format::Autolab, carol), json!({ "scores": { "lab2a": 2.5 } }));
     for format in [Format::Classroom50, Format::Codegrade] {
-        let why = text(format, carol, &BTreeSet::new())
-            .expect_err("the format cannot represent open points")
+        let why = render(format, carol, &BTreeSet::new())
+            .expect_err("the format cannot represent ungraded points")
             .sentence;
-        assert!(why.contains("lab2b_01 of carol could not be graded"), "{why}");
+        assert!(why.contains("lab2b_01 for carol could not be graded"), "{why}");
     }
 }
 
 #[test]
 fn each_platform_gets_the_points() {
-    let row = nasty();
-    assert_eq!(told(Format::Prairielearn, &row)["score"], 0.5);
-    assert_eq!(told(Format::Autolab, &row), json!({ "scores": { "lab2a": 5.0 } }));
-    assert_eq!(told(Format::Codegrade, &row)["points"], "5/10");
-    let classroom = told(Format::Classroom50, &row);
+    let row = nasty_row();
+    assert_eq!(export_json(Format::Prairielearn, &row)["score"], 0.5);
+    assert_eq!(export_json(Format::Autolab, &row), json!({ "scores": { "lab2a": 5.0 } }));
+    assert_eq!(export_json(Format::Codegrade, &row)["points"], "5/10");
+    let classroom = export_json(Format::Classroom50, &row);
     assert_eq!((&classroom["score"], &classroom["max-score"]), (&json!(5), &json!(10)));
 }
 
 #[test]
 fn the_data_loss_ceiling_applies_on_every_platform() {
-    let mut row = nasty();
+    let mut row = nasty_row();
     let part = row.student.parts.get_mut("lab2a").expect("lab2a was graded");
     (part.results[0].worth, part.results[0].loses_data, part.results[1].worth) = (1.0, true, 24.0);
     row.student.set_ceilings(None);
-    let gradescope = told(Format::Gradescope, &row);
+    let gradescope = export_json(Format::Gradescope, &row);
     assert_eq!(gradescope["score"], 12.5);
     let said = gradescope["output"].as_str().unwrap_or_default();
     assert!(
         said.contains("lab2a is limited to 12.5 of its 25 points") && said.contains("See lab2a_01"),
         "{said}"
     );
-    assert_eq!(told(Format::Prairielearn, &row)["score"], 0.5);
-    assert_eq!(told(Format::Autolab, &row), json!({ "scores": { "lab2a": 12.5 } }));
-    assert_eq!(told(Format::Codegrade, &row)["points"], "12.5/25");
-    assert_eq!(told(Format::Classroom50, &row)["score"], 12);
+    assert_eq!(export_json(Format::Prairielearn, &row)["score"], 0.5);
+    assert_eq!(export_json(Format::Autolab, &row), json!({ "scores": { "lab2a": 12.5 } }));
+    assert_eq!(export_json(Format::Codegrade, &row)["points"], "12.5/25");
+    assert_eq!(export_json(Format::Classroom50, &row)["score"], 12);
     // A ceiling caused by a hidden test still applies, but the test is not named.
     let hidden = BTreeSet::from(["lab2a_01".to_owned()]);
-    let text = text(Format::Gradescope, &row, &hidden).expect("the format can represent the results");
+    let text = render(Format::Gradescope, &row, &hidden).expect("the format can represent the results");
     assert!(text.contains("12.5") && !text.contains("is limited to"), "{text}");
 }
 
 #[test]
 fn student_text_is_escaped_in_every_format() {
-    let book = Gradebook { rows: vec![nasty()], ..Gradebook::default() };
+    let book = Gradebook { rows: vec![nasty_row()], ..Gradebook::default() };
     let xml = whole::junit(&book).expect("the class can be exported as XML");
     assert!(!xml.contains("<script") && !xml.contains(['\u{1b}', '\u{0}', '\u{202e}']), "{xml}");
     let table = whole::markdown_table(&book);
     assert!(table.contains("\\<script\\>") && table.contains("\\|\\`\\@all\\`"), "{table}");
     for format in [Format::Gradescope, Format::Prairielearn, Format::Autolab] {
-        let text = text(format, &nasty(), &BTreeSet::new()).expect("the format can represent the results");
+        let text =
+            render(format, &nasty_row(), &BTreeSet::new()).expect("the format can represent the results");
         assert!(!text.contains(['\u{1b}', '\u{202e}']) && !text.contains("\\u001b"), "{text}");
     }
 }
 
 #[test]
 fn secret_seeds_and_hidden_tests_stay_secret() {
-    let mut row = nasty();
+    let mut row = nasty_row();
     row.student.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds.secret = true;
     let shown = for_student(&row, &[]);
     let result = shown.student.results().next().expect("there is a result");
@@ -132,7 +133,7 @@ fn secret_seeds_and_hidden_tests_stay_secret() {
     assert_eq!(result.reason.as_deref(), Some("The reason is shown once grades are published."));
     assert!(for_student(&row, &["lab2a".to_owned()]).student.results().any(|one| one.report.is_some()));
     let hidden = BTreeSet::from(["lab2a_01".to_owned()]);
-    let autolab = text(Format::Autolab, &row, &hidden).expect("the format can represent the results");
+    let autolab = render(Format::Autolab, &row, &hidden).expect("the format can represent the results");
     assert!(!autolab.contains("lab2a_01") && !autolab.contains("script"), "{autolab}");
 }
 
@@ -142,7 +143,7 @@ fn exports_for_plagiarism_checkers_contain_no_names() {
         |text: &str| Files::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
     let students =
         [("1".to_owned(), "alice".to_owned(), files("a")), ("2".to_owned(), "bob".to_owned(), files("b"))];
-    let (tree, names) = similarity::folders(Tool::Jplag, &files("base"), &students);
+    let (tree, names) = similarity::build_export(Tool::Jplag, &files("base"), &students);
     let paths: Vec<&str> = tree.keys().map(String::as_str).collect();
     assert_eq!(
         paths,
@@ -153,6 +154,6 @@ fn exports_for_plagiarism_checkers_contain_no_names() {
         ]
     );
     assert_eq!(names, "number,student\n001,alice\n002,bob\n");
-    let (tree, _) = similarity::folders(Tool::Dolos, &files("base"), &students);
+    let (tree, _) = similarity::build_export(Tool::Dolos, &files("base"), &students);
     assert!(tree.keys().map(String::as_str).eq(["base.rs", "submissions/001.rs", "submissions/002.rs"]));
 }

@@ -1,11 +1,11 @@
 //! Tests with classes in the naming schemes of platforms. The people are fictional.
 
-use super::{CODE, ELECTION, Made, files, gzip, ids, list, random, says, tar, zip};
-use grader::intake::{Platform, Submission, find, take};
+use super::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, random, tar, zip};
+use grader::intake::{Platform, Submission, extract, find};
 
 #[test]
 fn reads_plain_names() {
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("alice/raft/src/core/election.rs", CODE),
         ("bob.zip", &zip(&[(ELECTION, CODE)])),
         ("Carol O'Hara.tar.gz", &gzip(&tar(&[(ELECTION, CODE)]))),
@@ -18,7 +18,7 @@ fn reads_plain_names() {
     assert_eq!(ids(&found), ["alice", "bob", "carol-o-hara", "rf", "zoe"]);
     assert_eq!(found.notes, ["`notes.txt` is not a submission."]);
     for one in &found.submissions {
-        assert_eq!(files(&take(one, &list())), [ELECTION], "{}", one.id);
+        assert_eq!(files(&extract(one, &list())), [ELECTION], "{}", one.id);
     }
 }
 
@@ -36,25 +36,25 @@ fn reads_canvas_classes() {
     let bytes = |name: &str| if name.ends_with(".zip") { lab.clone() } else { CODE.to_vec() };
     let all: Vec<(&str, Vec<u8>)> = CANVAS.iter().map(|name| (*name, bytes(name))).collect();
     let all: Vec<(&str, &[u8])> = all.iter().map(|(name, bytes)| (*name, &bytes[..])).collect();
-    let export = Made::with(&[("submissions.zip", &zip(&all))]);
+    let export = Fixture::with_files(&[("submissions.zip", &zip(&all))]);
     // The class as a folder, as a downloaded archive, and as an archive inside a folder.
     for found in [
-        Made::with(&all).find(),
+        Fixture::with_files(&all).find(),
         export.find(),
         find(&export.path().join("submissions.zip")).expect("a class"),
     ] {
         assert_eq!(ids(&found), ["alicebrown", "bobclark-1002", "bobclark-1003"]);
         let [alice, bob, other] = &found.submissions[..] else { panic!("expected three") };
         assert!(alice.marked_late && !bob.marked_late && alice.platform == Platform::Canvas);
-        assert_eq!(other.who[0].words, ["bobclark", "1003"]);
-        let pages: Vec<String> = found.submissions.iter().filter_map(Submission::place_of_page).collect();
+        assert_eq!(other.submitters[0].identifiers, ["bobclark", "1003"]);
+        let pages: Vec<String> = found.submissions.iter().filter_map(Submission::feedback_path).collect();
         let prefixes = ["alicebrown_LATE_1001_50001", "bobclark_1002_50004", "bobclark_1003_50005"];
         assert_eq!(pages, prefixes.map(|prefix| format!("{prefix}_grades.html")));
         if found.submissions[0].path.exists() {
-            let taken = take(bob, &list());
+            let taken = extract(bob, &list());
             assert_eq!(files(&taken), [ELECTION, "raft/src/core/replication.rs"]);
             assert!(taken.notes.is_empty(), "{taken:?}");
-            assert_eq!(files(&take(alice, &list())), [ELECTION]);
+            assert_eq!(files(&extract(alice, &list())), [ELECTION]);
         }
     }
 }
@@ -82,14 +82,14 @@ fn a_file_name_cannot_claim_another_students_identity() {
     for (before, other) in outer {
         for file in inner {
             let name = format!("{before}{file}");
-            let made = Made::with(&[(&name, &joes), (other, &hers)]);
+            let made = Fixture::with_files(&[(&name, &joes), (other, &hers)]);
             let found = made.find();
             let mut taken: Vec<Vec<u8>> =
-                found.submissions.iter().map(|one| take(one, &list()).files[ELECTION].clone()).collect();
+                found.submissions.iter().map(|one| extract(one, &list()).files[ELECTION].clone()).collect();
             taken.sort();
             assert_eq!(taken, [b"hers".to_vec(), b"joe's".to_vec()], "{name}: {:?}", ids(&found));
-            let joe = found.submissions.iter().find(|one| take(one, &list()).files[ELECTION] == b"joe's");
-            let who = &joe.expect("the entry exists").who;
+            let joe = found.submissions.iter().find(|one| extract(one, &list()).files[ELECTION] == b"joe's");
+            let who = &joe.expect("the entry exists").submitters;
             assert!(
                 !format!("{who:?}").contains("10016") && !format!("{who:?}").contains("rossi"),
                 "{name}: {who:?}"
@@ -101,7 +101,7 @@ fn a_file_name_cannot_claim_another_students_identity() {
 #[test]
 fn reads_anonymous_canvas_assignments() {
     let lab = zip(&[("election.rs", CODE)]);
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("anon_aB3xY_50001_lab.zip", &lab),
         ("LATE_anon_7hKpQ_50002_lab.zip", &lab),
         ("anon_23456_50003_election.rs", CODE),
@@ -110,7 +110,7 @@ fn reads_anonymous_canvas_assignments() {
     let found = made.find();
     assert_eq!(ids(&found), ["anon_23456", "anon_7hkpq", "anon_ab3xy"]);
     assert_eq!(found.submissions.iter().map(|one| one.marked_late).collect::<Vec<_>>(), [false, true, false]);
-    assert_eq!(take(&found.submissions[0], &list()).files.len(), 2);
+    assert_eq!(extract(&found.submissions[0], &list()).files.len(), 2);
 }
 
 /// Canvas numbers repeated submissions in ascending order.
@@ -124,25 +124,27 @@ fn the_last_of_several_canvas_archives_counts() {
         ("garcía_10008_99999_a.zip", "garcía_10008_500020_long name.zip", false),
         ("anon_aB3xY_99999_a.zip", "LATE_anon_aB3xY_500020_b.zip", true),
     ] {
-        let found = Made::with(&[(first, &old), (second, &new)]).find();
+        let found = Fixture::with_files(&[(first, &old), (second, &new)]).find();
         let [only] = &found.submissions[..] else {
             panic!("{first}: expected one submission, found {:?}", ids(&found))
         };
         assert_eq!(only.marked_late, late, "{first}");
-        let made = Made::with(&[(first, &old), (second, &new)]);
-        assert_eq!(take(&made.find().submissions[0], &list()).files[ELECTION], b"new", "{first}");
+        let made = Fixture::with_files(&[(first, &old), (second, &new)]);
+        assert_eq!(extract(&made.find().submissions[0], &list()).files[ELECTION], b"new", "{first}");
     }
     // A file that was submitted separately later replaces the one in the archive.
-    let made =
-        Made::with(&[("garcía_10008_99999_raft.zip", &old), ("garcía_10008_500020_election.rs", b"new")]);
-    let taken = take(&made.find().submissions[0], &list());
+    let made = Fixture::with_files(&[
+        ("garcía_10008_99999_raft.zip", &old),
+        ("garcía_10008_500020_election.rs", b"new"),
+    ]);
+    let taken = extract(&made.find().submissions[0], &list());
     assert_eq!((&taken.files[ELECTION][..], &taken.files[server][..]), (&b"new"[..], &b"old"[..]));
 }
 
 #[test]
 fn reads_moodle_classes() {
     let lab = zip(&[("election.rs", CODE)]);
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("Alice Brown_2001_assignsubmission_file_/lab.zip", &lab),
         ("Bob Clark_2002_assignsubmission_file/core/election.rs", CODE),
         ("Carol Diaz_2003_assignsubmission_file_lab.zip", &lab),
@@ -151,13 +153,13 @@ fn reads_moodle_classes() {
     let found = made.find();
     assert_eq!(ids(&found), ["alice-brown", "bob-clark", "carol-diaz"]);
     for one in &found.submissions {
-        assert_eq!(files(&take(one, &list())), [ELECTION]);
+        assert_eq!(files(&extract(one, &list())), [ELECTION]);
     }
 }
 
 #[test]
 fn reads_blackboard_classes_and_keeps_the_last_attempt() {
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip", &zip(&[(ELECTION, b"old")])),
         ("Lab 2_alice_attempt_2026-10-02-09-30-00_lab.zip", &zip(&[(ELECTION, b"new")])),
         ("Lab 2_alice_attempt_2026-10-02-09-30-00.txt", b"Name: Alice Brown (alice)"),
@@ -165,15 +167,15 @@ fn reads_blackboard_classes_and_keeps_the_last_attempt() {
     ]);
     let found = made.find();
     assert_eq!(ids(&found), ["alice", "bob"]);
-    assert_eq!(take(&found.submissions[0], &list()).files[ELECTION], b"new");
-    assert!(found.submissions[0].handed_in > found.submissions[1].handed_in);
-    says(&found.notes, "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`");
+    assert_eq!(extract(&found.submissions[0], &list()).files[ELECTION], b"new");
+    assert!(found.submissions[0].submitted_at > found.submissions[1].submitted_at);
+    assert_note(&found.notes, "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`");
 }
 
 #[test]
 fn reads_brightspace_classes() {
     let lab = zip(&[("election.rs", CODE)]);
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("397-2557 - Alice Brown - Oct 1, 2026 926 PM/lab.zip", &lab),
         ("397-2557 - Alice Brown - Oct 2, 2026 1159 AM/election.rs", b"new"),
         ("398-2557 - Bob Clark - Okt 1, 2026 926 PM - lab.zip", &lab),
@@ -181,9 +183,9 @@ fn reads_brightspace_classes() {
     ]);
     let found = made.find();
     assert_eq!(ids(&found), ["alice-brown", "bob-clark"]);
-    assert_eq!(take(&found.submissions[0], &list()).files[ELECTION], b"new");
-    assert!(found.submissions[0].handed_in.is_some() && found.submissions[1].handed_in.is_none());
-    assert_eq!(files(&take(&found.submissions[1], &list())), [ELECTION]);
+    assert_eq!(extract(&found.submissions[0], &list()).files[ELECTION], b"new");
+    assert!(found.submissions[0].submitted_at.is_some() && found.submissions[1].submitted_at.is_none());
+    assert_eq!(files(&extract(&found.submissions[1], &list())), [ELECTION]);
 }
 
 #[test]
@@ -194,16 +196,16 @@ fn common_prefixes_and_suffixes_are_not_names() {
         ["CS 1 alice lab/x.rs", "CS 1 bob lab/x.rs", "CS 1 carol lab/x.rs"],
     ] {
         assert_eq!(
-            ids(&Made::with(&names.map(|name| (name, CODE))).find()),
+            ids(&Fixture::with_files(&names.map(|name| (name, CODE))).find()),
             ["alice", "bob", "carol"],
             "{names:?}"
         );
     }
     let two = [("lab2-alice.zip", CODE), ("lab2-bob.zip", CODE)];
-    assert_eq!(ids(&Made::with(&two).find()), ["lab2-alice", "lab2-bob"]);
+    assert_eq!(ids(&Fixture::with_files(&two).find()), ["lab2-alice", "lab2-bob"]);
 }
 
-/// Whatever names students and platforms use, IDs are unique, and valid as a word in a shell and as a file name.
+/// Whatever names students and platforms use, IDs are unique and valid both as shell words and as file names.
 #[test]
 fn ids_are_safe_and_unique() {
     let pieces = [
@@ -234,7 +236,7 @@ fn ids_are_safe_and_unique() {
             names.push(format!("{name}/x/notes.txt"));
         }
         let all: Vec<(&str, &[u8])> = names.iter().map(|name| (name.as_str(), CODE)).collect();
-        let made = Made::with(&[("class.zip", &zip(&all))]);
+        let made = Fixture::with_files(&[("class.zip", &zip(&all))]);
         let Ok(found) = find(&made.path().join("class.zip")) else { continue };
         let ids = ids(&found);
         let unique: std::collections::BTreeSet<&&str> = ids.iter().collect();
@@ -259,7 +261,7 @@ fn ids_do_not_depend_on_other_submissions() {
     for names in [["文/x.rs", "闻/x.rs", "温/x.rs"], ["a.b/x.rs", "a b/x.rs", "a-b/x.rs"]] {
         let id_of = |names: &[&str], name: &str| {
             let all: Vec<(&str, &[u8])> = names.iter().map(|name| (*name, CODE)).collect();
-            let found = Made::with(&all).find().submissions;
+            let found = Fixture::with_files(&all).find().submissions;
             let own = name.split('/').next().expect("the path has a folder");
             found.into_iter().find(|one| one.path.ends_with(own)).expect("the entry exists").id
         };
@@ -272,7 +274,7 @@ fn ids_do_not_depend_on_other_submissions() {
 /// Some Windows programs write file names in capitals.
 #[test]
 fn course_files_are_found_in_any_letter_case() {
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("export/SUBMISSION_METADATA.YML", GRADESCOPE.as_bytes()),
         ("export/submission_301/ELECTION.RS", CODE),
         ("export/submission_302/election.rs", CODE),
@@ -281,8 +283,8 @@ fn course_files_are_found_in_any_letter_case() {
     ]);
     let found = made.find();
     assert_eq!(ids(&found), ["alice", "bob"]);
-    assert_eq!(files(&take(&found.submissions[0], &list())), [ELECTION]);
-    says(&found.notes, "class.csv is in a subfolder of");
+    assert_eq!(files(&extract(&found.submissions[0], &list())), [ELECTION]);
+    assert_note(&found.notes, "class.csv is in a subfolder of");
 }
 
 const GRADESCOPE: &str = "\
@@ -317,19 +319,19 @@ fn reads_gradescope_classes() {
         ("assignment_77_export/submission_301/raft/src/core/election.rs", CODE),
         ("assignment_77_export/submission_302/election.rs", CODE),
     ];
-    let packed = Made::with(&[("export.zip", &zip(all))]);
-    for made in [Made::with(all), packed] {
+    let packed = Fixture::with_files(&[("export.zip", &zip(all))]);
+    for made in [Fixture::with_files(all), packed] {
         let found = made.find();
         assert_eq!(ids(&found), ["alice", "bob"]);
         let alice = &found.submissions[0];
-        assert_eq!(alice.who.len(), 2);
-        assert_eq!(alice.who[0].words, ["alice@example.edu", "Alice Brown", "4001"]);
-        assert_eq!(alice.who[1].words, ["zoe@example.edu", "Zoë Clark"]);
+        assert_eq!(alice.submitters.len(), 2);
+        assert_eq!(alice.submitters[0].identifiers, ["alice@example.edu", "Alice Brown", "4001"]);
+        assert_eq!(alice.submitters[1].identifiers, ["zoe@example.edu", "Zoë Clark"]);
         let times: Vec<String> =
-            found.submissions.iter().filter_map(|one| Some(one.handed_in?.to_string())).collect();
+            found.submissions.iter().filter_map(|one| Some(one.submitted_at?.to_string())).collect();
         assert_eq!(times, ["2026-10-01T21:59:00.123456Z", "2026-10-02T21:59:00Z"]);
         for one in &found.submissions {
-            assert_eq!(files(&take(one, &list())), [ELECTION]);
+            assert_eq!(files(&extract(one, &list())), [ELECTION]);
         }
     }
 }
@@ -338,7 +340,7 @@ fn reads_gradescope_classes() {
 fn repository_names_are_matched_with_students() {
     let names =
         ["fall-lab-2-alice", "fall-lab-2-bob-b", "fall-lab-2-carol", "fall-lab-2-bob-c", "fall-lab-2-dave"];
-    let made = Made::new();
+    let made = Fixture::new();
     for name in names {
         made.add(&format!("lab-2-submissions/{name}/raft/src/core/election.rs"), CODE);
     }
@@ -355,27 +357,28 @@ fn reads_a_class_from_a_tar_archive() {
         ("class/con/election.rs", CODE),
     ];
     for bytes in [tar(all), gzip(&tar(all))] {
-        let made = Made::with(&[("class.tgz", &bytes)]);
+        let made = Fixture::with_files(&[("class.tgz", &bytes)]);
         let found = find(&made.path().join("class.tgz")).expect("a class");
         assert_eq!(ids(&found), ["alice", "bob", "s-con"]);
         for one in &found.submissions {
-            assert_eq!(files(&take(one, &list())), [ELECTION]);
+            assert_eq!(files(&extract(one, &list())), [ELECTION]);
         }
     }
 }
 
 #[test]
 fn a_single_submission_is_a_class_of_one() {
-    let made = Made::with(&[("alice/Cargo.toml", b""), ("alice/raft/src/core/election.rs", CODE)]);
+    let made = Fixture::with_files(&[("alice/Cargo.toml", b""), ("alice/raft/src/core/election.rs", CODE)]);
     assert_eq!(ids(&made.find()), ["alice"]);
     assert_eq!(ids(&find(&made.path().join("alice")).expect("a class")), ["alice"]);
-    let nested = Made::with(&[("alice/lab/raft/src/core/election.rs", CODE)]);
+    let nested = Fixture::with_files(&[("alice/lab/raft/src/core/election.rs", CODE)]);
     assert_eq!(ids(&nested.find()), ["alice"]);
 }
 
 #[test]
 fn stray_files_are_not_submissions() {
-    let made = Made::with(&[("alice/election.rs", CODE), ("bob/election.rs", CODE), ("check.rs", CODE)]);
+    let made =
+        Fixture::with_files(&[("alice/election.rs", CODE), ("bob/election.rs", CODE), ("check.rs", CODE)]);
     let found = made.find();
     assert_eq!(ids(&found), ["alice", "bob"]);
     assert_eq!(found.notes, ["`check.rs` is not a submission."]);
@@ -383,19 +386,19 @@ fn stray_files_are_not_submissions() {
 
 #[test]
 fn a_student_may_be_listed_twice() {
-    let made = Made::with(&[
+    let made = Fixture::with_files(&[
         ("alice/election.rs", CODE),
         ("alice.zip", &zip(&[("election.rs", CODE)])),
         ("bob/election.rs", CODE),
     ]);
     let found = made.find();
     assert_eq!(ids(&found), ["alice", "bob"]);
-    says(&found.notes, "newer than");
+    assert_note(&found.notes, "newer than");
 }
 
 #[test]
 fn rejects_paths_without_submissions() {
-    let made = Made::with(&[("notes.txt", b"")]);
+    let made = Fixture::with_files(&[("notes.txt", b"")]);
     let sentence = |path: &std::path::Path| find(path).err().expect("the path is not a class");
     assert!(sentence(made.path()).contains("no submissions found"));
     assert!(sentence(&made.path().join("notes.txt")).contains("neither a folder nor an archive"));

@@ -1,11 +1,11 @@
 //! Tests of `grader::intake` with classes and submissions in temporary folders.
 
 mod class;
-mod odd;
 mod repository;
-mod work;
+mod submissions;
+mod unusual_entries;
 
-use grader::intake::{self, Found, Submission, Taken};
+use grader::intake::{self, ClassContents, ExtractedFiles, Submission};
 use labs::student_files::StudentFiles;
 use std::io::{Cursor, Write};
 use std::path::{Path, PathBuf};
@@ -21,15 +21,15 @@ fn list() -> StudentFiles {
 }
 
 /// Files for a test, in a temporary folder.
-struct Made(tempfile::TempDir);
+struct Fixture(tempfile::TempDir);
 
-impl Made {
-    fn new() -> Made {
-        Made(tempfile::tempdir().expect("the folder is writable"))
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture(tempfile::tempdir().expect("the folder is writable"))
     }
 
-    fn with(files: &[(&str, &[u8])]) -> Made {
-        let made = Made::new();
+    fn with_files(files: &[(&str, &[u8])]) -> Fixture {
+        let made = Fixture::new();
         for (path, bytes) in files {
             made.add(path, bytes);
         }
@@ -48,7 +48,7 @@ impl Made {
         path
     }
 
-    fn find(&self) -> Found {
+    fn find(&self) -> ClassContents {
         intake::find(self.path()).expect("the class contains submissions")
     }
 }
@@ -80,27 +80,27 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Reads a submission that is a single file.
-fn take_file(name: &str, bytes: &[u8]) -> Taken {
-    let made = Made::new();
+fn extract_file(name: &str, bytes: &[u8]) -> ExtractedFiles {
+    let made = Fixture::new();
     let path = made.add(name, bytes);
-    intake::take(&Submission::at(&path), &list())
+    intake::extract(&Submission::from_path(&path), &list())
 }
 
 /// Reads a submission that is a folder.
-fn take_folder(files: &[(&str, &[u8])]) -> Taken {
-    intake::take(&Submission::at(Made::with(files).path()), &list())
+fn extract_folder(files: &[(&str, &[u8])]) -> ExtractedFiles {
+    intake::extract(&Submission::from_path(Fixture::with_files(files).path()), &list())
 }
 
-fn ids(found: &Found) -> Vec<&str> {
+fn ids(found: &ClassContents) -> Vec<&str> {
     found.submissions.iter().map(|one| one.id.as_str()).collect()
 }
 
-fn files(taken: &Taken) -> Vec<&str> {
+fn files(taken: &ExtractedFiles) -> Vec<&str> {
     taken.files.keys().map(String::as_str).collect()
 }
 
 #[track_caller]
-fn says(notes: &[String], words: &str) {
+fn assert_note(notes: &[String], words: &str) {
     assert!(notes.iter().any(|note| note.contains(words)), "no note contains `{words}`: {notes:#?}");
 }
 

@@ -1,7 +1,7 @@
 //! Tests of git repositories: the last commit counts, and nothing configured in the repository runs.
 
-use super::{CODE, ELECTION, Made, files, ids, list, says};
-use grader::intake::{Platform, Submission, Taken, take};
+use super::{CODE, ELECTION, Fixture, assert_note, files, ids, list};
+use grader::intake::{ExtractedFiles, Platform, Submission, extract};
 use std::path::Path;
 use std::process::Command;
 
@@ -14,39 +14,39 @@ fn git(folder: &Path, arguments: &[&str]) {
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-fn committed(made: &Made) {
+fn commit_all(made: &Fixture) {
     git(made.path(), &["init", "-q"]);
     git(made.path(), &["add", "-A"]);
     git(made.path(), &["commit", "-qm", "Lab 2A"]);
 }
 
-fn taken(made: &Made) -> Taken {
-    take(&Submission::at(made.path()), &list())
+fn extract_fixture(made: &Fixture) -> ExtractedFiles {
+    extract(&Submission::from_path(made.path()), &list())
 }
 
 #[test]
 fn the_last_commit_counts() {
-    let made = Made::with(&[(ELECTION, CODE), ("README.md", b"")]);
-    committed(&made);
-    assert_eq!(taken(&made).notes, Vec::<String>::new());
+    let made = Fixture::with_files(&[(ELECTION, CODE), ("README.md", b"")]);
+    commit_all(&made);
+    assert_eq!(extract_fixture(&made).notes, Vec::<String>::new());
     made.add(ELECTION, b"changed");
     made.add("raft/src/core/read.rs", b"new");
     for _ in 0..2 {
-        let taken = taken(&made);
+        let taken = extract_fixture(&made);
         assert_eq!(files(&taken), [ELECTION]);
         assert_eq!(taken.files[ELECTION], CODE);
-        says(&taken.notes, "uncommitted changes: raft/src/core/election.rs, raft/src/core/read.rs");
+        assert_note(&taken.notes, "uncommitted changes: raft/src/core/election.rs, raft/src/core/read.rs");
         // The same applies after git has packed branches and objects.
         git(made.path(), &["gc", "-q"]);
     }
-    let time = Submission::at(made.path()).handed_in.expect("the commit has a time");
+    let time = Submission::from_path(made.path()).submitted_at.expect("the commit has a time");
     assert_eq!(time.to_string(), "2026-10-01T10:00:00Z");
 }
 
 #[test]
 fn reads_bare_repositories() {
-    let (made, class) = (Made::with(&[(ELECTION, CODE)]), Made::new());
-    committed(&made);
+    let (made, class) = (Fixture::with_files(&[(ELECTION, CODE)]), Fixture::new());
+    commit_all(&made);
     for name in ["lab-alice.git", "lab-bob.git"] {
         let from = made.path().to_string_lossy();
         git(class.path(), &["clone", "-q", "--bare", &from, name]);
@@ -55,15 +55,15 @@ fn reads_bare_repositories() {
     assert_eq!(ids(&found), ["alice", "bob"]);
     for one in &found.submissions {
         assert_eq!(one.platform, Platform::GitHub);
-        let taken = take(one, &list());
+        let taken = extract(one, &list());
         assert_eq!((files(&taken), taken.notes.len()), (vec![ELECTION], 0), "{taken:?}");
     }
 }
 
 #[test]
 fn repository_configuration_never_runs_programs() {
-    let made = Made::with(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
-    committed(&made);
+    let made = Fixture::with_files(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
+    commit_all(&made);
     let proof = made.path().join("proof");
     let run = format!("touch '{}'; cat", proof.display());
     for key in [
@@ -79,37 +79,40 @@ fn repository_configuration_never_runs_programs() {
     git(made.path(), &["config", "extensions.partialClone", "origin"]);
     git(made.path(), &["config", "remote.origin.url", &format!("ext::sh -c {run}")]);
     std::fs::remove_file(&proof).ok();
-    assert_eq!(taken(&made).files[ELECTION], CODE);
+    assert_eq!(extract_fixture(&made).files[ELECTION], CODE);
     assert!(!proof.exists(), "git executed a command from the repository");
 }
 
 #[test]
 fn a_history_in_another_folder_is_not_read() {
-    let (bob, made) = (Made::with(&[(ELECTION, b"bob's")]), Made::with(&[("raft/src/core/read.rs", CODE)]));
-    committed(&bob);
-    committed(&made);
+    let (bob, made) = (
+        Fixture::with_files(&[(ELECTION, b"bob's")]),
+        Fixture::with_files(&[("raft/src/core/read.rs", CODE)]),
+    );
+    commit_all(&bob);
+    commit_all(&made);
     let objects = bob.path().join(".git/objects");
     made.add(".git/objects/info/alternates", objects.to_string_lossy().as_bytes());
     let commit = std::fs::read(bob.path().join(".git/refs/heads/main")).expect("the branch has a commit");
     made.add(".git/refs/heads/main", &commit);
-    let taken = taken(&made);
+    let taken = extract_fixture(&made);
     assert_eq!(files(&taken), ["raft/src/core/read.rs"]);
-    says(&taken.notes, "part of its history is stored in another folder");
+    assert_note(&taken.notes, "part of its history is stored in another folder");
 }
 
 #[test]
 fn a_repository_without_commits_is_read_as_a_folder() {
-    let made = Made::with(&[(ELECTION, CODE)]);
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
     git(made.path(), &["init", "-q"]);
-    let taken = taken(&made);
+    let taken = extract_fixture(&made);
     assert_eq!(files(&taken), [ELECTION]);
-    says(&taken.notes, "it contains no commits yet");
+    assert_note(&taken.notes, "it contains no commits yet");
 }
 
 #[test]
 fn links_and_submodules_are_not_read() {
-    let made = Made::with(&[(ELECTION, CODE)]);
-    committed(&made);
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&made);
     let module = format!("160000,{},kit", "1".repeat(40));
     git(made.path(), &["update-index", "--add", "--cacheinfo", &module]);
     made.add("target.txt", b"../../../../bob/read.rs");
@@ -119,20 +122,20 @@ fn links_and_submodules_are_not_read() {
     let link = format!("120000,{},raft/src/core/read.rs", link.trim());
     git(made.path(), &["update-index", "--add", "--cacheinfo", &link]);
     git(made.path(), &["commit", "-qm", "Odd things"]);
-    let taken = taken(&made);
+    let taken = extract_fixture(&made);
     assert_eq!(files(&taken), [ELECTION]);
-    says(&taken.notes, "`kit` is a git submodule");
-    says(&taken.notes, "`raft/src/core/read.rs` is a link");
+    assert_note(&taken.notes, "`kit` is a git submodule");
+    assert_note(&taken.notes, "`raft/src/core/read.rs` is a link");
 }
 
 #[cfg(unix)]
 #[test]
 fn git_does_not_wait_for_a_pipe() {
-    let made = Made::with(&[(ELECTION, CODE)]);
-    committed(&made);
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&made);
     let head = std::fs::read_to_string(made.path().join(".git/refs/heads/main")).expect("a commit");
     let object = made.path().join(".git/objects").join(&head[..2]).join(head[2..].trim());
     std::fs::remove_file(&object).expect("the file exists");
     assert!(Command::new("mkfifo").arg(&object).status().expect("mkfifo is installed").success());
-    says(&taken(&made).notes, "part of its history is neither a file nor a folder");
+    assert_note(&extract_fixture(&made).notes, "part of its history is neither a file nor a folder");
 }

@@ -1,6 +1,6 @@
 //! Tests of manual adjustments.
 
-use grader::people::{Added, Adjustment, Adjustments, points};
+use grader::people::{Adjustment, Adjustments, AppendOutcome, parse_points};
 
 fn adjustment(id: &str, part: &str, points: f64) -> Adjustment {
     Adjustment {
@@ -18,21 +18,21 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     let grades = folder.path();
     assert_eq!(Adjustments::load(grades), Ok(Adjustments::default()));
     let alice = adjustment("alice", "lab2b", 2.5);
-    assert_eq!(Adjustments::append(grades, alice.clone()), Ok(Added::New));
+    assert_eq!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::New));
     assert!(
-        matches!(Adjustments::append(grades, alice.clone()), Ok(Added::Known(known)) if known.date.is_some())
+        matches!(Adjustments::append(grades, alice.clone()), Ok(AppendOutcome::Duplicate(known)) if known.date.is_some())
     );
     let path = grades.join("adjustments.toml");
     let text = std::fs::read_to_string(&path).expect("the file exists");
     // A manual entry without a final newline, a date or a part.
     let edited = format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
     std::fs::write(&path, &edited).expect("the folder is writable");
-    assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(Added::New));
+    assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(AppendOutcome::New));
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
     let all = Adjustments::load(grades).expect("the data is readable");
-    assert_eq!(all.of("alice").map(|one| one.points).collect::<Vec<_>>(), [2.5, -1.0]);
-    assert_eq!(all.of("bob").map(|one| one.part.as_str()).collect::<Vec<_>>(), ["total"]);
+    assert_eq!(all.for_id("alice").map(|one| one.points).collect::<Vec<_>>(), [2.5, -1.0]);
+    assert_eq!(all.for_id("bob").map(|one| one.part.as_str()).collect::<Vec<_>>(), ["total"]);
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn accepts_other_spellings_of_values() {
 }
 
 #[test]
-fn errors_name_their_line() {
+fn errors_include_the_line_number() {
     let folder = tempfile::tempdir().expect("the folder is writable");
     std::fs::write(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n")
         .expect("written");
@@ -56,7 +56,7 @@ fn errors_name_their_line() {
 }
 
 #[test]
-fn typos_lead_to_suggestions() {
+fn typos_produce_suggestions() {
     let (ids, parts) = (["alice", "bob"].map(str::to_owned), ["lab2a", "lab2b"].map(str::to_owned));
     let check = |id, part| adjustment(id, part, 1.0).check(&ids, &parts);
     assert_eq!((check("alice", "total"), check("bob", "lab2a")), (Ok(()), Ok(())));
@@ -67,9 +67,9 @@ fn typos_lead_to_suggestions() {
 #[test]
 fn reads_points_as_people_type_them() {
     for (text, number) in [("+5", 5.0), ("-2.5", -2.5), ("−2,5", -2.5), (" 3 ", 3.0)] {
-        assert_eq!(points(text), Ok(number));
+        assert_eq!(parse_points(text), Ok(number));
     }
     for wrong in ["five", "", "inf", "NaN", "1.000,5"] {
-        assert!(points(wrong).is_err(), "{wrong}");
+        assert!(parse_points(wrong).is_err(), "{wrong}");
     }
 }

@@ -5,13 +5,13 @@ use crate::intake::random;
 use grader::people::ClassList;
 
 #[track_caller]
-fn same(text: &str) {
+fn assert_same_class(text: &str) {
     let list = ClassList::parse(text).unwrap_or_else(|why| panic!("class.csv{why}\n{text}"));
     assert_eq!(list.people, class().people, "{text}");
 }
 
 #[track_caller]
-fn refused(text: &str, words: &str) {
+fn assert_rejected(text: &str, words: &str) {
     let why = ClassList::parse(text).expect_err("the class list is invalid");
     assert!(why.contains(words), "expected `{words}` in: {why}");
 }
@@ -31,22 +31,22 @@ fn reads_every_setting() {
 #[test]
 fn reads_common_variants_of_the_file() {
     for delimiter in [";", "\t", "|"] {
-        same(&CLASS.replace(',', delimiter));
+        assert_same_class(&CLASS.replace(',', delimiter));
     }
-    same(&CLASS.replace('\n', "\r\n"));
-    same(&CLASS.replace(
+    assert_same_class(&CLASS.replace('\n', "\r\n"));
+    assert_same_class(&CLASS.replace(
         "id,name,email,section,group,extra days",
         "Student ID, Full Name ,E-Mail,SECTION,Team,Extra_Days",
     ));
-    same(&format!("Distributed systems,,,,,\n\nAutumn 2026,,,,,\n{CLASS}\n,,,,,\n"));
-    same(&format!("sep=;\n{}", CLASS.replace(',', ";")));
-    same(&CLASS.replace("Alice Brown", "\"Alice Brown\"").replace("alice,", "=\"alice\","));
-    same(&CLASS.replace("1.5", "\"1,5\""));
-    same(&CLASS.replace("bob,", " bob\u{a0},"));
-    same(&format!("{CLASS}alice,Alice Brown,alice@example.edu,A,red,0\n"));
+    assert_same_class(&format!("Distributed systems,,,,,\n\nAutumn 2026,,,,,\n{CLASS}\n,,,,,\n"));
+    assert_same_class(&format!("sep=;\n{}", CLASS.replace(',', ";")));
+    assert_same_class(&CLASS.replace("Alice Brown", "\"Alice Brown\"").replace("alice,", "=\"alice\","));
+    assert_same_class(&CLASS.replace("1.5", "\"1,5\""));
+    assert_same_class(&CLASS.replace("bob,", " bob\u{a0},"));
+    assert_same_class(&format!("{CLASS}alice,Alice Brown,alice@example.edu,A,red,0\n"));
     let turned: Vec<String> =
         CLASS.lines().map(|line| line.split(',').rev().collect::<Vec<_>>().join(",")).collect();
-    same(&turned.join("\n"));
+    assert_same_class(&turned.join("\n"));
 }
 
 #[test]
@@ -60,7 +60,7 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
     let list = ClassList::parse(canvas).expect("a Canvas export is valid");
     let [alice] = &list.people[..] else { panic!("expected one person: {list:?}") };
     assert_eq!((alice.id.as_str(), alice.name.as_str()), ("1001", "Brown, Alice"));
-    assert_eq!(alice.also, ["00417", "alice"]);
+    assert_eq!(alice.other_ids, ["00417", "alice"]);
     let roster = "username,first_name,last_name,email,section,github_id\nalice,Alice,Brown,,A,5001\n";
     let list = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
     assert_eq!((list.people[0].id.as_str(), list.people[0].name.as_str()), ("alice", "Alice Brown"));
@@ -73,7 +73,7 @@ fn reads_numbers_in_spreadsheet_formats() {
     let ids = |cell: &str| {
         let list = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
         let list = ClassList::parse(&list).expect("a list");
-        (list.people[0].id.clone(), list.people[0].also.clone())
+        (list.people[0].id.clone(), list.people[0].other_ids.clone())
     };
     for cell in ["1,001", "1 001", "1'001", "1.001E+03", "1001.0", "１００１"] {
         assert_eq!(ids(cell).0, "1001", "{cell}");
@@ -90,20 +90,23 @@ fn reads_numbers_in_spreadsheet_formats() {
 
 #[test]
 fn invalid_files_are_rejected_with_a_reason() {
-    refused(
+    assert_rejected(
         "id,name,extra days,late days\n",
         "the columns `extra days` and `late days` have the same meaning",
     );
-    refused("id,email,E-Mail\n", "the columns `email` and `E-Mail` have the same meaning");
-    refused("id,id\n", "there are two columns `id`");
-    refused("alice,Alice Brown\nbob,Bob Clark\n", "has no column names");
-    refused("id,name\n", "contains no students");
-    refused("", "has no column names");
-    refused("id,name\nalice,A\nalice,B\n", ", line 3: alice also occurs in line 2 with different data");
-    refused("id,name\n1.23457E+11,Alice\n", "a spreadsheet has shortened");
-    refused("id,extra days\nalice,two\n", "invalid number of extra days `two`");
-    refused("id,extra days\nalice,-1\n", "invalid number of extra days `-1`");
-    refused("id,name\nalice,\"Alice\nbob,Bob\n", "line 2: missing closing quote");
+    assert_rejected("id,email,E-Mail\n", "the columns `email` and `E-Mail` have the same meaning");
+    assert_rejected("id,id\n", "there are two columns named `id`");
+    assert_rejected("alice,Alice Brown\nbob,Bob Clark\n", "has no column names");
+    assert_rejected("id,name\n", "contains no students");
+    assert_rejected("", "has no column names");
+    assert_rejected(
+        "id,name\nalice,A\nalice,B\n",
+        ", line 3: alice also appears on line 2 with different data",
+    );
+    assert_rejected("id,name\n1.23457E+11,Alice\n", "a spreadsheet has rounded");
+    assert_rejected("id,extra days\nalice,two\n", "invalid number of extra days `two`");
+    assert_rejected("id,extra days\nalice,-1\n", "invalid number of extra days `-1`");
+    assert_rejected("id,name\nalice,\"Alice\nbob,Bob\n", "line 2: missing closing quote");
     let typo = ClassList::parse("id,name,exta days\nalice,Alice,2\n").expect("a list");
     assert!(typo.notes[0].contains("did you mean `extra days`?"), "{typo:?}");
 }

@@ -2,7 +2,7 @@
 
 use super::class;
 use grader::intake::{self, Submission};
-use grader::people::{ClassList, Linked, link};
+use grader::people::{ClassList, MatchedClass, link};
 
 /// Creates a class of submissions with these names.
 fn submissions(names: &[&str]) -> Vec<Submission> {
@@ -15,16 +15,16 @@ fn submissions(names: &[&str]) -> Vec<Submission> {
     intake::find(folder.path()).expect("a class").submissions
 }
 
-fn linked(names: &[&str]) -> Linked {
+fn linked(names: &[&str]) -> MatchedClass {
     link(Some(&class()), &submissions(names))
 }
 
-fn who(linked: &Linked) -> Vec<&str> {
+fn assigned_submissions(linked: &MatchedClass) -> Vec<&str> {
     linked.people.iter().map(|one| one.submission.as_deref().unwrap_or("-")).collect()
 }
 
 #[track_caller]
-fn says(linked: &Linked, words: &str) {
+fn assert_note(linked: &MatchedClass, words: &str) {
     assert!(
         linked.notes.iter().any(|note| note.contains(words)),
         "no note contains `{words}`: {:#?}",
@@ -51,33 +51,37 @@ fn matches_names_in_the_form_of_each_platform() {
         ["alice@example.edu/x.rs", "Díaz, Carol/x.rs", "stranger/x.rs"],
     ] {
         let linked = linked(&names);
-        let [alice, bob, carol] = who(&linked)[..] else { panic!("expected three") };
+        let [alice, bob, carol] = assigned_submissions(&linked)[..] else { panic!("expected three") };
         assert!(alice != "-" && alice == bob && carol != "-", "{names:?}: {linked:?}");
-        says(&linked, "Submissions that match nobody in the class list");
+        assert_note(&linked, "Submissions that match nobody in the class list");
     }
 }
 
 #[test]
 fn links_groups_and_lists_missing_submissions() {
     let linked = linked(&["bob/x.rs", "nobody/x.rs"]);
-    assert_eq!(who(&linked), ["bob", "bob", "-"]);
-    says(&linked, "No submission from carol (Carol Díaz)");
-    assert_eq!(who(&self::linked(&["red/x.rs", "carol/x.rs"])), ["red", "red", "carol"]);
+    assert_eq!(assigned_submissions(&linked), ["bob", "bob", "-"]);
+    assert_note(&linked, "No submission from carol (Carol Díaz)");
+    assert_eq!(assigned_submissions(&self::linked(&["red/x.rs", "carol/x.rs"])), ["red", "red", "carol"]);
 }
 
 #[test]
 fn the_last_of_several_submissions_counts() {
     let names = ["Lab_alice_attempt_2026-10-02-10-00-00_x.rs", "Lab_bob_attempt_2026-10-01-10-00-00_x.rs"];
     let linked = linked(&names);
-    assert_eq!(who(&linked), ["alice", "alice", "-"]);
+    assert_eq!(assigned_submissions(&linked), ["alice", "alice", "-"]);
     assert_eq!(
         linked.notes[0],
         "bob and alice belong to the same student or group: alice was submitted \
         last, so it counts."
     );
     let unclear = self::linked(&["alice/x.rs", "bob/x.rs"]);
-    assert_eq!(who(&unclear), ["alice", "bob", "-"], "ambiguous submissions must not be assigned");
-    says(&unclear, "it is unclear which was submitted last");
+    assert_eq!(
+        assigned_submissions(&unclear),
+        ["alice", "bob", "-"],
+        "ambiguous submissions must not be assigned"
+    );
+    assert_note(&unclear, "it is unclear which was submitted last");
 }
 
 /// Students choose their GitHub logins and their names in Moodle.
@@ -92,9 +96,9 @@ fn a_login_at_the_end_of_a_name_may_be_part_of_another_login() {
         ],
     ] {
         let linked = linked(&names);
-        assert_eq!(who(&linked)[0], "-", "{names:?}: {linked:?}");
-        assert_ne!(who(&linked)[2], "-", "{names:?}: {linked:?}");
-        says(&linked, "joe-alice");
+        assert_eq!(assigned_submissions(&linked)[0], "-", "{names:?}: {linked:?}");
+        assert_ne!(assigned_submissions(&linked)[2], "-", "{names:?}: {linked:?}");
+        assert_note(&linked, "joe-alice");
     }
 }
 
@@ -107,11 +111,11 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
         let linked = link(Some(&list), &submissions(names));
         (linked.people[0].submission.clone(), linked)
     };
-    // The end of his file name imitates Canvas's numbers for her.
+    // The end of Joe's file name imitates Giulia's Canvas numbers.
     let (id, linked) = hers(&["joe_10016_999999_x_10020_500040_x.rs", "rossigiulia_10016_500018_x.rs"]);
     assert_eq!(id.as_deref(), Some("rossigiulia"));
-    says(&linked, "joe may belong to 10016 (Giulia Rossi)");
-    // A file with the name of one of hers remains his.
+    assert_note(&linked, "joe may belong to 10016 (Giulia Rossi)");
+    // A file of his that has the same name as one of hers is still attributed to him.
     let (id, linked) =
         hers(&["pranksterjoe_10020_500040_x_10016_999999_x.rs", "rossigiulia_10016_500018_x.rs"]);
     assert_eq!(
@@ -123,21 +127,21 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
         ["Giulia Rossi_2001_assignsubmission_file_x.rs", "Giulia Rossi_2002_assignsubmission_file_x.rs"];
     let (id, linked) = hers(&both);
     assert_eq!(id, None);
-    says(
+    assert_note(
         &linked,
         "giulia-rossi-2001 and giulia-rossi-2002 may belong to 10016 (Giulia Rossi) or to another person \
          with the same name",
     );
     let list = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
     let linked = link(Some(&list), &submissions(&both));
-    assert_eq!(who(&linked), ["giulia-rossi-2001"]);
+    assert_eq!(assigned_submissions(&linked), ["giulia-rossi-2001"]);
 }
 
 #[test]
 fn the_last_submission_of_a_canvas_group_counts() {
     let linked = linked(&["bobclark_1002_50001_x.rs", "alicebrown_1001_9999_x.rs"]);
-    assert_eq!(who(&linked), ["bobclark", "bobclark", "-"]);
-    says(
+    assert_eq!(assigned_submissions(&linked), ["bobclark", "bobclark", "-"]);
+    assert_note(
         &linked,
         "alicebrown and bobclark belong to the same student or group: bobclark was submitted \
         last, so it counts.",
@@ -150,21 +154,21 @@ fn two_people_with_the_same_name_are_ambiguous() {
     let list = ClassList::parse(list).expect("a list");
     let numbered =
         link(Some(&list), &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]));
-    assert_eq!(who(&numbered), ["-", "alicebrown"]);
+    assert_eq!(assigned_submissions(&numbered), ["-", "alicebrown"]);
     let linked = link(Some(&list), &submissions(&["Alice Brown/x.rs", "bob/x.rs"]));
-    assert_eq!(who(&linked), ["-", "-"]);
-    says(&linked, "alice-brown may belong to 1001 (Alice Brown) or 1002 (Alice Brown)");
+    assert_eq!(assigned_submissions(&linked), ["-", "-"]);
+    assert_note(&linked, "alice-brown may belong to 1001 (Alice Brown) or 1002 (Alice Brown)");
 }
 
 #[test]
 fn without_a_class_list_everyone_who_submitted_is_the_class() {
     let linked = link(None, &submissions(&["alice/x.rs", "bob/x.rs"]));
-    assert_eq!(who(&linked), ["alice", "bob"]);
+    assert_eq!(assigned_submissions(&linked), ["alice", "bob"]);
     assert_eq!(linked.people[0].person.id, "alice");
 }
 
 /// Creates two groups of two people, of whom the first and the third submitted.
-fn two_groups(one: &str, other: &str) -> Linked {
+fn two_groups(one: &str, other: &str) -> MatchedClass {
     let list = format!(
         "id;name;group\nzoe;Zoe Quell;{one}\nmilo;Milo Bright;{one}\nana;Ana Frost;{other}\njuno;Juno Hale;{other}\n"
     );
@@ -183,7 +187,11 @@ fn similar_groups_are_different_groups() {
         ("Équipe", "Equipe"),
         ("x²", "x2"),
     ] {
-        assert_eq!(who(&two_groups(one, other)), ["zoe", "zoe", "ana", "ana"], "{one} and {other}");
+        assert_eq!(
+            assigned_submissions(&two_groups(one, other)),
+            ["zoe", "zoe", "ana", "ana"],
+            "{one} and {other}"
+        );
     }
     let list = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
     assert!(list.notes[0].contains("`Team 1` and `Team-1` count as different groups"), "{list:?}");
@@ -195,35 +203,35 @@ fn names_match_regardless_of_case_spaces_and_unicode_form() {
         [("Team Rocket", " TEAM ROCKET "), ("Équipe 1", "e\u{301}quipe 1"), ("Straße", "STRASSE")]
     {
         // Ana has her own submission; Juno has none.
-        assert_eq!(who(&two_groups(one, other)), ["zoe", "zoe", "ana", "zoe"], "{one}");
+        assert_eq!(assigned_submissions(&two_groups(one, other)), ["zoe", "zoe", "ana", "zoe"], "{one}");
     }
 }
 
 #[test]
 fn placeholders_are_not_groups() {
     for none in ["No groups", "N/A", "none", "-", "(not assigned)", "Keine Gruppen"] {
-        assert_eq!(who(&two_groups(none, none)), ["zoe", "-", "ana", "-"], "{none}");
+        assert_eq!(assigned_submissions(&two_groups(none, none)), ["zoe", "-", "ana", "-"], "{none}");
     }
     // An unknown placeholder for "no group" is detected by the number of separate submissions.
     let list = ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
     let linked = link(Some(&list), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
-    assert_eq!(who(&linked), ["a", "b", "c", "-"]);
-    says(&linked, "It is unclear whether `lonely` is a team: 3 of its 4 members submitted separately");
+    assert_eq!(assigned_submissions(&linked), ["a", "b", "c", "-"]);
+    assert_note(&linked, "It is unclear whether `lonely` is a team: 3 of its 4 members submitted separately");
     // One of thirty students in a lab section has submitted so far.
     let section: String = (10..40).map(|number| format!("s{number},Lab A\n")).collect();
     let list = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
     let linked = link(Some(&list), &submissions(&["s20/x.rs"]));
     assert_eq!(linked.people.iter().filter(|one| one.submission.is_some()).count(), 1);
-    says(&linked, "add `teams = \"Lab A\"` to rubric.toml");
+    assert_note(&linked, "add `teams = \"Lab A\"` to rubric.toml");
 }
 
 #[test]
-fn similar_names_lead_to_a_question() {
+fn similar_names_are_flagged_for_the_instructor() {
     let list = ClassList::parse("id,name\n1,文\n2,闻\n3,Zoë Quell\n").expect("a list");
     let linked = link(Some(&list), &submissions(&["闻/x.rs", "Zoe Quell/x.rs"]));
     assert_eq!([linked.people[0].submission.is_some(), linked.people[1].submission.is_some()], [false, true]);
     assert_eq!(linked.people[2].submission, None);
-    says(&linked, "zoe-quell may belong to 3 (Zoë Quell), so it does not count yet");
+    assert_note(&linked, "zoe-quell may belong to 3 (Zoë Quell), so it does not count yet");
 }
 
 /// Canvas removes punctuation and spaces; GitHub replaces them with hyphens.
@@ -237,22 +245,22 @@ fn a_platforms_spelling_matches_the_original_name() {
         assert!(linked.people[0].submission.is_some() && linked.people[1].submission.is_some(), "{name}");
     }
     let linked = link(Some(&list("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
-    assert_eq!(who(&linked), ["-", "-", "-"]);
-    says(&linked, "may belong to zoe or milo or ana");
+    assert_eq!(assigned_submissions(&linked), ["-", "-", "-"]);
+    assert_note(&linked, "may belong to zoe or milo or ana");
     // Moodle puts the team's name before that of each member.
     let list = ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
     let linked = link(Some(&list), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
-    assert_eq!(who(&linked), ["team-1-zoe-quell", "-"]);
+    assert_eq!(assigned_submissions(&linked), ["team-1-zoe-quell", "-"]);
 }
 
-/// The prefix `lab2-` before two logins is the assignment's name. A single one may be part of a login.
+/// `lab2-` is taken as the assignment's name if it precedes two logins. A single occurrence may be part of a login.
 #[test]
 fn a_single_prefix_before_a_login_is_ambiguous() {
     assert_eq!(
-        who(&linked(&["lab2-alice/x.rs", "lab2-carol/x.rs"])),
+        assigned_submissions(&linked(&["lab2-alice/x.rs", "lab2-carol/x.rs"])),
         ["lab2-alice", "lab2-alice", "lab2-carol"]
     );
     let alone = linked(&["joe-alice/x.rs", "bob/x.rs"]);
-    assert_eq!(who(&alone), ["bob", "bob", "-"]);
-    says(&alone, "joe-alice may belong to alice");
+    assert_eq!(assigned_submissions(&alone), ["bob", "bob", "-"]);
+    assert_note(&alone, "joe-alice may belong to alice");
 }

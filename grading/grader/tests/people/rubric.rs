@@ -26,7 +26,7 @@ fn read(text: &str) -> Rubric {
 }
 
 #[track_caller]
-fn refused(text: &str, sentence: &str) {
+fn assert_rejected(text: &str, sentence: &str) {
     assert_eq!(Rubric::parse(text, &tests()).expect_err("the input is invalid"), sentence);
 }
 
@@ -59,20 +59,20 @@ fn an_empty_rubric_changes_nothing() {
 }
 
 #[test]
-fn deadlines() {
+fn parses_deadlines_and_rejects_invalid_ones() {
     let berlin = read("deadline = 2026-10-01T23:59:00+02:00");
     assert_eq!(berlin.deadlines["lab2a"].to_string(), "2026-10-01T21:59:00Z");
     let parts = read("[deadline]\nlab2b = \"2026-10-08 23:59Z\"\n");
     assert_eq!(parts.deadlines.keys().collect::<Vec<_>>(), ["lab2b"]);
     for day in ["2026-10-01", "\"01/10/2026\"", "\"tomorrow\"", "5", "23:59:00"] {
-        refused(
+        assert_rejected(
             &format!("\ndeadline = {day}"),
             "line 2: expected the date and time of a deadline, for example `2026-10-01T23:59:00`",
         );
     }
 }
 
-/// A course has one deadline, whichever machine grades.
+/// The deadline must be the same regardless of which machine does the grading.
 #[test]
 fn warns_about_deadlines_without_a_time_zone() {
     let time = "2026-10-01T23:59:00";
@@ -87,38 +87,47 @@ fn warns_about_deadlines_without_a_time_zone() {
     assert_eq!((released.deadlines.len(), released.notes.len()), (2, 1));
     assert!(released.notes[0].contains("write `zone = "), "{:?}", released.notes);
     assert!(read(&format!("deadline = {time}Z")).notes.is_empty());
-    refused(
+    assert_rejected(
         "seeds = 5\nzone = \"Berlin\"",
         "line 2: unknown time zone; expected a name such as `zone = \"Europe/Berlin\"`",
     );
 }
 
 #[test]
-fn errors_name_their_line() {
-    refused("seeds = 5\nseads = 5", "line 2: unknown setting `seads`; did you mean seeds?");
-    refused("seeds = 0", "line 1: expected a whole number of at least 1, for example `seeds = 100`");
-    refused("seeds = \"many\"", "line 1: expected a whole number of at least 1, for example `seeds = 100`");
-    refused(
+fn errors_include_the_line_number() {
+    assert_rejected("seeds = 5\nseads = 5", "line 2: unknown setting `seads`; did you mean seeds?");
+    assert_rejected("seeds = 0", "line 1: expected a whole number of at least 1, for example `seeds = 100`");
+    assert_rejected(
+        "seeds = \"many\"",
+        "line 1: expected a whole number of at least 1, for example `seeds = 100`",
+    );
+    assert_rejected(
         "[points]\nlab2b_05_figur8 = 3",
         "line 2: unknown part or test `lab2b_05_figur8`; did you mean lab2b_05_figure8?",
     );
-    refused("[points]\nlab2b = \"ten\"", "line 2: expected a number of points, for example `lab2b = 10`");
-    refused("[points]\nlab2b = -1", "line 2: expected a number of points, for example `lab2b = 10`");
-    refused("lab2b = 10", "line 1: `lab2b` must be in a table: write `[points]` above it");
-    refused(
-        "[points]\nlab2a = 5\nlab2a_01_first = 7",
-        "line 2: lab2a has 5 points, but its tests have 7. Change one of them",
+    assert_rejected(
+        "[points]\nlab2b = \"ten\"",
+        "line 2: expected a number of points, for example `lab2b = 10`",
     );
-    refused("hidden = [\n\"lab2x\"]", "line 2: unknown part or test `lab2x`; did you mean lab2a or lab2b?");
-    refused(
+    assert_rejected("[points]\nlab2b = -1", "line 2: expected a number of points, for example `lab2b = 10`");
+    assert_rejected("lab2b = 10", "line 1: `lab2b` must be in a table: write `[points]` above it");
+    assert_rejected(
+        "[points]\nlab2a = 5\nlab2a_01_first = 7",
+        "line 2: lab2a is worth 5 points, but its tests add up to 7. Change one of them",
+    );
+    assert_rejected(
+        "hidden = [\n\"lab2x\"]",
+        "line 2: unknown part or test `lab2x`; did you mean lab2a or lab2b?",
+    );
+    assert_rejected(
         "[limits]\nmemory = 5",
         "line 2: unknown limit `memory`; expected one of seconds, minutes, megabytes",
     );
-    refused("late = 10", "line 1: expected text, for example `late = \"10% a day\"`");
+    assert_rejected("late = 10", "line 1: expected text, for example `late = \"10% a day\"`");
     let share = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` \
         for no limit";
     for wrong in ["0.5", "\"half\"", "\"150%\""] {
-        refused(&format!("seeds = 5\ndata-loss = {wrong}"), &format!("line 2: {share}"));
+        assert_rejected(&format!("seeds = 5\ndata-loss = {wrong}"), &format!("line 2: {share}"));
     }
     assert_eq!(read("data-loss = \" 25 %\"").data_loss, Some(0.25));
     let broken = Rubric::parse("seeds = 5\nseeds 7\n", &tests()).expect_err("the input is invalid");

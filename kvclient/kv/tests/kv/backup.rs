@@ -1,6 +1,6 @@
 //! Backs up a store and creates a new cluster from the backup.
 
-use crate::{Three, run};
+use crate::{TestCluster, run};
 use kv_cluster::backup;
 use kv_node::{Node, Settings, restore};
 use raft_words::Server;
@@ -14,7 +14,7 @@ fn revision(shown: &str) -> i64 {
 
 #[test]
 fn restoring_a_backup_restores_the_complete_store() {
-    let mut three = Three::start();
+    let mut three = TestCluster::start();
     let lease = three.ok(&["lease", "grant", "600"]);
     three.ok(&["put", "--lease", lease.trim(), "who", "me"]);
     let first = revision(&three.ok(&["txn", "{}"]));
@@ -64,7 +64,7 @@ fn restoring_a_backup_restores_the_complete_store() {
     assert_eq!(kv(&["lease", "revoke", lease.trim()]).0, 0);
     assert_eq!(kv(&["get", "who"]).0, 1);
     node.stop().expect("the server stops cleanly");
-    // A directory with only a log is not empty either.
+    // A directory that contains only a log does not count as empty.
     fs::remove_file(folder.join("members")).expect("the file exists");
     assert!(restore(&settings(), held()).is_err());
 }

@@ -1,6 +1,6 @@
 //! Keys and values with arbitrary bytes, and destinations other than regular files: pipes and standard output.
 
-use crate::{Three, no};
+use crate::{TestCluster, negative_result};
 use kv_cluster::backup;
 use std::fs::{self, File};
 use std::io::{Cursor, Read, Write};
@@ -9,13 +9,13 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Returns all byte values from 0 to 255, which are not valid UTF-8.
+/// Returns all byte values from 0 to 255, a sequence that is not valid UTF-8.
 fn every_byte() -> Vec<u8> {
     (0..=u8::MAX).collect()
 }
 
 /// Runs `kv`, which must succeed, and returns its exact output.
-fn kv(three: &Three, arguments: &[&[u8]], input: &[u8]) -> Vec<u8> {
+fn kv(three: &TestCluster, arguments: &[&[u8]], input: &[u8]) -> Vec<u8> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kv"));
     command.args(arguments.iter().map(|bytes| std::ffi::OsStr::from_bytes(bytes)));
     command.current_dir(three.folder.path()).env_remove("KV_SERVERS");
@@ -27,8 +27,8 @@ fn kv(three: &Three, arguments: &[&[u8]], input: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn keys_and_values_are_any_bytes() {
-    let three = Three::start();
+fn keys_and_values_can_be_arbitrary_bytes() {
+    let three = TestCluster::start();
     let (key, value) = (&b"b/\xff\xfe"[..], every_byte());
     kv(&three, &[b"put", key, b"-"], &value);
     kv(&three, &[b"put", b"b/empty", b""], b"");
@@ -44,7 +44,7 @@ fn keys_and_values_are_any_bytes() {
     // An empty value is not a missing key.
     assert_eq!(
         three.kv(&["cas", "b/empty", "", "mine"], ""),
-        no("\"b/empty\" already exists; nothing was changed")
+        negative_result("\"b/empty\" already exists; nothing was changed")
     );
     kv(&three, &[b"cas", b"b/text", b"\xe4", b""], b"");
     assert_eq!(three.ok(&["get", "--raw", "b/text"]), "");
@@ -62,7 +62,7 @@ fn keys_and_values_are_any_bytes() {
 
 #[test]
 fn large_values_are_listed_watched_exported_and_imported() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let large = "x".repeat(1_500_000);
     // Together they exceed the size of one message.
     for n in 0..12 {
@@ -87,7 +87,7 @@ fn large_values_are_listed_watched_exported_and_imported() {
 
 #[test]
 fn special_files_are_written_to_and_never_replaced() {
-    let three = Three::start();
+    let three = TestCluster::start();
     three.ok(&["put", "k", "1"]);
     let held = kv(&three, &[b"backup", b"-"], b"");
     assert!(backup::open(Cursor::new(held)).is_ok());
@@ -103,7 +103,7 @@ fn special_files_are_written_to_and_never_replaced() {
     }
     assert!(fs::metadata(place("pipe")).expect("the file exists").file_type().is_fifo());
 
-    // The export replaces the file to which a symbolic link leads, not the link itself.
+    // The export replaces the target of a symbolic link, not the link itself.
     fs::write(place("today"), "old").expect("the file is written");
     std::os::unix::fs::symlink("today", place("latest")).expect("a link");
     three.ok(&["export", place("latest").to_str().expect("the path is valid UTF-8")]);
@@ -113,7 +113,7 @@ fn special_files_are_written_to_and_never_replaced() {
 
 #[test]
 fn backup_fails_if_the_reader_exits_early() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let large = "x".repeat(1_000_000);
     assert_eq!(three.kv(&["put", "k", "-"], &large).0, 0);
     for command in ["backup", "export"] {

@@ -1,6 +1,6 @@
 //! Locks, elections and watches during failures.
 
-use crate::Three;
+use crate::TestCluster;
 use std::fs;
 use std::io::{BufRead, BufReader};
 #[cfg(target_os = "linux")]
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// Longer than any step takes, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Three {
+impl TestCluster {
     /// Starts `kv` and leaves it running.
     fn start_kv(&self, arguments: &[&str]) -> Child {
         self.kv_command(arguments).spawn().expect("kv starts")
@@ -26,8 +26,8 @@ impl Three {
         command
     }
 
-    /// Deletes all keys under a name, as an operator might who considers them stale.
-    fn clean(&self, name: &str) {
+    /// Deletes all keys under a name, like an operator who believes that they are stale.
+    fn delete_lock_keys(&self, name: &str) {
         assert_eq!(self.ok(&["delete", &format!("{name}/"), "--prefix"]), "1 deleted\n");
     }
 }
@@ -46,7 +46,7 @@ fn signal(process: &Child, name: &str) {
 }
 
 /// Returns whether a process is still writing to this file.
-fn grows(file: &Path) -> bool {
+fn is_growing(file: &Path) -> bool {
     let length = || fs::metadata(file).map_or(0, |file| file.len());
     let before = length();
     sleep(Duration::from_millis(500));
@@ -58,7 +58,7 @@ fn grows(file: &Path) -> bool {
 #[cfg(target_os = "linux")]
 #[test]
 fn no_process_of_a_command_outlives_its_lock() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let script = |name: &str| {
         let file = three.folder.path().join(name);
         let daemon = format!("trap \"\" TERM; while :; do echo x >> {}; sleep 0.05; done", file.display());
@@ -73,7 +73,7 @@ fn no_process_of_a_command_outlives_its_lock() {
         let mut kv = three.start_kv(&["lock", how, "--ttl", "3", "--", "sh", "-c", &script]);
         wait_until("the daemon is running", || file.exists());
         signal(&kv, how);
-        wait_until("the daemon has exited", || !grows(&file));
+        wait_until("the daemon has exited", || !is_growing(&file));
         assert!(file.with_extension("asked").exists(), "SIGKILL was sent without SIGTERM");
         if how == "STOP" {
             kv.kill().expect("kv is running");
@@ -83,16 +83,16 @@ fn no_process_of_a_command_outlives_its_lock() {
     let (file, script) = script("left");
     let command = format!("({script}) & while ! [ -e {} ]; do sleep 0.05; done; exit 5", file.display());
     assert_eq!(three.kv(&["lock", "left", "--", "sh", "-c", &command], "").0, 5);
-    assert!(!grows(&file), "the lock was released too early");
+    assert!(!is_growing(&file), "the lock was released too early");
     assert_eq!(three.kv(&["lock", "left", "--", "sh", "-c", "kill -9 $$"], "").0, 128 + 9);
 }
 
-/// The next holder may start once the lease can have expired, so no process may be running by then, whether no server
-/// responds or `kv` is killed as well.
+/// The next holder can start as soon as the lease could have expired, so every process must have exited by then. This
+/// must hold when no server responds, and also when `kv` itself is killed.
 #[cfg(target_os = "linux")]
 #[test]
 fn commands_ignoring_sigterm_end_before_the_lease_expires() {
-    let mut three = Three::start();
+    let mut three = TestCluster::start();
     let holders: Vec<_> = ["partitioned", "killed"]
         .into_iter()
         .map(|name| {
@@ -110,7 +110,7 @@ fn commands_ignoring_sigterm_end_before_the_lease_expires() {
     sleep(Duration::from_millis(1200));
     signal(&holders[1].0, "KILL");
     for (mut kv, file) in holders {
-        wait_until("the command has exited", || !grows(&file));
+        wait_until("the command has exited", || !is_growing(&file));
         let last = fs::metadata(&file).and_then(|file| file.modified()).expect("the file exists");
         let went_on = last.duration_since(lost).unwrap_or_default();
         assert!(went_on < Duration::from_millis(2700), "{}: ran for {went_on:?} of 3 s", file.display());
@@ -122,7 +122,7 @@ fn commands_ignoring_sigterm_end_before_the_lease_expires() {
 #[cfg(target_os = "linux")]
 #[test]
 fn nothing_outlives_a_killed_process_group() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let file = three.folder.path().join("file");
     let daemon = format!("while :; do echo x >> {}; sleep 0.05; done", file.display());
     let mut command = three.kv_command(&["lock", "group", "--", "setsid", "sh", "-c", &daemon]);
@@ -130,14 +130,14 @@ fn nothing_outlives_a_killed_process_group() {
     wait_until("the command is running", || file.exists());
     let sent = Command::new("kill").args(["-s", "KILL", "--", &format!("-{}", kv.id())]).status();
     assert!(sent.expect("`kill` is available").success());
-    wait_until("the command has exited", || !grows(&file));
+    wait_until("the command has exited", || !is_growing(&file));
     kv.wait().expect("the process exits");
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_killed_command_leaves_the_terminal_as_it_was() {
-    let three = Three::start();
+fn terminal_is_restored_after_a_command_is_killed() {
+    let three = TestCluster::start();
     let file = three.folder.path().join("file");
     let kv = env!("CARGO_BIN_EXE_kv");
     let held = format!("stty -echo -icanon; echo > {}; exec sleep 60", file.display());
@@ -147,7 +147,7 @@ fn a_killed_command_leaves_the_terminal_as_it_was() {
     terminal.env_remove("KV_SERVERS").stdin(Stdio::piped()).stdout(Stdio::piped());
     let terminal = terminal.spawn().expect("`script` is available");
     wait_until("the command is running", || file.exists());
-    three.clean("tty");
+    three.delete_lock_keys("tty");
     let shown = terminal.wait_with_output().expect("the process exits").stdout;
     let shown = String::from_utf8_lossy(&shown);
     assert!(shown.contains(" echo ") && shown.contains(" icanon "), "{shown}");
@@ -155,7 +155,7 @@ fn a_killed_command_leaves_the_terminal_as_it_was() {
 
 #[test]
 fn losing_a_lock_or_leadership_ends_the_command() {
-    let three = Three::start();
+    let three = TestCluster::start();
     for arguments in [&["elect", "boss", "me"][..], &["lock", "boss"], &["lock", "boss", "--", "sleep", "60"]]
     {
         let kv = three.start_kv(arguments);
@@ -164,7 +164,7 @@ fn losing_a_lock_or_leadership_ends_the_command() {
             three.ok(&["txn", r#"{"then":[{"get":{"prefix":"boss/"}}]}"#]).contains("boss/")
         });
         let began = Instant::now();
-        three.clean("boss");
+        three.delete_lock_keys("boss");
         let ended = kv.wait_with_output().expect("the process exits");
         let said = String::from_utf8_lossy(&ended.stderr);
         assert!(
@@ -178,7 +178,7 @@ fn losing_a_lock_or_leadership_ends_the_command() {
 
 #[test]
 fn lock_timeout_differs_from_cluster_failure() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let mut holder = three.start_kv(&["elect", "boss", "me"]);
     wait_until("the client leads", || three.kv(&["elect", "boss"], "").0 == 0);
     // This key does not belong to a client waiting for the lock.
@@ -212,9 +212,9 @@ fn next(lines: &mut std::io::Lines<BufReader<ChildStdout>>) -> String {
 }
 
 #[test]
-fn a_watch_outlives_all_servers() {
-    let mut three = Three::start();
-    // A shorter timeout than the servers may delay a response.
+fn a_watch_survives_a_full_cluster_restart() {
+    let mut three = TestCluster::start();
+    // The timeout is shorter than the time for which servers may hold a watch request.
     let mut watch = three.start_kv(&["watch", "a", "--timeout", "3s"]);
     let mut lines = BufReader::new(watch.stdout.take().expect("the stream is piped")).lines();
     // The watch starts with the next change, so the first line is one of these.

@@ -3,11 +3,11 @@
 mod backup;
 #[cfg(unix)]
 mod bytes;
-mod hung;
 mod lock;
-mod lost;
+mod lost_response;
 mod store;
 mod tls;
+mod unresponsive;
 
 use kv_node::{Node, Settings};
 use kv_process::free_addresses;
@@ -21,15 +21,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// Three servers, and a directory from which `kv` finds them.
-struct Three {
+/// A three-server cluster, and a working directory from which `kv` discovers it.
+struct TestCluster {
     folder: TempDir,
     members: BTreeMap<Server, String>,
     nodes: Vec<Option<Node>>,
 }
 
-impl Three {
-    fn start() -> Three {
+impl TestCluster {
+    fn start() -> TestCluster {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let free = free_addresses(3).expect("three ports");
         let members: BTreeMap<_, _> = (1..).map(Server).zip(free.iter().map(ToString::to_string)).collect();
@@ -38,19 +38,19 @@ impl Three {
         fs::create_dir_all(&data).expect("a temporary directory");
         let list: String = members.values().map(|address| format!("{address}\n")).collect();
         fs::write(data.join("servers"), list).expect("the file is written");
-        let mut three = Three { folder, members, nodes: vec![None, None, None] };
+        let mut three = TestCluster { folder, members, nodes: vec![None, None, None] };
         (0..3).for_each(|at| three.restart(at, "test"));
         three
     }
 
-    fn data(&self, at: usize) -> PathBuf {
+    fn data_dir(&self, at: usize) -> PathBuf {
         self.folder.path().join(format!("kv-data/s{}", at + 1))
     }
 
     /// Starts a server from its disk as a member of the given cluster.
     fn restart(&mut self, at: usize, cluster: &str) {
         let me = Server(at as u8 + 1);
-        let settings = Settings::new(cluster, me, self.members.clone(), self.data(at));
+        let settings = Settings::new(cluster, me, self.members.clone(), self.data_dir(at));
         self.nodes[at] = Some(Node::start(settings).expect("the server starts"));
     }
 
@@ -87,13 +87,13 @@ fn run(folder: &Path, arguments: &[&str], input: &str) -> (i32, String, String) 
     (output.status.code().expect("kv exits normally"), text(output.stdout), text(output.stderr))
 }
 
-fn no(sentence: &str) -> (i32, String, String) {
+fn negative_result(sentence: &str) -> (i32, String, String) {
     (1, String::new(), format!("{sentence}\n"))
 }
 
 #[test]
 fn keys_are_written_read_and_listed() {
-    let three = Three::start();
+    let three = TestCluster::start();
     assert_eq!(three.ok(&["put", "greeting", "hello"]), "");
     assert_eq!(three.ok(&["append", "greeting", " world"]), "");
     assert_eq!(three.ok(&["get", "greeting"]), "hello world\n");
@@ -109,15 +109,15 @@ fn keys_are_written_read_and_listed() {
     assert_eq!(three.ok(&["cas", "greeting", "hello world", "-5"]), "");
     assert_eq!(
         three.kv(&["cas", "greeting", "hello", "bye"], ""),
-        no("\"greeting\" does not have the value \"hello\"; nothing was changed")
+        negative_result("\"greeting\" does not have the value \"hello\"; nothing was changed")
     );
     assert_eq!(three.ok(&["delete", "greeting"]), "");
-    assert_eq!(three.kv(&["get", "greeting"], ""), no("key not found: \"greeting\""));
+    assert_eq!(three.kv(&["get", "greeting"], ""), negative_result("key not found: \"greeting\""));
 }
 
 #[test]
 fn consecutive_writes_use_one_session() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     let node = three.nodes[0].as_ref().expect("the server is running").client();
     let next_name = || runtime.block_on(node.lease(context())).expect("the server is running").client_id;
@@ -130,7 +130,7 @@ fn consecutive_writes_use_one_session() {
 
 #[test]
 fn files_are_exported_and_imported_completely() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let lines: String = (0..1000).map(|n| format!("k{n:04},value {n}\n")).collect();
     let (code, _, said) = three.kv(&["import", "-"], &lines);
     assert_eq!((code, said.as_str()), (0, "imported 1000 keys from standard input\n"));
@@ -144,7 +144,7 @@ fn files_are_exported_and_imported_completely() {
     three.ok(&["delete", "k0500"]);
     three.ok(&["import", path]);
     assert_eq!(three.ok(&["get", "k0500"]), "value 500\n");
-    // An error contains its position and the number of imported keys.
+    // The error reports its position in the file and the number of keys imported so far.
     let (code, _, said) = three.kv(&["import", "-"], "a,1\nb\n");
     assert_eq!(code, 2);
     assert_eq!(
@@ -156,7 +156,7 @@ fn files_are_exported_and_imported_completely() {
 
 #[test]
 fn invalid_files_are_not_partially_imported() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let path = three.folder.path().join("keys.csv").to_str().expect("the path is valid UTF-8").to_owned();
     let lines: String = (0..1000).map(|n| format!("k{n:04},{n}\n")).collect();
     let why = "expected 2 columns, a key and a value, but found 1";
@@ -168,7 +168,7 @@ fn invalid_files_are_not_partially_imported() {
 
 #[test]
 fn files_of_other_formats_are_not_imported() {
-    let three = Three::start();
+    let three = TestCluster::start();
     three.ok(&["put", "old", "stays"]);
     let import = |name: &str, content: &str| {
         let path = three.folder.path().join(name);
@@ -199,13 +199,13 @@ fn files_of_other_formats_are_not_imported() {
 
 #[test]
 fn leadership_is_transferred_on_request_and_before_shutdown() {
-    let mut three = Three::start();
+    let mut three = TestCluster::start();
     three.ok(&["put", "k", "v"]);
     for server in ["s1", "s2", "s3"] {
         assert_eq!(three.ok(&["cluster", "transfer", server]), format!("{server} is now the leader\n"));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    let terms = |three: &Three| -> Vec<u64> {
+    let terms = |three: &TestCluster| -> Vec<u64> {
         let nodes = three.nodes[..2].iter().flatten();
         nodes
             .map(|node| {
@@ -222,7 +222,7 @@ fn leadership_is_transferred_on_request_and_before_shutdown() {
 
 #[test]
 fn status_shows_failed_servers_and_remaining_tolerance() {
-    let mut three = Three::start();
+    let mut three = TestCluster::start();
     three.ok(&["put", "k", "v"]);
     let status = three.ok(&["status"]);
     assert!(status.ends_with("The cluster accepts writes and tolerates 1 server failure.\n"), "{status}");
@@ -238,7 +238,7 @@ fn status_shows_failed_servers_and_remaining_tolerance() {
         Start s1, s2 ";
     assert!(said.contains(needs) && said.contains("`kvserver recover`"), "{said}");
     assert_eq!(three.ok(&["get", "k", "--consistency", "stale"]), "w\n");
-    // A single server may lack writes, so its export never replaces an existing file.
+    // A single server may be missing writes, so its export never replaces an existing file.
     let file = three.folder.path().join("saved.json").display().to_string();
     let export = || three.kv(&["export", &file, "--consistency", "stale"], "");
     let (code, _, said) = export();
@@ -252,7 +252,7 @@ fn status_shows_failed_servers_and_remaining_tolerance() {
 
 #[test]
 fn status_does_not_count_rejected_servers() {
-    let mut three = Three::start();
+    let mut three = TestCluster::start();
     three.ok(&["put", "k", "v"]);
     let status = three.ok(&["status"]);
     // All servers follow the leader, so all are connected to it.
@@ -262,14 +262,14 @@ fn status_does_not_count_rejected_servers() {
     let spare = "accepts writes but cannot tolerate another server failure.\n";
 
     three.stop(follower);
-    fs::remove_dir_all(three.data(follower)).expect("the directory is removed");
+    fs::remove_dir_all(three.data_dir(follower)).expect("the directory is removed");
     three.restart(follower, "test");
     let status = three.ok(&["status"]);
     assert!(status.contains(&format!("knows s{} with a different disk", follower + 1)), "{status}");
     assert!(status.ends_with(spare), "{status}");
 
     three.stop(follower);
-    fs::remove_dir_all(three.data(follower)).expect("the directory is removed");
+    fs::remove_dir_all(three.data_dir(follower)).expect("the directory is removed");
     three.restart(follower, "another");
     let status = three.ok(&["status", "--servers", &three.members[&Server(3)]]);
     assert!(status.contains("of cluster `another`, not `test`. Check the address\n"), "{status}");
@@ -278,7 +278,7 @@ fn status_does_not_count_rejected_servers() {
 
 #[test]
 fn load_writes_results_and_history() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let file =
         |name: &str| three.folder.path().join(name).to_str().expect("the path is valid UTF-8").to_owned();
     let (json, svg, history) = (file("load.json"), file("load.svg"), file("load.jsonl"));
@@ -301,7 +301,7 @@ fn load_writes_results_and_history() {
     assert!(out.contains("\n300 operations in "), "{out}");
     assert!(fs::read_to_string(json).expect("the file was written").contains("\"operations\": 300,"));
     assert!(fs::read_to_string(svg).expect("the file was written").starts_with("<svg"));
-    // A header, two lines per operation, and a last line.
+    // A header, two lines per operation, and a trailer.
     assert_eq!(fs::read_to_string(history).expect("the file was written").lines().count(), 602);
     let (code, _, said) = three.kv(&["load", "--http"], "");
     assert_eq!((code, &*said), (3, "error: no server reports an address for its HTTP API\n"));
@@ -326,7 +326,7 @@ fn missing_cluster_fails_immediately() {
 #[test]
 fn usage_errors_are_reported_before_connecting() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    // Only this socket is contacted, whatever listens on the default ports.
+    // Only this socket is contacted, regardless of what is listening on the default ports.
     let own = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = own.local_addr().expect("the socket is bound").to_string();
     let said = |arguments: &[&str]| {

@@ -1,12 +1,12 @@
 //! Commands that require the store.
 
-use crate::{Three, no};
+use crate::{TestCluster, negative_result};
 use std::fs;
 use std::time::{Duration, Instant};
 
 #[test]
-fn a_transaction_compares_before_it_changes() {
-    let three = Three::start();
+fn a_transaction_checks_its_conditions_first() {
+    let three = TestCluster::start();
     let first =
         three.ok(&["txn", r#"{"if":[{"key":"a","exists":false}],"then":[{"put":{"key":"a","value":"1"}}]}"#]);
     assert_eq!(first, "{\"revision\":2,\"succeeded\":true,\"answers\":[{\"revision\":2}]}\n");
@@ -17,7 +17,7 @@ fn a_transaction_compares_before_it_changes() {
     assert_eq!(three.ok(&["get", "a", "--rev", "2"]), "1\n");
     assert_eq!(
         three.kv(&["get", "a", "--rev", "9"], ""),
-        no("the revision is in the future; the current revision is 3")
+        negative_result("the revision is in the future; the current revision is 3")
     );
     three.ok(&["put", "b/1", "x"]);
     assert_eq!(three.ok(&["delete", "b/", "--prefix"]), "1 deleted\n");
@@ -30,7 +30,7 @@ fn a_transaction_compares_before_it_changes() {
 
 #[test]
 fn keys_are_deleted_when_their_lease_expires() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let lease = three.ok(&["lease", "grant", "1"]);
     let lease = lease.trim();
     three.ok(&["put", "a", "1", "--lease", lease]);
@@ -41,13 +41,13 @@ fn keys_are_deleted_when_their_lease_expires() {
     }
     assert_eq!(
         three.kv(&["lease", "renew", lease], ""),
-        no("the lease does not exist or has expired; grant a new one")
+        negative_result("the lease does not exist or has expired; grant a new one")
     );
 }
 
 #[test]
 fn a_lease_is_kept_alive_until_it_is_revoked() {
-    let three = Three::start();
+    let three = TestCluster::start();
     let [kept, long] = ["3", "60"].map(|time| three.ok(&["lease", "grant", time]).trim().to_owned());
     assert_eq!(three.ok(&["lease", "list"]).lines().count(), 2);
     three.ok(&["put", "a", "1", "--lease", &kept]);
@@ -64,11 +64,11 @@ fn a_lease_is_kept_alive_until_it_is_revoked() {
 }
 
 #[test]
-fn only_one_holds_a_lock() {
-    let three = Three::start();
+fn locks_are_mutually_exclusive() {
+    let three = TestCluster::start();
     let file = three.folder.path().join("count");
     fs::write(&file, "0").expect("the file is written");
-    // If another client is inside the critical section at the same time, a number is lost.
+    // If two clients are in the critical section at the same time, an increment is lost.
     let add = format!("n=$(cat {0}); sleep 0.05; echo $((n + 1)) > {0}", file.display());
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -77,12 +77,12 @@ fn only_one_holds_a_lock() {
     });
     assert_eq!(fs::read_to_string(&file).expect("the file exists").trim(), "12");
     assert_eq!(three.kv(&["lock", "count", "sh", "-c", "exit 7"], "").0, 7);
-    assert_eq!(three.kv(&["elect", "scheduler"], ""), no("no leader for \"scheduler\""));
+    assert_eq!(three.kv(&["elect", "scheduler"], ""), negative_result("no leader for \"scheduler\""));
 }
 
 #[test]
 fn services_are_registered_until_their_lease_expires() {
-    let three = Three::start();
+    let three = TestCluster::start();
     three.ok(&["service", "register", "web", "10.0.0.1:80", "10.0.0.2:80", "--ttl", "60"]);
     three.ok(&["service", "register", "mail", "[::1]:25", "--ttl", "1"]);
     assert_eq!(three.ok(&["service", "list", "web"]), "web\t10.0.0.1:80\nweb\t10.0.0.2:80\n");
@@ -90,21 +90,23 @@ fn services_are_registered_until_their_lease_expires() {
     // The name of another service may have the same prefix.
     let run = ["service", "run", "we", "here:1", "--", "sh", "-c", "exit 3"];
     assert_eq!(three.kv(&run, "").0, 3);
-    assert_eq!(three.kv(&["service", "list", "we"], ""), no("we has no registered addresses"));
+    assert_eq!(three.kv(&["service", "list", "we"], ""), negative_result("we has no registered addresses"));
     three.ok(&["service", "deregister", "web", "10.0.0.1:80"]);
     assert_eq!(three.kv(&["service", "deregister", "web", "10.0.0.1:80"], "").0, 1);
     let began = Instant::now();
     while three.kv(&["service", "list", "mail"], "").0 == 0 {
         assert!(began.elapsed() < Duration::from_secs(10), "the registration does not expire");
     }
-    let gone = no("mail is not registered at [::1]:25, or its registration has expired. Register it again");
+    let gone = negative_result(
+        "mail is not registered at [::1]:25, or its registration has expired. Register it again",
+    );
     assert_eq!(three.kv(&["service", "renew", "mail", "[::1]:25"], ""), gone);
     assert_eq!(three.ok(&["service", "list", "--json"]), "{\"address\":\"10.0.0.2:80\",\"name\":\"web\"}\n");
 }
 
 #[test]
 fn binary_and_empty_values_are_exported_and_imported() {
-    let three = Three::start();
+    let three = TestCluster::start();
     three.ok(&["put", "a", "1"]);
     let export = || three.kv(&["export", "all.json"], "").2;
     assert_eq!(export(), "exported 1 key to all.json\n");

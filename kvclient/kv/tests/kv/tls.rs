@@ -52,7 +52,7 @@ fn missing_certificates_are_reported_clearly() {
     );
     let (code, said) = get(&["--servers", &plain, "--tls", "c"]);
     assert!(code == 3 && said.contains("It may have no certificate"), "{said}");
-    // Certificates of another cluster: first all of them, then with this cluster's authority.
+    // Use another cluster's files: first all of them, then its certificate with this cluster's CA.
     assert_eq!(run(folder.path(), &["tls", "init", "other", "s1"], "").0, 0);
     let (code, said) = get(&["--servers", &encrypted, "--tls", "other"]);
     assert!(

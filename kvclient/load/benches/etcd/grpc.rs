@@ -20,12 +20,12 @@ pub(crate) type Sender = SendRequest<Cursor<Vec<u8>>>;
 
 /// How puts and gets are executed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Form {
+pub(crate) enum RequestStyle {
     /// As a Put, and a Range of one key.
     Single,
     /// A put is a transaction that compares the key first.
     Transaction,
-    /// A get is a Range of all keys with the same prefix up to the last `/`.
+    /// A get is a Range over all keys that share its prefix up to the last `/`.
     Folder,
 }
 
@@ -34,7 +34,7 @@ pub(crate) enum Form {
 pub(crate) struct Etcd {
     /// The addresses of the servers: `host:port`.
     pub(crate) servers: Vec<String>,
-    pub(crate) form: Form,
+    pub(crate) form: RequestStyle,
     /// Number of clients that share a connection.
     pub(crate) share: usize,
     /// Timeout for a request.
@@ -42,16 +42,16 @@ pub(crate) struct Etcd {
 }
 
 /// A connection to one server, opened on first use.
-struct Line {
+struct LazyConnection {
     server: String,
     sender: Mutex<Option<Sender>>,
 }
 
-/// A client of [`Etcd`]. After an error, it continues with the next server.
+/// A client of [`Etcd`]. After an error, it fails over to the next server.
 pub(crate) struct EtcdClient {
-    lines: Rc<Vec<Line>>,
+    lines: Rc<Vec<LazyConnection>>,
     at: usize,
-    form: Form,
+    form: RequestStyle,
     timeout: Duration,
 }
 
@@ -60,7 +60,7 @@ impl Store for Etcd {
 
     async fn connect(&self, clients: Range<usize>) -> Result<Vec<EtcdClient>, String> {
         let lines = || {
-            let line = |server: &String| Line { server: server.clone(), sender: Mutex::default() };
+            let line = |server: &String| LazyConnection { server: server.clone(), sender: Mutex::default() };
             Rc::new(self.servers.iter().map(line).collect::<Vec<_>>())
         };
         let mut all: Vec<EtcdClient> = Vec::new();
@@ -78,7 +78,7 @@ impl Store for Etcd {
 }
 
 /// The message of a successful response.
-type Answer = Result<Vec<u8>, OperationError>;
+type CallResult = Result<Vec<u8>, OperationError>;
 
 impl EtcdClient {
     /// Returns the connection to the current server.
@@ -104,7 +104,7 @@ impl EtcdClient {
     }
 
     /// Calls a method with a message.
-    pub(crate) async fn call(&mut self, method: &str, message: Vec<u8>) -> Answer {
+    pub(crate) async fn call(&mut self, method: &str, message: Vec<u8>) -> CallResult {
         let sender = match self.sender().await {
             Ok(sender) => sender,
             Err(why) => {
@@ -134,7 +134,7 @@ pub(crate) fn request(method: &str) -> Request<()> {
         .expect("the method name is a valid path")
 }
 
-async fn exchange(sender: Sender, method: &str, message: Vec<u8>) -> Answer {
+async fn exchange(sender: Sender, method: &str, message: Vec<u8>) -> CallResult {
     let broken = |why: h2::Error| {
         let kind = why.get_io().map_or(ErrorKind::Other, io::Error::kind);
         OperationError::unknown(format!("no response: {kind}"))
@@ -143,8 +143,8 @@ async fn exchange(sender: Sender, method: &str, message: Vec<u8>) -> Answer {
     let (response, mut body) = sender.send_request(request(method), false).map_err(broken)?;
     body.send_data(Cursor::new(message), true).map_err(broken)?;
     let response = response.await.map_err(broken)?;
-    // An error without a message has its status here.
-    check(response.headers())?;
+    // If an error response has no body, its status is in the headers.
+    check_status(response.headers())?;
     let mut body = response.into_body();
     let mut answer = Vec::new();
     while let Some(piece) = body.data().await {
@@ -153,13 +153,13 @@ async fn exchange(sender: Sender, method: &str, message: Vec<u8>) -> Answer {
         body.flow_control().release_capacity(piece.len()).map_err(broken)?;
     }
     if let Some(trailers) = body.trailers().await.map_err(broken)? {
-        check(&trailers)?;
+        check_status(&trailers)?;
     }
     Ok(answer)
 }
 
 /// Checks the gRPC status, if it is present.
-fn check(headers: &HeaderMap) -> Result<(), OperationError> {
+fn check_status(headers: &HeaderMap) -> Result<(), OperationError> {
     match headers.get("grpc-status") {
         Some(status) if status != "0" => {
             let why =
@@ -173,14 +173,14 @@ fn check(headers: &HeaderMap) -> Result<(), OperationError> {
 /// Encodes a message with the gRPC prefix: the compression flag and the length.
 pub(crate) fn message(fields: &[(u8, &[u8])]) -> Vec<u8> {
     let mut message = vec![0; 5];
-    message.extend(inner(fields));
+    message.extend(encode_embedded(fields));
     let length = u32::try_from(message.len() - 5).expect("messages are small");
     message[1..5].copy_from_slice(&length.to_be_bytes());
     message
 }
 
 /// Encodes an embedded message.
-pub(crate) fn inner(fields: &[(u8, &[u8])]) -> Vec<u8> {
+pub(crate) fn encode_embedded(fields: &[(u8, &[u8])]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, value) in fields {
         proto::put_bytes(&mut message, *field, value);
@@ -191,10 +191,10 @@ pub(crate) fn inner(fields: &[(u8, &[u8])]) -> Vec<u8> {
 /// Returns a transaction that puts a value unless the key has been written 2^40 times.
 fn transaction(key: &[u8], value: &[u8]) -> Vec<u8> {
     const NOT_EQUAL: u64 = 3;
-    let mut compare = inner(&[(3, key)]);
+    let mut compare = encode_embedded(&[(3, key)]);
     proto::put_uint(&mut compare, 1, NOT_EQUAL);
     proto::put_uint(&mut compare, 4, 1 << 40);
-    message(&[(1, &compare), (2, &inner(&[(2, &inner(&[(1, key), (2, value)]))]))])
+    message(&[(1, &compare), (2, &encode_embedded(&[(2, &encode_embedded(&[(1, key), (2, value)]))]))])
 }
 
 impl Client for EtcdClient {
@@ -203,8 +203,10 @@ impl Client for EtcdClient {
             KvCall::Put { key, value } => {
                 let (key, value) = (key.as_bytes(), value.as_bytes());
                 let (method, message) = match self.form {
-                    Form::Transaction => ("etcdserverpb.KV/Txn", transaction(key, value)),
-                    Form::Single | Form::Folder => ("etcdserverpb.KV/Put", message(&[(1, key), (2, value)])),
+                    RequestStyle::Transaction => ("etcdserverpb.KV/Txn", transaction(key, value)),
+                    RequestStyle::Single | RequestStyle::Folder => {
+                        ("etcdserverpb.KV/Put", message(&[(1, key), (2, value)]))
+                    }
                 };
                 self.call(method, message).await?;
                 Ok(KvOutcome::Done {})
@@ -213,7 +215,7 @@ impl Client for EtcdClient {
             KvCall::Get { key } => {
                 let message = match (self.form, key.rsplit_once('/')) {
                     // The character after `/` is `0`.
-                    (Form::Folder, Some((folder, _))) => {
+                    (RequestStyle::Folder, Some((folder, _))) => {
                         message(&[(1, format!("{folder}/").as_bytes()), (2, format!("{folder}0").as_bytes())])
                     }
                     _ => message(&[(1, key.as_bytes())]),

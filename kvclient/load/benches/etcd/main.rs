@@ -4,13 +4,13 @@
 //! Run `cargo bench -p kv-load --features etcd`, which takes about ten minutes; with `-- --quick`, less than one.
 //!
 //! Both sides run three processes on this machine, one side at a time, and write to the same disk. The client program
-//! is also the same: a few threads that use the servers in turn. Both sides are measured with the etcd protocol, and
-//! this project's servers also with their own protocols. Each round starts new servers, and the results are medians
-//! over all rounds, because other programs may disturb a single one.
+//! is also the same: a few threads that use the servers round-robin. Both sides are measured over the etcd protocol,
+//! and this project's servers are also measured over their own protocols. Each round starts fresh servers, and the
+//! results are medians over all rounds, because other programs can skew a single round.
 
-mod crowd;
 mod grpc;
-mod measures;
+mod idle_clients;
+mod measurements;
 mod processes;
 mod proto;
 mod sides;
@@ -18,10 +18,12 @@ mod table;
 mod watchers;
 
 use clap::Parser;
-use crowd::{Crowd, crowd};
-use measures::{Failover, Many, Replaced, Speed, failover, many, replaced};
+use idle_clients::{IdleClientCost, measure_idle_clients};
+use measurements::{
+    Failover, LargeStoreCost, ReplacementLatency, Speed, failover, measure_large_store, measure_replacement,
+};
 use serde::Serialize;
-use sides::{Ours, Side, Theirs};
+use sides::{EtcdCluster, RaftlabCluster, Side};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -83,7 +85,7 @@ enum Task {
 
 /// A combination of parameters to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Cell {
+struct BenchCase {
     protocol: Protocol,
     task: Task,
     clients: usize,
@@ -92,13 +94,13 @@ struct Cell {
 /// All results for one side.
 #[derive(Default)]
 struct Results {
-    speeds: BTreeMap<Cell, Vec<Speed>>,
+    speeds: BTreeMap<BenchCase, Vec<Speed>>,
     failovers: Vec<Failover>,
     /// Only for this project's servers.
-    replaced: Vec<Replaced>,
-    many: Option<Many>,
+    replaced: Vec<ReplacementLatency>,
+    many: Option<LargeStoreCost>,
     /// Only for this project's servers.
-    crowd: Option<Crowd>,
+    crowd: Option<IdleClientCost>,
 }
 
 fn main() -> ExitCode {
@@ -112,8 +114,8 @@ fn main() -> ExitCode {
 }
 
 fn compare(options: &Options) -> Result<(), String> {
-    let ours = Ours::program()?;
-    let theirs = if options.alone || options.crowd { None } else { Theirs::program() };
+    let ours = RaftlabCluster::program()?;
+    let theirs = if options.alone || options.crowd { None } else { EtcdCluster::program() };
     if theirs.is_none() && !options.alone && !options.crowd {
         println!(
             "etcd was not found, so only this project's servers are measured. To compare, install it \
@@ -127,23 +129,30 @@ fn compare(options: &Options) -> Result<(), String> {
     let (mut us, mut them) = (Results::default(), Results::default());
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
-        measure::<Ours>(&ours, options, &mut us)?;
-        us.replaced
-            .push(in_folder(options, |folder| replaced(&mut Ours::start(&ours, folder)?, &ours, folder))?);
+        measure::<RaftlabCluster>(&ours, options, &mut us)?;
+        us.replaced.push(with_temp_dir(options, |folder| {
+            measure_replacement(&mut RaftlabCluster::start(&ours, folder)?, &ours, folder)
+        })?);
         if let Some(theirs) = &theirs {
-            measure::<Theirs>(theirs, options, &mut them)?;
+            measure::<EtcdCluster>(theirs, options, &mut them)?;
         }
     }
     if options.crowd || !options.quick {
         eprintln!("watchers and services");
-        us.crowd = Some(in_folder(options, |folder| crowd(&mut Ours::start(&ours, folder)?))?);
+        us.crowd = Some(with_temp_dir(options, |folder| {
+            measure_idle_clients(&mut RaftlabCluster::start(&ours, folder)?)
+        })?);
     }
     let keys = options.keys.unwrap_or(if options.quick || options.crowd { 0 } else { 1_000_000 });
     if keys > 0 {
         eprintln!("{keys} keys");
-        us.many = Some(in_folder(options, |folder| many(&mut Ours::start(&ours, folder)?, keys))?);
+        us.many = Some(with_temp_dir(options, |folder| {
+            measure_large_store(&mut RaftlabCluster::start(&ours, folder)?, keys)
+        })?);
         if let Some(theirs) = &theirs {
-            them.many = Some(in_folder(options, |folder| many(&mut Theirs::start(theirs, folder)?, keys))?);
+            them.many = Some(with_temp_dir(options, |folder| {
+                measure_large_store(&mut EtcdCluster::start(theirs, folder)?, keys)
+            })?);
         }
     }
     println!("{}", table::text(&us, theirs.is_some().then_some(&them)));
@@ -156,30 +165,30 @@ fn compare(options: &Options) -> Result<(), String> {
 }
 
 /// Runs `work` with a temporary directory.
-fn in_folder<T>(options: &Options, work: impl FnOnce(&Path) -> Result<T, String>) -> Result<T, String> {
+fn with_temp_dir<T>(options: &Options, work: impl FnOnce(&Path) -> Result<T, String>) -> Result<T, String> {
     let folder = tempfile::tempdir_in(&options.data);
     let folder =
         folder.map_err(|why| format!("cannot create a directory in {}: {why}", options.data.display()))?;
     work(folder.path())
 }
 
-/// Runs one round on one side.
+/// Runs one round against one side.
 fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) -> Result<(), String> {
     let time = Duration::from_millis(if options.quick { 1_000 } else { 3_000 });
     let numbers: &[usize] = if options.quick { &[1, 64] } else { &[1, 16, 64, 256] };
-    in_folder(options, |folder| {
+    with_temp_dir(options, |folder| {
         let mut side = S::start(program, folder)?;
-        // Puts come first, because gets read the keys that they write.
+        // Puts come first, because they write the keys that the gets read.
         for task in [Task::Put, Task::Get] {
             for (&clients, &protocol) in
                 numbers.iter().flat_map(|clients| S::PROTOCOLS.iter().map(move |one| (clients, one)))
             {
-                let cell = Cell { protocol, task, clients };
+                let cell = BenchCase { protocol, task, clients };
                 results.speeds.entry(cell).or_default().push(side.speed(cell, time)?);
             }
         }
         for (task, clients) in [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)] {
-            let cell = Cell { protocol: Protocol::Etcd, task, clients };
+            let cell = BenchCase { protocol: Protocol::Etcd, task, clients };
             results.speeds.entry(cell).or_default().push(side.speed(cell, time)?);
         }
         results.failovers.push(failover(&mut side, folder)?);

@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The number of servers in a cluster.
-pub(crate) const COUNT: usize = 3;
+pub(crate) const SERVER_COUNT: usize = 3;
 
 /// The servers of one cluster.
 pub(crate) struct Servers {
@@ -61,16 +61,16 @@ impl Servers {
     }
 
     /// Returns an error message if a server has exited on its own.
-    pub(crate) fn complaint(&mut self) -> Option<String> {
-        let number = self.running.iter_mut().position(|server| server.ended().is_some())? + 1;
+    pub(crate) fn unexpected_exit(&mut self) -> Option<String> {
+        let number = self.running.iter_mut().position(|server| server.exit_status().is_some())? + 1;
         let said = fs::read_to_string(self.log(number)).unwrap_or_default();
         let last: Vec<&str> = said.lines().rev().take(5).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
         Some(format!("server {number} exited: {}", last.join("\n")))
     }
 
-    /// Returns the total CPU time of all servers in seconds; none if the system does not provide it.
-    pub(crate) fn processor_seconds(&self) -> Option<f64> {
+    /// Returns the total CPU time of all servers in seconds, or `None` if the system does not report it.
+    pub(crate) fn cpu_seconds(&self) -> Option<f64> {
         let mut ticks = 0;
         for server in &self.running {
             let stat = fs::read_to_string(format!("/proc/{}/stat", server.id())).ok()?;
@@ -82,9 +82,9 @@ impl Servers {
         Some(ticks as f64 / 100.0)
     }
 
-    /// Returns the memory of the largest server in megabytes: resident, and without file-backed pages. None if the
-    /// system does not provide it.
-    pub(crate) fn megabytes(&self) -> Option<(f64, f64)> {
+    /// Returns the memory usage of the largest server in megabytes: resident, and excluding file-backed pages. `None`
+    /// if the system does not report it.
+    pub(crate) fn memory_mb(&self) -> Option<(f64, f64)> {
         let of = |server: &Process| {
             let status = fs::read_to_string(format!("/proc/{}/status", server.id())).ok()?;
             let field = |name: &str| {

@@ -2,24 +2,24 @@
 //!
 //! A message is a list of fields, each with a number, a type and a value. Unknown fields are skipped.
 
-/// Appends a bytes field. An empty one is omitted, which is equivalent.
+/// Appends a bytes field. An empty value is the default, so it is omitted.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u8, value: &[u8]) {
     if !value.is_empty() {
         out.push(field << 3 | 2);
-        put_number(out, value.len() as u64);
+        put_varint(out, value.len() as u64);
         out.extend_from_slice(value);
     }
 }
 
-/// Appends an integer field. A value of 0 is omitted, which is equivalent.
+/// Appends an integer field. 0 is the default, so it is omitted.
 pub(crate) fn put_uint(out: &mut Vec<u8>, field: u8, value: u64) {
     if value != 0 {
         out.push(field << 3);
-        put_number(out, value);
+        put_varint(out, value);
     }
 }
 
-fn put_number(out: &mut Vec<u8>, mut number: u64) {
+fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -34,15 +34,15 @@ enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Removes the next field from the message. Returns none at the end or if the message is invalid.
+/// Removes the next field from the message. Returns `None` at the end or if the message is invalid.
 fn next<'a>(message: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
-    let head = number(message)?;
+    let head = read_varint(message)?;
     let value = match head & 7 {
-        0 => Value::Number(number(message)?),
+        0 => Value::Number(read_varint(message)?),
         kind => {
             let length = match kind {
                 1 => 8,
-                2 => usize::try_from(number(message)?).ok()?,
+                2 => usize::try_from(read_varint(message)?).ok()?,
                 5 => 4,
                 _ => return None,
             };
@@ -54,7 +54,7 @@ fn next<'a>(message: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
     Some((head >> 3, value))
 }
 
-fn number(message: &mut &[u8]) -> Option<u64> {
+fn read_varint(message: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for place in 0..10 {
         let (byte, rest) = message.split_first()?;

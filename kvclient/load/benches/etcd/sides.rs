@@ -4,13 +4,13 @@
 //! etcd runs with its defaults, except for two settings that keep it running: a limit of 8 GB of data instead of 2, and
 //! no log of slow requests. This project's servers run with their defaults.
 
-use crate::grpc::{Etcd, Form, message};
-use crate::measures::{Speed, etcd_speed, speed};
-use crate::processes::{COUNT, Servers};
-use crate::{Cell, Protocol, proto};
-use kv_cluster::protocol::Refused;
+use crate::grpc::{Etcd, RequestStyle, message};
+use crate::measurements::{Speed, etcd_speed, speed};
+use crate::processes::{SERVER_COUNT, Servers};
+use crate::{BenchCase, Protocol, proto};
+use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, NodeClient, Options};
-use kv_load::{Http, Length, Native, Plan, Store, Work, run};
+use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
 use kv_process::free_addresses;
 use labrpc::context;
 use std::env;
@@ -23,11 +23,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Timeout for starting a cluster.
-const START: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for an operation.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// All clients share one connection to each server, as etcd's own client does, which is faster for both sides.
-const SHARE: usize = usize::MAX / 8;
+const CLIENTS_PER_CONNECTION: usize = usize::MAX / 8;
 
 /// A side of the comparison.
 pub(crate) trait Side {
@@ -38,14 +38,14 @@ pub(crate) trait Side {
     /// The supported protocols.
     const PROTOCOLS: &'static [Protocol];
 
-    /// Starts the servers from a program, with their data in this directory. Returns when they are ready.
+    /// Starts the servers from `program`, with their data in `folder`, and waits until they are ready.
     fn start(program: &Path, folder: &Path) -> Result<Self, String>
     where
         Self: Sized;
     /// Returns a store for the load generator.
     fn store(&self) -> Self::Store;
     /// Measures one operation.
-    fn speed(&mut self, cell: Cell, time: Duration) -> Result<Speed, String>;
+    fn speed(&mut self, cell: BenchCase, time: Duration) -> Result<Speed, String>;
     /// Returns its processes.
     fn servers(&mut self) -> &mut Servers;
     /// Returns the index of the leader's process.
@@ -54,7 +54,7 @@ pub(crate) trait Side {
 
 /// Writes a key as soon as the cluster accepts it.
 pub(crate) fn first_write(side: &mut impl Side) -> Result<(), String> {
-    let end = Instant::now() + START;
+    let end = Instant::now() + STARTUP_TIMEOUT;
     let plan = Plan { clients: 1, length: Length::Operations(1), work: write(), ..Plan::default() };
     loop {
         let why = match run(&side.store(), &plan, |_| {}) {
@@ -62,7 +62,7 @@ pub(crate) fn first_write(side: &mut impl Side) -> Result<(), String> {
             Ok(report) => format!("{:?}", report.errors),
             Err(why) => why.to_string(),
         };
-        if let Some(why) = side.servers().complaint() {
+        if let Some(why) = side.servers().unexpected_exit() {
             return Err(why);
         }
         if Instant::now() > end {
@@ -72,19 +72,24 @@ pub(crate) fn first_write(side: &mut impl Side) -> Result<(), String> {
     }
 }
 
-fn write() -> Work {
+fn write() -> Workload {
     let mix = "put".parse().expect("a mix");
-    Work { mix, prefix: "first/".to_owned(), keys: 1, ..Work::default() }
+    Workload { mix, prefix: "first/".to_owned(), keys: 1, ..Workload::default() }
 }
 
-fn free(count: usize) -> Result<Vec<String>, String> {
+fn allocate_addresses(count: usize) -> Result<Vec<String>, String> {
     let free = free_addresses(count).map_err(|why| format!("no free ports: {why}"))?;
     Ok(free.iter().map(SocketAddr::to_string).collect())
 }
 
 /// Returns a client that uses the etcd protocol.
 fn etcd(servers: &[String]) -> Etcd {
-    Etcd { servers: servers.to_vec(), form: Form::Single, share: SHARE, timeout: TIMEOUT }
+    Etcd {
+        servers: servers.to_vec(),
+        form: RequestStyle::Single,
+        share: CLIENTS_PER_CONNECTION,
+        timeout: TIMEOUT,
+    }
 }
 
 fn arguments(all: &[&str]) -> Vec<String> {
@@ -96,15 +101,15 @@ fn started(servers: io::Result<Servers>) -> Result<Servers, String> {
 }
 
 /// This project's servers.
-pub(crate) struct Ours {
+pub(crate) struct RaftlabCluster {
     servers: Servers,
     peers: Vec<String>,
     http: Vec<String>,
     etcd: Vec<String>,
 }
 
-impl Ours {
-    /// Returns the path of `kvserver`: the one in `KVSERVER`, or a new build.
+impl RaftlabCluster {
+    /// Returns the path of `kvserver`: the value of `KVSERVER` if it is set, otherwise a fresh build.
     pub(crate) fn program() -> Result<PathBuf, String> {
         if let Some(program) = env::var_os("KVSERVER") {
             return Ok(program.into());
@@ -127,9 +132,9 @@ impl Ours {
         self.peers.clone()
     }
 
-    /// Starts a server that replaces another one. Returns when the change is complete.
+    /// Starts a server that replaces another one, and waits until the change is complete.
     pub(crate) fn replace(&mut self, program: &Path, folder: &Path, gone: usize) -> Result<(), String> {
-        let (id, at) = (format!("s{}", self.peers.len() + 1), free(1)?.remove(0));
+        let (id, at) = (format!("s{}", self.peers.len() + 1), allocate_addresses(1)?.remove(0));
         let (node, join, gone) = (format!("{id}={at}"), self.peers.join(","), format!("s{}", gone + 1));
         let data = folder.display().to_string();
         let options = [
@@ -144,7 +149,7 @@ impl Ours {
         let started = self.servers.add((program.to_owned(), arguments));
         started.map_err(|why| format!("cannot start {id}: {why}"))?;
         self.peers.push(at.clone());
-        let end = Instant::now() + START;
+        let end = Instant::now() + STARTUP_TIMEOUT;
         while Instant::now() < end {
             let asked = labrpc::real::run(async {
                 let newcomer = Cluster::new(vec![at.clone()], Options::default());
@@ -160,18 +165,18 @@ impl Ours {
             }
             sleep(Duration::from_millis(5));
         }
-        Err(format!("{id} has not replaced {gone} in time"))
+        Err(format!("{id} did not replace {gone} in time"))
     }
 }
 
-impl Side for Ours {
+impl Side for RaftlabCluster {
     type Store = Native;
     const NAME: &'static str = "raftlab";
     const PROTOCOLS: &'static [Protocol] = &[Protocol::Etcd, Protocol::Own, Protocol::Http];
 
-    fn start(program: &Path, folder: &Path) -> Result<Ours, String> {
-        let mut peers = free(3 * COUNT)?;
-        let (etcd, http) = (peers.split_off(2 * COUNT), peers.split_off(COUNT));
+    fn start(program: &Path, folder: &Path) -> Result<RaftlabCluster, String> {
+        let mut peers = allocate_addresses(3 * SERVER_COUNT)?;
+        let (etcd, http) = (peers.split_off(2 * SERVER_COUNT), peers.split_off(SERVER_COUNT));
         let mut settings = "cluster:\n  nodes:\n".to_owned();
         for (number, (peer, http)) in (1..).zip(peers.iter().zip(&http)) {
             settings += &format!("    - {{id: s{number}, address: \"{peer}\", http: \"{http}\"}}\n");
@@ -185,17 +190,22 @@ impl Side for Ours {
             let etcd = &etcd[number - 1];
             (program.to_owned(), arguments(&["run", "--config", &file, "--id", &id, "--etcd-listen", etcd]))
         };
-        let servers = started(Servers::start((1..=COUNT).map(start).collect(), folder))?;
-        let mut ours = Ours { servers, peers, http, etcd };
+        let servers = started(Servers::start((1..=SERVER_COUNT).map(start).collect(), folder))?;
+        let mut ours = RaftlabCluster { servers, peers, http, etcd };
         first_write(&mut ours)?;
         Ok(ours)
     }
 
     fn store(&self) -> Native {
-        Native { servers: self.peers.clone(), options: Options::default(), share: SHARE, timeout: TIMEOUT }
+        Native {
+            servers: self.peers.clone(),
+            options: Options::default(),
+            share: CLIENTS_PER_CONNECTION,
+            timeout: TIMEOUT,
+        }
     }
 
-    fn speed(&mut self, cell: Cell, time: Duration) -> Result<Speed, String> {
+    fn speed(&mut self, cell: BenchCase, time: Duration) -> Result<Speed, String> {
         match cell.protocol {
             Protocol::Etcd => etcd_speed(etcd(&self.etcd), &self.servers, cell, time),
             Protocol::Own => speed(&self.store(), &self.servers, cell, time),
@@ -215,7 +225,7 @@ impl Side for Ours {
             let cluster = Cluster::new(self.peers.clone(), Options::default());
             // A removed server has no leader.
             let leader = async |node: &NodeClient| {
-                node.status(context()).await.map(|status| status.leader.ok_or(Refused::NoLeader))
+                node.status(context()).await.map(|status| status.leader.ok_or(NodeError::NoLeader))
             };
             cluster.request(leader).await
         });
@@ -226,13 +236,13 @@ impl Side for Ours {
 }
 
 /// The etcd servers.
-pub(crate) struct Theirs {
+pub(crate) struct EtcdCluster {
     servers: Servers,
     clients: Vec<String>,
 }
 
-impl Theirs {
-    /// Returns the path of `etcd`: the one in `ETCD`, or from PATH.
+impl EtcdCluster {
+    /// Returns the path of `etcd`: the value of `ETCD` if it is set, otherwise the one on the PATH.
     pub(crate) fn program() -> Option<PathBuf> {
         let named = env::var_os("ETCD").map(PathBuf::from);
         let path = env::var_os("PATH").unwrap_or_default();
@@ -241,14 +251,14 @@ impl Theirs {
     }
 }
 
-impl Side for Theirs {
+impl Side for EtcdCluster {
     type Store = Etcd;
     const NAME: &'static str = "etcd";
     const PROTOCOLS: &'static [Protocol] = &[Protocol::Etcd];
 
-    fn start(program: &Path, folder: &Path) -> Result<Theirs, String> {
-        let mut peers = free(2 * COUNT)?;
-        let clients = peers.split_off(COUNT);
+    fn start(program: &Path, folder: &Path) -> Result<EtcdCluster, String> {
+        let mut peers = allocate_addresses(2 * SERVER_COUNT)?;
+        let clients = peers.split_off(SERVER_COUNT);
         let url = |address: &str| format!("http://{address}");
         let all: Vec<String> =
             peers.iter().enumerate().map(|(at, peer)| format!("m{at}={}", url(peer))).collect();
@@ -268,8 +278,8 @@ impl Side for Theirs {
             ];
             (program.to_owned(), arguments(options.as_flattened()))
         };
-        let servers = started(Servers::start((0..COUNT).map(start).collect(), folder))?;
-        let mut theirs = Theirs { servers, clients };
+        let servers = started(Servers::start((0..SERVER_COUNT).map(start).collect(), folder))?;
+        let mut theirs = EtcdCluster { servers, clients };
         first_write(&mut theirs)?;
         Ok(theirs)
     }
@@ -278,7 +288,7 @@ impl Side for Theirs {
         etcd(&self.clients)
     }
 
-    fn speed(&mut self, cell: Cell, time: Duration) -> Result<Speed, String> {
+    fn speed(&mut self, cell: BenchCase, time: Duration) -> Result<Speed, String> {
         etcd_speed(self.store(), &self.servers, cell, time)
     }
 
@@ -298,7 +308,7 @@ impl Side for Theirs {
             Ok::<bool, String>(me == proto::uint(status, 4))
         };
         let search = async {
-            for at in 0..COUNT {
+            for at in 0..SERVER_COUNT {
                 if ask(at).await? {
                     return Ok(at);
                 }

@@ -1,7 +1,7 @@
 //! Formats the results as a table and as JSON.
 
-use crate::measures::{Replaced, Speed};
-use crate::{Cell, Protocol, Results, Task};
+use crate::measurements::{ReplacementLatency, Speed};
+use crate::{BenchCase, Protocol, Results, Task};
 use serde_json::{Value, json};
 use std::fmt::Write;
 
@@ -45,7 +45,7 @@ pub(crate) fn text(us: &Results, them: Option<&Results>) -> String {
     }
     for (cell, ours) in &us.speeds {
         // etcd is always measured with its own protocol.
-        let theirs = them.and_then(|them| them.speeds.get(&Cell { protocol: Protocol::Etcd, ..*cell }));
+        let theirs = them.and_then(|them| them.speeds.get(&BenchCase { protocol: Protocol::Etcd, ..*cell }));
         let (rate, late) = (median(ours, |one| one.per_second), median(ours, |one| one.p99_ms));
         let other = theirs.map(|all| (median(all, |one| one.per_second), median(all, |one| one.p99_ms)));
         let show = |number: Option<f64>, digits: usize| {
@@ -89,7 +89,7 @@ pub(crate) fn text(us: &Results, them: Option<&Results>) -> String {
         )
         .expect("writing to a string cannot fail");
         if !results.replaced.is_empty() {
-            let longest = |of: fn(&Replaced) -> f64| median(&results.replaced, of);
+            let longest = |of: fn(&ReplacementLatency) -> f64| median(&results.replaced, of);
             writeln!(
                 text,
                 "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
@@ -119,8 +119,8 @@ fn memory(of: Option<(f64, f64)>) -> String {
     of.map_or("unknown".to_owned(), |(all, own)| format!("{all:.0} MB ({own:.0} without file-backed pages)"))
 }
 
-fn name(cell: &Cell) -> String {
-    let Cell { protocol, task, clients } = cell;
+fn name(cell: &BenchCase) -> String {
+    let BenchCase { protocol, task, clients } = cell;
     let protocol = match protocol {
         Protocol::Etcd => "",
         Protocol::Own => ", native protocol",
@@ -140,7 +140,7 @@ fn name(cell: &Cell) -> String {
 /// Returns all results, including those of each round.
 pub(crate) fn json(us: &Results, them: Option<&Results>) -> String {
     let side = |results: &Results| -> Value {
-        let speeds = results.speeds.iter().map(|(cell, rounds): (&Cell, &Vec<Speed>)| {
+        let speeds = results.speeds.iter().map(|(cell, rounds): (&BenchCase, &Vec<Speed>)| {
             json!({
                 "protocol": cell.protocol,
                 "task": cell.task,

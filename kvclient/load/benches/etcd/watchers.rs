@@ -1,7 +1,7 @@
 //! Watchers of one key, as created by etcd's client: many on each stream, and several streams per server.
 
-use crate::grpc::{Etcd, Sender, inner, message, request};
-use crate::measures::Speed;
+use crate::grpc::{Etcd, Sender, encode_embedded, message, request};
+use crate::measurements::Speed;
 use crate::proto;
 use kv_load::{Client, Store};
 use kv_words::KvCall;
@@ -14,23 +14,23 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 /// Number of watchers per stream.
-const ON_A_STREAM: usize = 50;
+const WATCHERS_PER_STREAM: usize = 50;
 const KEY: &str = "watched";
 
 /// The events received by all watchers.
 #[derive(Default)]
-struct Heard {
+struct ReceivedEvents {
     created: Cell<usize>,
     events: Cell<usize>,
     told: Notify,
 }
 
-/// Creates several watchers on one stream, until this is dropped.
-async fn watch(sender: Sender, heard: Rc<Heard>) -> Result<(), h2::Error> {
+/// Creates several watchers on one stream and runs them until the future is dropped.
+async fn watch(sender: Sender, heard: Rc<ReceivedEvents>) -> Result<(), h2::Error> {
     let (response, mut requests) =
         sender.ready().await?.send_request(request("etcdserverpb.Watch/Watch"), false)?;
-    let create = message(&[(1, &inner(&[(1, KEY.as_bytes())]))]);
-    for _ in 0..ON_A_STREAM {
+    let create = message(&[(1, &encode_embedded(&[(1, KEY.as_bytes())]))]);
+    for _ in 0..WATCHERS_PER_STREAM {
         requests.send_data(Cursor::new(create.clone()), false)?;
     }
     let (mut body, mut pending) = (response.await?.into_body(), Vec::new());
@@ -50,13 +50,13 @@ async fn watch(sender: Sender, heard: Rc<Heard>) -> Result<(), h2::Error> {
     Ok(())
 }
 
-/// Repeatedly puts the key once all watchers have received the previous event. Counts the events; the latency of a put
-/// lasts until the last watcher has received it.
+/// Puts the key repeatedly, waiting each time until all watchers have received the event. Counts the events, and
+/// measures the latency of each put until the last watcher receives it.
 pub(crate) async fn watchers(store: Etcd, watchers: usize, time: Duration) -> Result<Speed, String> {
-    let (heard, mut streams) = (Rc::new(Heard::default()), JoinSet::new());
+    let (heard, mut streams) = (Rc::new(ReceivedEvents::default()), JoinSet::new());
     // Each of these clients has its own connection.
     let store = Etcd { share: 1, ..store };
-    for client in store.connect(0..watchers / ON_A_STREAM).await? {
+    for client in store.connect(0..watchers / WATCHERS_PER_STREAM).await? {
         let sender = client.sender().await.map_err(|why| why.to_string())?;
         streams.spawn_local(watch(sender, heard.clone()));
     }

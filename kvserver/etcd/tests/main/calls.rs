@@ -1,7 +1,7 @@
 //! Calls with a single response.
 
 use crate::client::{Client, json};
-use crate::server::{Server, local};
+use crate::server::{Server, run_local};
 use kv_etcd::messages::*;
 use serde_json::json as value;
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn values_written_as_json_can_be_read_over_grpc() {
     );
     assert_eq!(wrote.expect("the write succeeds")["header"]["revision"], "2");
     let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
-    let read: RangeResponse = local(async {
+    let read: RangeResponse = run_local(async {
         Client::connect(server.address)
             .await
             .call("etcdserverpb.KV/Range", &range)
@@ -49,9 +49,9 @@ fn values_written_as_json_can_be_read_over_grpc() {
 }
 
 #[test]
-fn a_lock_has_one_holder_and_goes_to_the_next_one() {
+fn a_lock_is_exclusive_and_passes_to_the_next_waiter() {
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
         let lock = |lease| LockRequest { name: "door".into(), lease };
         for id in [1, 2, 3] {
@@ -89,10 +89,10 @@ fn a_lock_has_one_holder_and_goes_to_the_next_one() {
 #[test]
 fn missing_leases_are_reported_as_in_etcd() {
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
         let mut stream = client.open("etcdserverpb.Lease/LeaseKeepAlive").await;
-        stream.ask(&LeaseKeepAliveRequest { ID: 7 });
+        stream.send_message(&LeaseKeepAliveRequest { ID: 7 });
         let kept: LeaseKeepAliveResponse =
             stream.next().await.expect("the stream stays open").expect("the server answers");
         assert_eq!((kept.ID, kept.TTL), (7, 0));
@@ -107,7 +107,7 @@ fn missing_leases_are_reported_as_in_etcd() {
 }
 
 #[test]
-fn calls_about_users_report_that_there_are_none() {
+fn auth_calls_report_no_users() {
     let server = Server::start();
     for path in ["auth/user/list", "auth/role/list", "auth/disable"] {
         let told = json(server.address, path, &value!({})).expect("the server answers");
@@ -126,7 +126,7 @@ fn calls_about_users_report_that_there_are_none() {
 fn a_large_range_is_complete_and_consistent() {
     const KEYS: usize = 11_000;
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
         let key = |number: usize| bytes::Bytes::from(format!("key{number:05}"));
         for first in (0..KEYS).step_by(100) {

@@ -25,7 +25,7 @@ fn framed(message: &impl Message) -> Bytes {
     bytes.freeze()
 }
 
-fn refusal(headers: &HeaderMap) -> Option<CallError> {
+fn call_error(headers: &HeaderMap) -> Option<CallError> {
     let text = |name| {
         headers.get(name).map(|value: &http::HeaderValue| value.to_str().expect("the text is valid UTF-8"))
     };
@@ -45,8 +45,7 @@ impl Client {
         Client(sender)
     }
 
-    /// Sends a request that is not gRPC: a GET, or a POST if it has a body. Returns the status and the body of the
-    /// response.
+    /// Sends a non-gRPC request: a GET, or a POST if there is a body. Returns the response status and body.
     pub(crate) async fn http(&self, path: &str, headers: &[(&str, &str)], body: &str) -> (u16, String) {
         let method = if body.is_empty() { "GET" } else { "POST" };
         let mut request = Request::builder().method(method).uri(format!("http://etcd{path}"));
@@ -71,12 +70,12 @@ impl Client {
         (status, String::from_utf8(text).expect("the text is valid UTF-8"))
     }
 
-    /// Starts a call, to which messages can be added.
+    /// Opens a call on which messages can then be sent.
     pub(crate) async fn open(&self, method: &str) -> Stream {
         self.open_with(method, &[]).await
     }
 
-    /// The same with metadata.
+    /// Like `open`, with metadata.
     pub(crate) async fn open_with(&self, method: &str, metadata: &[(&str, &str)]) -> Stream {
         let mut request =
             Request::post(format!("http://etcd/{method}")).header("content-type", "application/grpc");
@@ -120,15 +119,15 @@ impl Stream {
         self.questions.send_reset(h2::Reason::CANCEL);
     }
 
-    pub(crate) fn ask(&mut self, question: &impl Message) {
+    pub(crate) fn send_message(&mut self, question: &impl Message) {
         self.questions.send_data(framed(question), false).expect("the connection is open");
     }
 
-    /// Returns the next response, or `None` after a successful end.
+    /// Returns the next response, or `None` if the stream ended successfully.
     pub(crate) async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, CallError> {
         if let Some(response) = self.response.take() {
             let response = response.await.expect("the server answers");
-            if let Some(why) = refusal(response.headers()) {
+            if let Some(why) = call_error(response.headers()) {
                 return Err(why);
             }
             self.answers = Some(response.into_body());
@@ -154,7 +153,7 @@ impl Stream {
                         .await
                         .expect("the stream ends with trailers")
                         .expect("the trailers are present");
-                    return refusal(&trailers).map_or(Ok(None), Err);
+                    return call_error(&trailers).map_or(Ok(None), Err);
                 }
             }
         }

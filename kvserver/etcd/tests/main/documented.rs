@@ -2,7 +2,7 @@
 //! alarms, and JSON.
 
 use crate::client::{Client, json};
-use crate::server::{Server, local};
+use crate::server::{Server, run_local};
 use kv_etcd::messages::*;
 use serde_json::{Value, json as value};
 use std::time::{Duration, Instant};
@@ -10,8 +10,8 @@ use tokio::time::sleep;
 
 const NEEDS_LEADER: (&str, &str) = ("hasleader", "true");
 
-/// Repeats a request until it has this response.
-async fn until(client: &Client, path: &str, answer: (u16, &str)) {
+/// Repeats a request until it returns the expected response.
+async fn wait_for_response(client: &Client, path: &str, answer: (u16, &str)) {
     let began = Instant::now();
     loop {
         let told = client.http(path, &[], "").await;
@@ -26,11 +26,11 @@ async fn until(client: &Client, path: &str, answer: (u16, &str)) {
 #[test]
 fn calls_that_need_a_leader_are_refused_without_one() {
     let [server, second, third] = Server::start_all(|_, _| {});
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
-        until(&client, "/health", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health", (200, r#"{"health":"true"}"#)).await;
         let mut kept = client.open_with("etcdserverpb.Lease/LeaseKeepAlive", &[NEEDS_LEADER]).await;
-        kept.ask(&LeaseKeepAliveRequest { ID: 7 });
+        kept.send_message(&LeaseKeepAliveRequest { ID: 7 });
         kept.next::<LeaseKeepAliveResponse>().await.expect("the server answers");
         drop((second, third));
 
@@ -40,8 +40,8 @@ fn calls_that_need_a_leader_are_refused_without_one() {
             Err(no_leader.clone()),
             "the stream must end"
         );
-        until(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#)).await;
-        until(&client, "/health?serializable=true", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#)).await;
+        wait_for_response(&client, "/health?serializable=true", (200, r#"{"health":"true"}"#)).await;
         for method in [
             "etcdserverpb.KV/Range",
             "etcdserverpb.KV/Put",
@@ -54,17 +54,17 @@ fn calls_that_need_a_leader_are_refused_without_one() {
             "v3electionpb.Election/Observe",
         ] {
             let mut call = client.open_with(method, &[NEEDS_LEADER]).await;
-            call.ask(&StatusRequest {});
+            call.send_message(&StatusRequest {});
             assert_eq!(call.next::<StatusResponse>().await, Err(no_leader.clone()), "{method}");
         }
-        // Other calls are answered as far as this server can.
+        // Other calls are served if this server can handle them on its own.
         let local_read = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
         client
             .call::<RangeResponse>("etcdserverpb.KV/Range", &local_read)
             .await
             .expect("a serializable read needs no leader");
 
-        // The same as JSON. Streaming methods have a different error format.
+        // The same checks over JSON. Streaming methods have a different error format.
         let header = [("grpc-metadata-hasleader", "true")];
         let why = "etcdserver: no leader";
         let one = value!({"error": why, "message": why, "code": 14});
@@ -87,10 +87,10 @@ fn every_server_reports_the_alarm_for_a_full_disk() {
             settings.reserve_bytes = Some(u64::MAX);
         }
     });
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
-        until(&client, "/health?exclude=NOSPACE", (200, r#"{"health":"true"}"#)).await;
-        until(&client, "/health", (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#)).await;
+        wait_for_response(&client, "/health?exclude=NOSPACE", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#)).await;
         let alarms: AlarmResponse = client
             .call("etcdserverpb.Maintenance/Alarm", &AlarmRequest::default())
             .await
@@ -107,9 +107,9 @@ fn every_server_reports_the_alarm_for_a_full_disk() {
 #[test]
 fn json_and_grpc_share_a_connection_that_outlives_cancelled_calls() {
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
-        until(&client, "/health", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health", (200, r#"{"health":"true"}"#)).await;
         for _ in 0..3 {
             // All of them are cancelled before the server has seen the first one.
             for _ in 0..300 {
@@ -140,7 +140,9 @@ fn json_and_grpc_share_a_connection_that_outlives_cancelled_calls() {
 fn a_lease_may_have_a_negative_id() {
     let servers: [Server; 3] = Server::start_all(|_, _| {});
     let address = servers[2].address;
-    local(async { until(&Client::connect(address).await, "/health", (200, r#"{"health":"true"}"#)).await });
+    run_local(async {
+        wait_for_response(&Client::connect(address).await, "/health", (200, r#"{"health":"true"}"#)).await
+    });
     for id in [-31, i64::MIN] {
         let lease = value!({"ID": id, "TTL": 60});
         assert_eq!(json(address, "lease/grant", &lease).expect("the lease is granted")["ID"], id.to_string());
@@ -169,10 +171,10 @@ fn a_lease_may_have_a_negative_id() {
 /// A client that learns of a renewal at some revision knows that the lease existed at that revision. Here the responses
 /// are delayed until the lease has been revoked.
 #[test]
-fn a_renewal_returns_no_later_revision_than_its_own() {
+fn a_renewal_reports_a_revision_at_which_the_lease_existed() {
     const RENEWALS: usize = 5_000;
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
         let grant = LeaseGrantRequest { TTL: 60, ID: 7 };
         client
@@ -183,7 +185,7 @@ fn a_renewal_returns_no_later_revision_than_its_own() {
         client.call::<PutResponse>("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
         let slow = Client::connect(server.address).await;
         let mut stream = slow.open("etcdserverpb.Lease/LeaseKeepAlive").await;
-        (0..RENEWALS).for_each(|_| stream.ask(&LeaseKeepAliveRequest { ID: 7 }));
+        (0..RENEWALS).for_each(|_| stream.send_message(&LeaseKeepAliveRequest { ID: 7 }));
         // Long enough for the server to fill the flow-control window.
         sleep(Duration::from_millis(500)).await;
         let revoke = LeaseRevokeRequest { ID: 7 };

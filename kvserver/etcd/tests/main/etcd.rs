@@ -48,15 +48,15 @@ impl Etcd {
     }
 }
 
-/// Both servers.
-struct Both {
+/// The two servers under comparison.
+struct ServerPair {
     addresses: [SocketAddr; 2],
     clients: [Client; 2],
     compared: usize,
 }
 
-/// Removes what identifies a cluster. Sorts leases, because etcd returns them by expiry time.
-fn plain(mut answer: Value) -> Value {
+/// Removes cluster-specific fields, and sorts leases because etcd returns them in order of expiry.
+fn normalize(mut answer: Value) -> Value {
     if let Some(leases) = answer["leases"].as_array_mut() {
         leases.sort_by_key(Value::to_string);
     }
@@ -66,7 +66,7 @@ fn plain(mut answer: Value) -> Value {
     answer
 }
 
-impl Both {
+impl ServerPair {
     /// Sends a gRPC request to both servers, whose responses must be equal.
     async fn ask<A>(&mut self, method: &str, question: &(impl Message + Debug)) -> i64
     where
@@ -77,11 +77,11 @@ impl Both {
         let ours: Result<A, CallError> = ours.await;
         let is_twice = |refused: &CallError| refused.1 == "etcdserver: duplicate key given in txn request";
         if ours.as_ref().is_err_and(is_twice) {
-            // etcd misses some of these, if one of the changes is in a nested transaction.
+            // etcd misses some duplicate keys if one of the writes is in a nested transaction.
             return 0;
         }
         let value = |answer: Result<A, CallError>| {
-            answer.map(|answer| plain(serde_json::to_value(answer).expect("the JSON is valid")))
+            answer.map(|answer| normalize(serde_json::to_value(answer).expect("the JSON is valid")))
         };
         let (ours, theirs) = (value(ours), value(theirs.await));
         assert_eq!(ours, theirs, "{method} {question:?}");
@@ -91,11 +91,11 @@ impl Both {
     }
 
     fn ask_json(&mut self, path: &str, question: &impl Serialize) -> i64 {
-        let ours = json(self.addresses[0], path, question).map(plain);
+        let ours = json(self.addresses[0], path, question).map(normalize);
         if ours.as_ref().is_err_and(|(_, why)| why.ends_with("duplicate key given in txn request")) {
             return 0;
         }
-        let theirs = json(self.addresses[1], path, question).map(plain);
+        let theirs = json(self.addresses[1], path, question).map(normalize);
         assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(question).expect("the JSON is valid"));
         self.compared += 1;
         let revision = ours.ok().and_then(|answer| answer["header"]["revision"].as_str()?.parse().ok());
@@ -144,7 +144,7 @@ impl Both {
         }
     }
 
-    /// Compares all events from a revision to the last one.
+    /// Compares all events from revision `from` to `last`.
     async fn compare_events(&self, from: i64, last: i64) {
         let mut told = Vec::new();
         for client in &self.clients {
@@ -157,7 +157,7 @@ impl Both {
                 prev_kv: true,
                 ..WatchCreateRequest::default()
             };
-            stream.ask(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
+            stream.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
             let mut events: Vec<Event> = Vec::new();
             let revision = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
             while events.last().is_none_or(|event| revision(event) < last) {
@@ -175,15 +175,15 @@ impl Both {
 
 #[test]
 #[ignore = "needs etcd: cargo test -p kv-etcd -- --ignored etcd"]
-fn every_response_equals_that_of_etcd() {
+fn responses_match_etcd() {
     const REQUESTS: usize = 100_000;
-    /// The number of last requests whose events are compared as well. They are not compacted.
+    /// The number of final requests whose events are also compared. Their revisions are not compacted.
     const COMPARED_REQUESTS: usize = 10_000;
     let (server, etcd, chance) = (Server::start(), Etcd::start(), &mut Rng::with_seed(1));
     let addresses = [server.address, etcd.address];
     let compare = async {
         let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
-        let (mut both, mut last, mut kept) = (Both { addresses, clients, compared: 0 }, 1, 0);
+        let (mut both, mut last, mut kept) = (ServerPair { addresses, clients, compared: 0 }, 1, 0);
         for step in 0..REQUESTS {
             if step % 10_000 == 0 {
                 println!("{step} requests, revision {last}");

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use fastrand::Rng;
 use kv_etcd::messages::*;
 
-/// Some are prefixes of others, and some contain the highest byte.
+/// Some keys are prefixes of others, and some contain the byte 0xff.
 const KEYS: [&[u8]; 7] = [b"a", b"a\0", b"ab", b"b", b"ba", b"\xff", b"\xff\xff"];
 /// The highest lease ID.
-const LEASES: i64 = 4;
+const MAX_LEASE_ID: i64 = 4;
 
-/// Returns a random lease ID; one of them is negative.
+/// Returns a random lease ID. One of the possible IDs is negative.
 pub(crate) fn lease(chance: &mut Rng) -> i64 {
-    Some(chance.i64(0..=LEASES)).filter(|lease| *lease != 0).unwrap_or(-1)
+    Some(chance.i64(0..=MAX_LEASE_ID)).filter(|lease| *lease != 0).unwrap_or(-1)
 }
 
 /// Occasionally returns the empty key, which is invalid.
@@ -31,8 +31,8 @@ fn value(chance: &mut Rng) -> Bytes {
     Bytes::copy_from_slice(&[b'0' + chance.u8(..5)][..chance.usize(..2)])
 }
 
-/// Usually returns 0, which mostly means that the field is not set.
-fn maybe(chance: &mut Rng, most: i64) -> i64 {
+/// Usually returns 0, which for most fields means "not set".
+fn optional_number(chance: &mut Rng, most: i64) -> i64 {
     if chance.u8(..4) == 0 { chance.i64(-1..=most) } else { 0 }
 }
 
@@ -45,19 +45,19 @@ pub(crate) fn range(chance: &mut Rng, last: i64) -> RangeRequest {
     RangeRequest {
         key: key(chance),
         range_end: end(chance),
-        limit: maybe(chance, 5),
+        limit: optional_number(chance, 5),
         // In transactions, etcd treats a negative revision as a compacted one.
-        revision: maybe(chance, last + 1).max(0),
+        revision: optional_number(chance, last + 1).max(0),
         sort_order,
-        // Without an order, etcd applies the limit before it sorts.
+        // Without a sort order, etcd applies the limit before sorting.
         sort_target: if sort_order != 0 && flag(chance, 2) { chance.i32(0..5) } else { 0 },
         serializable: flag(chance, 2),
         keys_only: flag(chance, 5),
         count_only: flag(chance, 8),
-        min_mod_revision: maybe(chance, last),
-        max_mod_revision: maybe(chance, last),
-        min_create_revision: maybe(chance, last),
-        max_create_revision: maybe(chance, last),
+        min_mod_revision: optional_number(chance, last),
+        max_mod_revision: optional_number(chance, last),
+        min_create_revision: optional_number(chance, last),
+        max_create_revision: optional_number(chance, last),
     }
 }
 

@@ -22,7 +22,7 @@ impl Server {
         server
     }
 
-    /// Starts a cluster of several servers, with changed settings for each.
+    /// Starts a cluster of several servers, applying `change` to the settings of each.
     pub(crate) fn start_all<const COUNT: usize>(change: impl Fn(usize, &mut Settings)) -> [Server; COUNT] {
         let addresses = free_addresses(2 * COUNT).expect("there are two free ports per server");
         let (peers, clients) = addresses.split_at(COUNT);
@@ -45,7 +45,7 @@ impl Server {
 }
 
 /// Runs a test that communicates with servers.
-pub(crate) fn local<T>(test: impl Future<Output = T>) -> T {
+pub(crate) fn run_local<T>(test: impl Future<Output = T>) -> T {
     let test = async { tokio::time::timeout(Duration::from_secs(60), test).await };
     labrpc::real::run(test).expect("the runtime starts").expect("the test timed out")
 }

@@ -1,7 +1,7 @@
 //! Watches.
 
 use crate::client::{Client, Stream};
-use crate::server::{Server, local};
+use crate::server::{Server, run_local};
 use kv_etcd::messages::*;
 
 async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
@@ -11,7 +11,7 @@ async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
 }
 
 fn create(stream: &mut Stream, create: WatchCreateRequest) {
-    stream.ask(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
+    stream.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
 }
 
 async fn next(stream: &mut Stream) -> WatchResponse {
@@ -21,7 +21,7 @@ async fn next(stream: &mut Stream) -> WatchResponse {
 #[test]
 fn watches_share_a_stream_and_report_progress() {
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
         put(&client, "a", vec![1]).await;
         let mut stream = client.open("etcdserverpb.Watch/Watch").await;
@@ -37,14 +37,14 @@ fn watches_share_a_stream_and_report_progress() {
         assert_eq!((refused.watch_id, refused.created, refused.canceled), (-1, true, true));
         // Another key has changed, and all watches have received all of their events.
         let last = put(&client, "z", vec![1]).await;
-        stream.ask(&WatchRequest {
+        stream.send_message(&WatchRequest {
             progress_request: Some(WatchProgressRequest {}),
             ..WatchRequest::default()
         });
         let progress = next(&mut stream).await;
         assert_eq!((progress.watch_id, progress.header.expect("the field is set").revision), (-1, last));
         let cancel_request = Some(WatchCancelRequest { watch_id: 0 });
-        stream.ask(&WatchRequest { cancel_request, ..WatchRequest::default() });
+        stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
         let ended = next(&mut stream).await;
         assert_eq!((ended.watch_id, ended.canceled), (0, true));
         put(&client, "a", vec![2]).await;
@@ -57,7 +57,7 @@ fn watches_share_a_stream_and_report_progress() {
 #[test]
 fn a_compacted_watch_ends_and_a_large_response_is_split() {
     let server = Server::start();
-    local(async {
+    run_local(async {
         let client = Client::connect(server.address).await;
         for key in ["a", "b", "c", "d", "e"] {
             put(&client, key, vec![7; 500_000]).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 const SILENT: &str = "";
 const HALF_A_HEADER: &str = "GET /kv/k HTTP/1.1\r\nho";
 const HALF_A_BODY: &str = "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nhalf";
-const WHOLE: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
+const COMPLETE_REQUEST: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 fn store(connections: usize) -> Store {
     Store::with(ServerOptions {
@@ -39,7 +39,7 @@ fn is_closed(mut stream: &TcpStream) -> bool {
 #[test]
 fn health_checks_work_at_the_connection_limit() {
     for (most, open) in [(1, 90), (100, 150), (100, 400)] {
-        for sends in [SILENT, HALF_A_HEADER, HALF_A_BODY, WHOLE] {
+        for sends in [SILENT, HALF_A_HEADER, HALF_A_BODY, COMPLETE_REQUEST] {
             let store = store(most);
             let clients: Vec<_> = (0..open).map(|_| connect(&store, sends)).collect();
             for path in ["/livez", "/readyz", "/metrics"] {
@@ -72,7 +72,7 @@ fn idle_connections_are_closed_first() {
     let store = store(3);
     let mut busy = connect(&store, HALF_A_BODY);
     let idle = || {
-        let mut stream = connect(&store, WHOLE);
+        let mut stream = connect(&store, COMPLETE_REQUEST);
         // Read the whole response, so that the connection is idle from here on.
         let mut answer = Vec::new();
         while !answer.ends_with(b"ok\n") {

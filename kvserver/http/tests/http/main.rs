@@ -5,7 +5,7 @@ mod openapi;
 mod revisions;
 mod store;
 
-use kv_http::{HttpServer, Place, ServerOptions};
+use kv_http::{HttpServer, ListenAddress, ServerOptions};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
@@ -33,7 +33,7 @@ fn values_are_written_read_and_deleted() {
 }
 
 #[test]
-fn a_body_is_json_or_the_text_itself() {
+fn a_body_is_json_or_a_raw_value() {
     let store = Store::open();
     let stored = |body: &str, kind: &str| {
         let put = store.send("POST", "/kv/k", &[("content-type", kind)], body);
@@ -50,7 +50,7 @@ fn a_body_is_json_or_the_text_itself() {
 }
 
 #[test]
-fn a_key_is_compared_before_it_is_set() {
+fn conditional_writes_compare_the_current_value() {
     let store = Store::open();
     assert_eq!(store.form("PUT", "/kv/lock", r#"{"value":"me","if":null}"#).status, 200);
     let late = store.form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
@@ -94,7 +94,7 @@ fn a_condition_is_never_ignored() {
 }
 
 #[test]
-fn keys_are_any_text() {
+fn keys_can_be_arbitrary_text() {
     let store = Store::open();
     for (path, key) in
         [("a/b//c", "a/b//c"), ("a%2Fb%20c", "a/b c"), ("%C3%BC", "ü"), ("/x", "/x"), ("a+b", "a+b")]
@@ -108,7 +108,7 @@ fn keys_are_any_text() {
 }
 
 #[test]
-fn keys_and_values_are_any_bytes() {
+fn keys_and_values_can_be_arbitrary_bytes() {
     let store = Store::open();
     let sent = [&b"\xff\xfeABtext"[..], b"", b"\0"];
     for (key, value) in ["b%FF", "b/empty", "%00"].into_iter().zip(sent) {
@@ -216,7 +216,7 @@ fn configured_host_names_are_accepted() {
         store.send("PUT", "/kv/k", &[("host", host), ("origin", origin)], "x").status
     };
     assert_eq!(status("kv.example", "https://kv.example"), 200);
-    // The proxy uses another name than the browser, or omits the port.
+    // The proxy uses a different name than the browser, or omits the port.
     assert_eq!(status("127.0.0.1:8080", "https://kv.example"), 200);
     assert_eq!(status("keys.example", "https://keys.example:8443"), 200);
     assert_eq!(status("localhost:8080", "http://localhost:8080"), 200);
@@ -225,14 +225,13 @@ fn configured_host_names_are_accepted() {
     assert_eq!(status("sub.kv.example", "https://kv.example"), 421);
 }
 
-/// On Linux, every address in 127.0.0.0/8 belongs to this machine, so this name can resolve to another address than
-/// that of the socket.
+/// On Linux, every address in 127.0.0.0/8 is local, so this name can resolve to an address other than the socket's.
 #[cfg(target_os = "linux")]
 #[test]
 fn server_listens_on_new_addresses_of_its_name() {
     let socket = TcpListener::bind("127.0.0.2:0").expect("a free port");
     let port = socket.local_addr().expect("the socket is bound").port();
-    let place = Place { address: format!("localhost:{port}"), only_here: true };
+    let place = ListenAddress { address: format!("localhost:{port}"), only_here: true };
     let server =
         HttpServer::open_early(socket, ServerOptions { place: Some(place), ..ServerOptions::default() })
             .expect("a thread");
@@ -243,14 +242,14 @@ fn server_listens_on_new_addresses_of_its_name() {
     }
     assert!(TcpStream::connect(("127.0.0.2", port)).is_ok(), "the first address is no longer served");
     server.stop();
-    let outside = Place { address: "192.0.2.1:80".to_owned(), only_here: true };
-    assert_eq!(outside.look().map_err(|why| why.kind()), Err(ErrorKind::PermissionDenied));
+    let outside = ListenAddress { address: "192.0.2.1:80".to_owned(), only_here: true };
+    assert_eq!(outside.resolve().map_err(|why| why.kind()), Err(ErrorKind::PermissionDenied));
 }
 
 #[test]
 fn exports_can_be_imported_unchanged() {
     let store = Store::open();
-    // More than one page, with every key twice. The second value counts.
+    // More than one page, with every key appearing twice. The second value wins.
     let line = |n: usize, value: &str| json!({"key": format!("k{n}"), "value": value}).to_string();
     let lines = (0..25_000).map(|n| line(n, "old")).chain((0..25_000).map(|n| line(n, "\u{1}new\"")));
     let imported = store.form("POST", "/import", &lines.collect::<Vec<_>>().join("\n"));

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 #[test]
-fn a_transaction_changes_all_or_nothing() {
+fn transactions_are_atomic() {
     let store = Store::open();
     let txn = |body: &str| store.form("POST", "/txn", body);
     let first = txn(

@@ -1,11 +1,11 @@
 //! An in-memory server, and a client that uses it over HTTP.
 
 use kv_cluster::protocol::{
-    Check, Consistency, Disk, Done, Events, HowRead, Member, NodeRpcRequest, NodeRpcResponse,
+    Check, Consistency, Disk, Events, Member, NodeRpcRequest, NodeRpcResponse, OperationResult, ReadInfo,
 };
-use kv_cluster::protocol::{NodeStatus, Pairs, Refused};
-use kv_http::{Ask, Backend, HttpServer, ServerOptions};
-use kv_service::{Answered, Entry, StoreMachine};
+use kv_cluster::protocol::{NodeError, NodeStatus, Pairs};
+use kv_http::{Backend, Forwarder, HttpServer, ServerOptions};
+use kv_service::{Entry, EntryResult, StoreMachine};
 use kv_store::Keys;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Server};
 use raft_words::Role;
@@ -16,24 +16,24 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 #[derive(Default)]
-struct Memory {
+struct FakeNode {
     machine: StoreMachine,
     index: u64,
     leaderless: bool,
 }
 
-impl Memory {
+impl FakeNode {
     fn answer(&mut self, request: NodeRpcRequest) -> NodeRpcResponse {
         match request {
             NodeRpcRequest::Operate { call } => NodeRpcResponse::Operate(self.operate(call)),
             NodeRpcRequest::Pairs { prefix, after, limit, consistency } => {
-                let all = if prefix.is_empty() { Keys::all() } else { Keys::beginning_with(&prefix) };
+                let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(&prefix) };
                 let rest = after.map_or(all.clone(), |after| all.after(&after));
                 let mut pairs: Vec<_> = self.machine.store.scan(&rest).take(limit as usize + 1).collect();
                 let more = pairs.len() > limit as usize;
                 pairs.truncate(limit as usize);
                 let revision = self.machine.store.revision();
-                NodeRpcResponse::Pairs(Ok(Pairs { pairs, more, revision, how: self.how(consistency) }))
+                NodeRpcResponse::Pairs(Ok(Pairs { pairs, more, revision, how: self.read_info(consistency) }))
             }
             NodeRpcRequest::Status {} => NodeRpcResponse::Status(self.status()),
             NodeRpcRequest::Snapshot {} => NodeRpcResponse::Snapshot(Ok(self.index)),
@@ -42,10 +42,10 @@ impl Memory {
             }
             NodeRpcRequest::Transfer { to } => NodeRpcResponse::Transfer(Ok(to.unwrap_or(Server(2)))),
             // Adding s5 takes longer.
-            NodeRpcRequest::Join { server: Server(5), .. } => NodeRpcResponse::Join(Err(Refused::UnderWay)),
+            NodeRpcRequest::Join { server: Server(5), .. } => NodeRpcResponse::Join(Err(NodeError::UnderWay)),
             NodeRpcRequest::Join { .. } => NodeRpcResponse::Join(Ok(())),
             NodeRpcRequest::Leave { server } if server.0 > 5 => NodeRpcResponse::Leave(Err(
-                Refused::Invalid(format!("{server} is not a member of this cluster")),
+                NodeError::Invalid(format!("{server} is not a member of this cluster")),
             )),
             NodeRpcRequest::Leave { .. } => NodeRpcResponse::Leave(Ok(())),
             NodeRpcRequest::Checks {} => {
@@ -71,8 +71,8 @@ impl Memory {
             NodeRpcRequest::Execute { command } => {
                 self.index += 1;
                 match self.machine.execute_entry(1, Entry::Asked(command)) {
-                    Answered::Store(answer) => NodeRpcResponse::Execute(Ok(answer)),
-                    Answered::Call(_) => unreachable!("a command returns a store answer"),
+                    EntryResult::Store(answer) => NodeRpcResponse::Execute(Ok(answer)),
+                    EntryResult::Call(_) => unreachable!("a command returns a store answer"),
                 }
             }
             NodeRpcRequest::Events { keys, from, .. } => {
@@ -81,7 +81,7 @@ impl Memory {
                 NodeRpcResponse::Events(Ok(told.map(|(events, next)| Events { events, next })))
             }
             NodeRpcRequest::Renew { leases } => {
-                let lasts = leases.iter().map(|lease| self.machine.store.lasts(*lease).unwrap_or(0));
+                let lasts = leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
                 NodeRpcResponse::Renew(Ok(lasts.collect()))
             }
             NodeRpcRequest::KnownCommands {} => unreachable!("the HTTP API has no commands of its own"),
@@ -89,30 +89,30 @@ impl Memory {
             NodeRpcRequest::Remaining { lease } => NodeRpcResponse::Remaining(Ok(self
                 .machine
                 .store
-                .lasts(lease)
+                .lease_ttl(lease)
                 .map(|seconds| (seconds, seconds)))),
         }
     }
 
-    fn operate(&mut self, call: KvCall) -> Result<Done, Refused> {
+    fn operate(&mut self, call: KvCall) -> Result<OperationResult, NodeError> {
         if self.leaderless {
-            return Err(Refused::NoLeader);
+            return Err(NodeError::NoLeader);
         }
         self.index += 1;
         let request = Request { op: Op { client_id: 1, op_id: self.index }, call };
-        request.check_size().map_err(|why| Refused::TooLarge(why.to_string()))?;
+        request.check_size().map_err(|why| NodeError::TooLarge(why.to_string()))?;
         let appends = matches!(request.call, KvCall::Append { .. });
         match self.machine.execute_entry(1, Entry::Call(request.call)) {
-            Answered::Call(KvOutcome::Swapped { .. }) if appends => {
-                Err(Refused::TooLarge("the value would be too large".to_owned()))
+            EntryResult::Call(KvOutcome::Swapped { .. }) if appends => {
+                Err(NodeError::TooLarge("the value would be too large".to_owned()))
             }
-            Answered::Call(outcome) => Ok(Done { outcome, index: self.index }),
-            Answered::Store(_) => unreachable!("a call returns a call answer"),
+            EntryResult::Call(outcome) => Ok(OperationResult { outcome, index: self.index }),
+            EntryResult::Store(_) => unreachable!("a call returns a call answer"),
         }
     }
 
-    fn how(&self, consistency: Consistency) -> HowRead {
-        HowRead { consistency, index: self.index, age_ms: Some(0) }
+    fn read_info(&self, consistency: Consistency) -> ReadInfo {
+        ReadInfo { consistency, index: self.index, age_ms: Some(0) }
     }
 
     fn status(&self) -> NodeStatus {
@@ -151,7 +151,7 @@ impl Memory {
 }
 
 pub(crate) struct Store {
-    memory: Arc<Mutex<Memory>>,
+    memory: Arc<Mutex<FakeNode>>,
     server: HttpServer,
 }
 
@@ -161,9 +161,9 @@ impl Store {
     }
 
     pub(crate) fn with(options: ServerOptions) -> Store {
-        let memory = Arc::new(Mutex::new(Memory::default()));
+        let memory = Arc::new(Mutex::new(FakeNode::default()));
         let shared = memory.clone();
-        let node = Ask::with(move |_, request| {
+        let node = Forwarder::with(move |_, request| {
             let answer = shared.lock().expect("no thread has panicked").answer(request);
             Box::pin(async { Ok(answer) })
         });
@@ -171,7 +171,7 @@ impl Store {
         let places = BTreeMap::from([(Server(2), "127.0.0.1:8081".to_owned())]);
         let backend = Backend { places, ..Backend::from(node) };
         let server = HttpServer::open_early(socket, options).expect("a thread");
-        server.lead_to(backend);
+        server.set_backend(backend);
         Store { memory, server }
     }
 
@@ -204,7 +204,7 @@ impl Store {
         exchange(self.server.address(), method, path, headers, body)
     }
 
-    /// Sends requests one after another over the same connection, and returns the number of responses.
+    /// Sends requests sequentially over one connection, and returns the number of responses.
     pub(crate) fn many_on_one_connection(&self, count: usize) -> usize {
         let mut stream = TcpStream::connect(self.server.address()).expect("the server is listening");
         // A request is sent in two pieces, and the second would otherwise wait until the first is acknowledged.

@@ -4,14 +4,14 @@
 use super::*;
 use std::collections::{BTreeSet, HashSet};
 
-const STARTS: u32 = 3;
-const ENTRIES: u8 = 2;
+const MAX_STARTS: u32 = 3;
+const MAX_ENTRIES: u8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Run {
+enum Phase {
     Off,
     Checking,
-    /// It may take part, and has the others record its start.
+    /// It is allowed to participate, and is asking its peers to record its start.
     Returning,
     Member,
     Excluded,
@@ -20,7 +20,7 @@ enum Run {
 /// One of the servers with a copy of the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Process {
-    run: Run,
+    run: Phase,
     is_paused: bool,
     starts: Vec<(u32, u64)>,
     /// The entries of its log; each value is written only once.
@@ -31,13 +31,13 @@ struct Process {
     links: [bool; 2],
 }
 
-/// The knowledge of another server.
+/// What one of the other servers knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Observer {
     start: Option<(u32, u64)>,
     /// The index of the accepted process.
     at: usize,
-    /// The log confirmed to this server.
+    /// The log entries acknowledged to this server.
     confirmed: Vec<u8>,
     /// How much of it has been reported as durable.
     known: usize,
@@ -56,23 +56,23 @@ impl Process {
         DiskIdentity { disk: 1, start, drawn }
     }
 
-    fn past(&self) -> DiskHistory {
+    fn history(&self) -> DiskHistory {
         let earlier = &self.starts[..self.starts.len() - 1];
         DiskHistory {
-            takes_part: self.run == Run::Member,
+            takes_part: self.run == Phase::Member,
             starts: earlier.to_vec(),
             last: self.last as Index,
         }
     }
 
-    fn runs(&self) -> bool {
-        self.run != Run::Off
+    fn is_running(&self) -> bool {
+        self.run != Phase::Off
     }
 }
 
 impl World {
     /// Returns the decision of server `by` about a process.
-    fn judge(&self, process: usize, by: usize) -> RefusalAction {
+    fn decide(&self, process: usize, by: usize) -> RefusalAction {
         let (one, other) = (&self.processes[process], &self.others[by]);
         let Some((start, drawn)) = other.start else { return RefusalAction::None };
         let met = KnownServer {
@@ -80,28 +80,28 @@ impl World {
             address: None,
             confirmed: other.known as Index,
         };
-        match met.compare(one.identity(), Some(&one.past())) {
+        match met.compare(one.identity(), Some(&one.history())) {
             Err(_) => RefusalAction::Outdated,
             Ok(StartStatus::Same) => RefusalAction::None,
-            Ok(StartStatus::Restarted) => self.answer(other.at, by).consequence(one.identity()),
+            Ok(StartStatus::Restarted) => self.probe(other.at, by).action_for(one.identity()),
         }
     }
 
-    fn answer(&self, at: usize, by: usize) -> ProbeResult {
+    fn probe(&self, at: usize, by: usize) -> ProbeResult {
         let there = &self.processes[at];
-        match there.runs() && there.links[by] {
-            true if there.is_paused => ProbeResult::Silent,
-            true if there.past().takes_part => ProbeResult::Runs(there.identity()),
-            _ => ProbeResult::Gone,
+        match there.is_running() && there.links[by] {
+            true if there.is_paused => ProbeResult::Unresponsive,
+            true if there.history().takes_part => ProbeResult::Running(there.identity()),
+            _ => ProbeResult::NotRunning,
         }
     }
 
-    /// Whether no server that the process can reach is able to know that it must not take part. This is the case if its
-    /// running original, and every server that knows of later entries, are cut off from all of them.
+    /// Whether none of the servers that the process can reach could know that it must be refused. This is the case if
+    /// its running original, and every server that knows of later entries, are cut off from all of them.
     fn is_undecidable(&self, process: usize) -> bool {
         let one = &self.processes[process];
         let reached: Vec<usize> = (0..2).filter(|by| one.links[*by]).collect();
-        let takes_part = |other: &Process| other.run == Run::Member;
+        let takes_part = |other: &Process| other.run == Phase::Member;
         let rivals =
             self.processes.iter().enumerate().filter(|(at, other)| *at != process && takes_part(other));
         let hidden = |(at, rival): (usize, &Process)| {
@@ -119,7 +119,7 @@ impl World {
     }
 
     /// Returns all possible next states.
-    fn next(&self, most: usize) -> Vec<World> {
+    fn successors(&self, most: usize) -> Vec<World> {
         let mut next = Vec::new();
         for at in 0..self.processes.len() {
             let one = &self.processes[at];
@@ -137,32 +137,32 @@ impl World {
                 change(&|world| {
                     let links = [true; 2];
                     let clone =
-                        Process { run: Run::Off, is_paused: false, links, ..world.processes[at].clone() };
+                        Process { run: Phase::Off, is_paused: false, links, ..world.processes[at].clone() };
                     world.processes.push(clone);
                 });
             }
             let start = one.starts.last().map_or(1, |(start, _)| start + 1);
-            if start <= STARTS {
+            if start <= MAX_STARTS {
                 change(&|world| {
                     let one = &mut world.processes[at];
                     one.starts.push((start, at as u64));
-                    (one.run, one.is_paused, one.last) = (Run::Checking, false, one.log.len());
+                    (one.run, one.is_paused, one.last) = (Phase::Checking, false, one.log.len());
                 });
             }
-            if !one.runs() {
+            if !one.is_running() {
                 continue;
             }
-            change(&|world| (world.processes[at].run, world.processes[at].is_paused) = (Run::Off, false));
-            if one.run == Run::Member {
+            change(&|world| (world.processes[at].run, world.processes[at].is_paused) = (Phase::Off, false));
+            if one.run == Phase::Member {
                 change(&|world| world.processes[at].is_paused ^= true);
             }
             if one.is_paused {
                 continue;
             }
-            if matches!(one.run, Run::Checking | Run::Returning) && !self.is_undecidable(at) {
-                change(&|world| world.ask(at));
+            if matches!(one.run, Phase::Checking | Phase::Returning) && !self.is_undecidable(at) {
+                change(&|world| world.ask_to_rejoin(at));
             }
-            if one.run == Run::Member && self.written < ENTRIES {
+            if one.run == Phase::Member && self.written < MAX_ENTRIES {
                 for by in (0..2).filter(|by| one.links[*by]) {
                     change(&|world| world.write(at, by, false));
                     change(&|world| world.write(at, by, true));
@@ -172,19 +172,19 @@ impl World {
         next
     }
 
-    /// Makes a process ask all servers that it can reach whether it may take part, and then have them record its start.
-    fn ask(&mut self, at: usize) {
+    /// Makes a process ask every reachable server whether it may rejoin, and then have them record its start.
+    fn ask_to_rejoin(&mut self, at: usize) {
         let reached: Vec<usize> = (0..2).filter(|by| self.processes[at].links[*by]).collect();
-        let answers: Vec<RefusalAction> = reached.iter().map(|by| self.judge(at, *by)).collect();
+        let answers: Vec<RefusalAction> = reached.iter().map(|by| self.decide(at, *by)).collect();
         let is_excluded =
             [RefusalAction::Duplicate, RefusalAction::Outdated].iter().any(|why| answers.contains(why));
         self.processes[at].run = match self.processes[at].run {
-            _ if is_excluded => Run::Excluded,
+            _ if is_excluded => Phase::Excluded,
             before if answers.contains(&RefusalAction::AskAgain) => before,
-            Run::Checking => Run::Returning,
+            Phase::Checking => Phase::Returning,
             _ => {
                 reached.into_iter().for_each(|by| self.accept(at, by));
-                Run::Member
+                Phase::Member
             }
         };
     }
@@ -194,15 +194,19 @@ impl World {
         let (one, known) = (&self.processes[at], &self.others[by]);
         assert!(one.log.starts_with(&known.confirmed), "{at} has lost a confirmed entry: {self:?}");
         let displaced =
-            known.start.is_some() && known.at != at && self.answer(known.at, by) != ProbeResult::Gone;
+            known.start.is_some() && known.at != at && self.probe(known.at, by) != ProbeResult::NotRunning;
         assert!(!displaced, "{at} has replaced a running server: {self:?}");
         let start = one.starts.last().copied();
         self.others[by] = Observer { start, at, ..known.clone() };
     }
 
-    /// Makes a process that takes part confirm an entry to another server.
+    /// Makes a participating process acknowledge an entry to another server.
     fn write(&mut self, at: usize, by: usize, is_heard: bool) {
-        assert_eq!(self.judge(at, by), RefusalAction::None, "{at} was taking part but is refused: {self:?}");
+        assert_eq!(
+            self.decide(at, by),
+            RefusalAction::None,
+            "{at} was participating but is now refused: {self:?}"
+        );
         self.accept(at, by);
         self.written += 1;
         self.processes[at].log.push(self.written);
@@ -214,10 +218,10 @@ impl World {
     }
 }
 
-/// Explores all sequences of `steps` events with at most this many copies of the disk, including the original.
+/// Explores all sequences of `steps` events with at most `processes` copies of the disk, including the original.
 fn explore(processes: usize, steps: usize) {
     let original = Process {
-        run: Run::Member,
+        run: Phase::Member,
         is_paused: false,
         starts: vec![(1, 0)],
         log: Vec::new(),
@@ -229,7 +233,7 @@ fn explore(processes: usize, steps: usize) {
     let (mut seen, mut now) = (HashSet::from([first.clone()]), vec![first]);
     let mut outcomes = BTreeSet::new();
     for _ in 0..steps {
-        let next = now.iter().flat_map(|world| world.next(processes));
+        let next = now.iter().flat_map(|world| world.successors(processes));
         now = next.filter(|world| seen.insert(world.clone())).collect();
         outcomes.extend(now.iter().flat_map(|world| &world.processes).map(|one| format!("{:?}", one.run)));
     }
@@ -243,6 +247,6 @@ fn no_order_of_events_loses_an_entry_or_replaces_the_original() {
 }
 
 #[test]
-fn two_clones_do_not_lose_an_entry_either() {
+fn no_entry_is_lost_with_two_clones() {
     explore(3, 8);
 }

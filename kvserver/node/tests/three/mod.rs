@@ -36,7 +36,7 @@ impl Three {
         Three::start_new_with(|_, _| {})
     }
 
-    /// The same, with changed settings for each server.
+    /// Like `start_new`, but applies `change` to each server's settings.
     pub(crate) fn start_new_with(change: impl Fn(u8, &mut Settings)) -> Three {
         let free = free_addresses(3).expect("three ports are free");
         let members = (1..).map(Server).zip(free.iter().map(ToString::to_string)).collect();

@@ -1,9 +1,9 @@
 //! Decides what the Kubernetes operator does next: [`plan`] compares the observed state with the desired one and
 //! returns a single step.
 //!
-//! Its only memory is the [`Record`], which is stored in Kubernetes. The operator can therefore be killed between any
-//! two steps, and another instance can continue. `tests/explore` explores every order of steps and failures, also with
-//! two concurrent operators that act on outdated information.
+//! Its only persistent state is the [`Record`], which is stored in Kubernetes. The operator can therefore be killed
+//! between any two steps, and another instance can take over. `tests/explore` explores every order of steps and
+//! failures, including two concurrent operators that act on stale information.
 //!
 //! Invariants
 //! - A server ID is used only once. It belongs to one volume, and a server without that volume is permanently lost.
@@ -14,9 +14,9 @@
 //! This crate uses no clock, no network and no Kubernetes API.
 
 mod plan;
-mod seen;
+mod state;
 mod step;
 
 pub use plan::plan;
-pub use seen::{Backup, Cluster, Newcomer, Observed, Pod, Record, Recovery, Stage, Volume, Wanted};
-pub use step::{Problem, Start, Step, Waits};
+pub use state::{Backup, Cluster, Desired, Newcomer, Observed, Pod, Record, Recovery, Stage, Volume};
+pub use step::{Problem, StartMode, Step, WaitReason};

@@ -1,14 +1,14 @@
 //! Selects the next step.
 
 use crate::{
-    Backup, Cluster, Newcomer, Observed, Pod, Problem, Record, Recovery, Stage, Start, Step, Volume, Waits,
-    Wanted,
+    Backup, Cluster, Desired, Newcomer, Observed, Pod, Problem, Record, Recovery, Stage, StartMode, Step,
+    Volume, WaitReason,
 };
 use raft_words::Server;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the next step from the `seen` state to the `wanted` one.
-pub fn plan(seen: &Observed, wanted: &Wanted) -> Step {
+pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
     if wanted.size == 0 {
         return Step::Stop(Problem::NoServers);
     }
@@ -27,34 +27,34 @@ pub fn plan(seen: &Observed, wanted: &Wanted) -> Step {
         };
     };
     let none = Cluster::default();
-    let now = Now { seen, wanted, record, cluster: seen.cluster.as_ref().unwrap_or(&none) };
+    let now = Planner { seen, wanted, record, cluster: seen.cluster.as_ref().unwrap_or(&none) };
     if record.stage == Stage::Volumes {
-        return now.make_volumes();
+        return now.create_volumes();
     }
     let steps = [
-        Now::replace_dead_pods,
-        Now::recover,
-        Now::abandon_newcomer,
-        Now::start_servers,
-        Now::without_leader,
-        Now::clean_up,
-        Now::bring_newcomer,
-        Now::replace_lost,
-        Now::resize,
-        Now::await_clean_up,
-        Now::change_program,
+        Planner::replace_dead_pods,
+        Planner::recover,
+        Planner::abandon_newcomer,
+        Planner::start_servers,
+        Planner::await_leader,
+        Planner::clean_up,
+        Planner::add_newcomer,
+        Planner::replace_lost,
+        Planner::resize,
+        Planner::await_clean_up,
+        Planner::roll_out,
     ];
     steps.iter().find_map(|step| step(&now)).unwrap_or(Step::Done)
 }
 
-struct Now<'a> {
+struct Planner<'a> {
     seen: &'a Observed,
-    wanted: &'a Wanted,
+    wanted: &'a Desired,
     record: &'a Record,
     cluster: &'a Cluster,
 }
 
-impl Now<'_> {
+impl Planner<'_> {
     fn write(&self, change: impl FnOnce(&mut Record)) -> Step {
         let mut record = self.record.clone();
         change(&mut record);
@@ -71,8 +71,8 @@ impl Now<'_> {
     }
 
     /// Returns whether a server has its volume and the volume is not being deleted.
-    fn is_whole(&self, server: Server) -> bool {
-        self.volume(server).is_some_and(|volume| !volume.ends)
+    fn has_volume(&self, server: Server) -> bool {
+        self.volume(server).is_some_and(|volume| !volume.terminating)
     }
 
     fn is_member(&self, server: Server) -> bool {
@@ -88,15 +88,15 @@ impl Now<'_> {
         }
     }
 
-    fn lost(&self) -> Vec<Server> {
-        self.voters().into_iter().filter(|voter| !self.is_whole(*voter)).collect()
+    fn lost_voters(&self) -> Vec<Server> {
+        self.voters().into_iter().filter(|voter| !self.has_volume(*voter)).collect()
     }
 
-    fn make_volumes(&self) -> Step {
+    fn create_volumes(&self) -> Step {
         for founder in (1..=self.record.founders.0).map(Server) {
             match self.seen.volumes.get(&founder) {
-                None => return Step::MakeVolume(founder),
-                Some(volume) if volume.ends => return Step::Wait(Waits::Volume(founder)),
+                None => return Step::CreateVolume(founder),
+                Some(volume) if volume.terminating => return Step::Wait(WaitReason::Volume(founder)),
                 Some(volume) if self.record.volumes.get(&founder) != Some(&volume.uid) => {
                     return self.write(|record| drop(record.volumes.insert(founder, volume.uid.clone())));
                 }
@@ -108,17 +108,17 @@ impl Now<'_> {
 
     /// Deletes a pod that has failed permanently, so that it can be replaced.
     fn replace_dead_pods(&self) -> Option<Step> {
-        let is_dead = |pod: &Pod| !pod.ends && (pod.over || !pod.current && !pod.runs);
+        let is_dead = |pod: &Pod| !pod.terminating && (pod.finished || !pod.up_to_date && !pod.running);
         let (dead, _) = self.seen.pods.iter().find(|(_, pod)| is_dead(pod))?;
         Some(Step::DeletePod(*dead))
     }
 
-    /// Creates a new cluster from one volume, once for each request by a user.
+    /// Creates a new cluster from one volume, once per user request.
     fn recover(&self) -> Option<Step> {
         let Some(Recovery { server, done }) = self.record.recovery else {
             let server = self.wanted.recover?;
-            let majority_lost = self.lost().len() * 2 >= self.voters().len().max(1);
-            return Some(if self.cluster.leader.is_none() && majority_lost && self.is_whole(server) {
+            let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
+            return Some(if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
                 self.write(|record| record.recovery = Some(Recovery { server, done: false }))
             } else {
                 Step::Stop(Problem::NothingToRecover)
@@ -129,14 +129,14 @@ impl Now<'_> {
             return is_over.then(|| self.write(|record| record.recovery = None));
         }
         if self.seen.recovered {
-            // The other volumes contain data of the previous cluster. They are kept but no longer belong to any server.
+            // The other volumes contain the previous cluster's data. They are kept but no longer belong to any server.
             return Some(self.write(|record| {
                 record.volumes.retain(|other, _| *other == server);
                 (record.newcomer, record.recovery) = (None, Some(Recovery { server, done: true }));
             }));
         }
         Some(match self.seen.pods.iter().next() {
-            Some((server, pod)) if pod.ends => Step::Wait(Waits::Pod(*server)),
+            Some((server, pod)) if pod.terminating => Step::Wait(WaitReason::Pod(*server)),
             Some((server, _)) => Step::DeletePod(*server),
             None => Step::Recover(server),
         })
@@ -149,12 +149,12 @@ impl Now<'_> {
         let noted = self.record.volumes.contains_key(&server);
         let voters =
             self.cluster.voters.len() - usize::from(replaces.is_some_and(|gone| self.is_member(gone)));
-        if !(noted && !self.is_whole(server) || voters >= usize::from(self.wanted.size)) {
+        if !(noted && !self.has_volume(server) || voters >= usize::from(self.wanted.size)) {
             return None;
         }
         // While the server is running, the cluster may still add it.
         Some(match self.pod(server) {
-            Some(pod) if pod.ends => Step::Wait(Waits::Pod(server)),
+            Some(pod) if pod.terminating => Step::Wait(WaitReason::Pod(server)),
             Some(_) => Step::DeletePod(server),
             None => self.write(|record| record.newcomer = None),
         })
@@ -167,47 +167,47 @@ impl Now<'_> {
             let belongs = self.cluster.leader.is_none()
                 || self.is_member(*server)
                 || newcomer.is_some_and(|newcomer| newcomer.server == *server);
-            belongs && self.is_whole(*server) && self.pod(*server).is_none()
+            belongs && self.has_volume(*server) && self.pod(*server).is_none()
         })?;
         let start = if server <= self.record.founders {
-            Start::Founds(self.record.founders)
+            StartMode::Bootstrap(self.record.founders)
         } else {
             let replaces = newcomer.filter(|newcomer| newcomer.server == server);
-            Start::Joins(replaces.and_then(|newcomer| newcomer.replaces))
+            StartMode::Join(replaces.and_then(|newcomer| newcomer.replaces))
         };
-        Some(Step::MakePod(server, start))
+        Some(Step::CreatePod(server, start))
     }
 
-    fn without_leader(&self) -> Option<Step> {
+    fn await_leader(&self) -> Option<Step> {
         if self.cluster.leader.is_some() {
             return (self.record.stage == Stage::Servers)
                 .then(|| self.write(|record| record.stage = Stage::Founded));
         }
-        let (voters, lost) = (self.voters(), self.lost());
+        let (voters, lost) = (self.voters(), self.lost_voters());
         if !lost.is_empty() && lost.len() * 2 >= voters.len() {
             let left = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
             return Some(Step::Stop(Problem::MajorityLost(left)));
         }
-        let runs = |server: &Server| self.pod(*server).is_some_and(|pod| pod.runs && !pod.ends);
+        let runs = |server: &Server| self.pod(*server).is_some_and(|pod| pod.running && !pod.terminating);
         if let Some(starts) = voters.iter().find(|voter| !lost.contains(voter) && !runs(voter)) {
-            return Some(Step::Wait(Waits::Starts(*starts)));
+            return Some(Step::Wait(WaitReason::Starting(*starts)));
         }
         Some(if self.record.stage == Stage::Servers && !lost.is_empty() {
             Step::Bootstrap(lost)
         } else {
-            Step::Wait(Waits::Leader)
+            Step::Wait(WaitReason::Leader)
         })
     }
 
-    fn bring_newcomer(&self) -> Option<Step> {
+    fn add_newcomer(&self) -> Option<Step> {
         let Some(Newcomer { server, replaces }) = self.record.newcomer else {
-            return self.cluster.changing.then_some(Step::Wait(Waits::Change));
+            return self.cluster.changing.then_some(Step::Wait(WaitReason::Change));
         };
         if self.cluster.learners.contains(&server) {
-            return Some(Step::Wait(Waits::CatchesUp(server)));
+            return Some(Step::Wait(WaitReason::CatchingUp(server)));
         }
         if self.cluster.changing {
-            return Some(Step::Wait(Waits::Change));
+            return Some(Step::Wait(WaitReason::Change));
         }
         if self.cluster.voters.contains(&server) {
             return Some(self.write(|record| record.newcomer = None));
@@ -215,28 +215,28 @@ impl Now<'_> {
         if !self.record.volumes.contains_key(&server) {
             return Some(match self.seen.volumes.get(&server) {
                 Some(volume) => self.write(|record| drop(record.volumes.insert(server, volume.uid.clone()))),
-                None => Step::MakeVolume(server),
+                None => Step::CreateVolume(server),
             });
         }
-        if !self.pod(server).is_some_and(|pod| pod.runs && !pod.ends) {
-            return Some(Step::Wait(Waits::Starts(server)));
+        if !self.pod(server).is_some_and(|pod| pod.running && !pod.terminating) {
+            return Some(Step::Wait(WaitReason::Starting(server)));
         }
         // The server to be replaced may still be the leader while it has its volume.
         replaces.and_then(|gone| self.hand_over(gone)).or(Some(Step::Join(server, replaces)))
     }
 
     fn replace_lost(&self) -> Option<Step> {
-        let lost = *self.lost().first()?;
+        let lost = *self.lost_voters().first()?;
         if self.cluster.voters.len() > usize::from(self.wanted.size) {
             return Some(self.remove(lost));
         }
-        Some(self.hand_over(lost).unwrap_or_else(|| self.invite(Some(lost))))
+        Some(self.hand_over(lost).unwrap_or_else(|| self.reserve_newcomer(Some(lost))))
     }
 
     fn resize(&self) -> Option<Step> {
         let (size, wanted) = (self.cluster.voters.len(), usize::from(self.wanted.size));
         if size < wanted {
-            return Some(self.invite(None));
+            return Some(self.reserve_newcomer(None));
         }
         // Unhealthy servers are removed first, then the newest ones.
         let works = |server: Server| self.pod(server).is_some_and(|pod| pod.ready);
@@ -245,7 +245,7 @@ impl Now<'_> {
         leaves.filter(|_| size > wanted).map(|server| self.remove(server))
     }
 
-    fn invite(&self, replaces: Option<Server>) -> Step {
+    fn reserve_newcomer(&self, replaces: Option<Server>) -> Step {
         let Some(server) = self.record.given.0.checked_add(1).map(Server) else {
             return Step::Stop(Problem::NoIds);
         };
@@ -264,52 +264,55 @@ impl Now<'_> {
         self.cluster.leader.filter(|leader| *leader == from)?;
         let fit = |server: &Server| {
             *server != from
-                && self.is_whole(*server)
-                && self.pod(*server).is_some_and(|pod| pod.ready && !pod.ends)
+                && self.has_volume(*server)
+                && self.pod(*server).is_some_and(|pod| pod.ready && !pod.terminating)
         };
         // Prefer a server that is already up to date, so that leadership is not transferred again.
         let others = self.cluster.voters.iter().copied().filter(fit);
-        let to = others.min_by_key(|server| (!self.pod(*server).is_some_and(|pod| pod.current), *server))?;
+        let to =
+            others.min_by_key(|server| (!self.pod(*server).is_some_and(|pod| pod.up_to_date), *server))?;
         Some(Step::Transfer { from, to })
     }
 
     /// Returns whether a server has left the cluster and is not about to join.
-    fn is_gone(&self, server: Server) -> bool {
+    fn has_left(&self, server: Server) -> bool {
         !self.is_member(server) && self.record.newcomer.is_none_or(|newcomer| newcomer.server != server)
     }
 
     /// Stops servers that have left the cluster, and then deletes their volumes.
     fn clean_up(&self) -> Option<Step> {
-        let gone = |server: &Server| self.is_gone(*server);
-        if let Some((server, _)) = self.seen.pods.iter().find(|(server, pod)| gone(server) && !pod.ends) {
+        let gone = |server: &Server| self.has_left(*server);
+        if let Some((server, _)) =
+            self.seen.pods.iter().find(|(server, pod)| gone(server) && !pod.terminating)
+        {
             return Some(Step::DeletePod(*server));
         }
         let left = self.record.volumes.keys().copied().filter(gone);
         left.filter(|server| self.pod(*server).is_none()).find_map(|server| match self.volume(server) {
-            Some(volume) if volume.ends => None,
+            Some(volume) if volume.terminating => None,
             Some(_) => Some(Step::DeleteVolume(server)),
             None => Some(self.write(|record| drop(record.volumes.remove(&server)))),
         })
     }
 
     fn await_clean_up(&self) -> Option<Step> {
-        if let Some(server) = self.seen.pods.keys().find(|server| self.is_gone(**server)) {
-            return Some(Step::Wait(Waits::Pod(*server)));
+        if let Some(server) = self.seen.pods.keys().find(|server| self.has_left(**server)) {
+            return Some(Step::Wait(WaitReason::Pod(*server)));
         }
-        let volume = self.record.volumes.keys().find(|server| self.is_gone(**server))?;
-        Some(Step::Wait(Waits::Volume(*volume)))
+        let volume = self.record.volumes.keys().find(|server| self.has_left(**server))?;
+        Some(Step::Wait(WaitReason::Volume(*volume)))
     }
 
-    fn change_program(&self) -> Option<Step> {
+    fn roll_out(&self) -> Option<Step> {
         let members = || self.cluster.voters.iter().copied().rev();
         let is = |server: Server, of: fn(&Pod) -> bool| self.pod(server).is_some_and(of);
-        if let Some(ends) = members().find(|server| is(*server, |pod| pod.ends)) {
-            return Some(Step::Wait(Waits::Pod(ends)));
+        if let Some(ends) = members().find(|server| is(*server, |pod| pod.terminating)) {
+            return Some(Step::Wait(WaitReason::Pod(ends)));
         }
-        let is_outdated = |server: &Server| is(*server, |pod| !pod.current);
+        let is_outdated = |server: &Server| is(*server, |pod| !pod.up_to_date);
         let is_ready = |server: &Server| is(*server, |pod| pod.ready);
         if let Some(starts) = members().find(|server| !is_outdated(server) && !is_ready(server)) {
-            return Some(Step::Wait(Waits::Starts(starts)));
+            return Some(Step::Wait(WaitReason::Starting(starts)));
         }
         // Unhealthy servers are restarted first, and the leader last.
         let next = members()
@@ -318,9 +321,9 @@ impl Now<'_> {
         match self.seen.backup {
             _ if !self.wanted.backup => {}
             Backup::None => return Some(Step::Backup),
-            Backup::Runs => return Some(Step::Wait(Waits::Backup)),
+            Backup::Running => return Some(Step::Wait(WaitReason::Backup)),
             Backup::Failed => return Some(Step::Stop(Problem::BackupFailed)),
-            Backup::Made => {}
+            Backup::Complete => {}
         }
         Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)))
     }

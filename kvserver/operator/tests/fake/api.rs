@@ -109,7 +109,7 @@ impl Store {
     }
 }
 
-/// Returns whether an object has the labels in a request.
+/// Returns whether an object matches a request's label selector.
 fn is_selected(object: &Value, query: &str) -> bool {
     let query = percent_encoding::percent_decode_str(query).decode_utf8_lossy().into_owned();
     let Some(label) = query.split('&').find_map(|one| one.strip_prefix("labelSelector=")) else {

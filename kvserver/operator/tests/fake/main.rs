@@ -16,7 +16,7 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
 
 /// Timeout after which a test fails.
-const DEADLINE: Duration = Duration::from_secs(180);
+const TEST_TIMEOUT: Duration = Duration::from_secs(180);
 
 struct Kubernetes {
     api: FakeApi,
@@ -25,7 +25,7 @@ struct Kubernetes {
 
 impl Kubernetes {
     /// Creates a namespace with one cluster and no operator.
-    fn with(spec: &Value) -> Kubernetes {
+    fn with_cluster(spec: &Value) -> Kubernetes {
         println!("the Kubernetes API server and its node are fakes; the servers are real");
         let api = FakeApi::default();
         let cluster = json!({
@@ -36,7 +36,7 @@ impl Kubernetes {
     }
 
     /// Starts another operator.
-    fn operator(&self) -> Api {
+    fn start_operator(&self) -> Api {
         Api::new(kube::Client::new(self.api.clone(), "default"), "default".to_owned())
     }
 
@@ -54,12 +54,12 @@ impl Kubernetes {
         api.watched.clear();
     }
 
-    /// Waits until the resource reports the desired state. Returns the steps on the way.
-    async fn ready(&self) -> Vec<String> {
-        let end = Instant::now() + DEADLINE;
+    /// Waits until the resource reports the desired state. Returns the intermediate steps.
+    async fn wait_until_ready(&self) -> Vec<String> {
+        let end = Instant::now() + TEST_TIMEOUT;
         loop {
             let watched = self.api.lock().watched.clone();
-            says_everything_once(&watched);
+            assert_no_repeated_messages(&watched);
             let cluster = self.cluster();
             let status = &cluster["status"];
             if status["phase"] == "Ready" && status["observedGeneration"] == cluster["metadata"]["generation"]
@@ -77,8 +77,8 @@ impl Kubernetes {
     }
 
     /// Waits until the operator reports this text.
-    async fn says(&self, what: &str) {
-        let end = Instant::now() + DEADLINE;
+    async fn wait_for_message(&self, what: &str) {
+        let end = Instant::now() + TEST_TIMEOUT;
         while !self.cluster()["status"]["message"].to_string().contains(what) {
             assert!(Instant::now() < end, "the operator has not reported `{what}`: {:#}", self.cluster());
             sleep(Duration::from_millis(50)).await;
@@ -86,7 +86,7 @@ impl Kubernetes {
     }
 
     /// Makes the certificates appear one year old, and checks that they are renewed with the same keys.
-    async fn certificates_are_renewed(&self) {
+    async fn assert_certificates_renewed(&self) {
         let secret = || self.api.lock().get("secrets", "kv-certificates").expect("the secret exists").clone();
         let before = secret();
         let mut old = before.clone();
@@ -111,7 +111,7 @@ impl Kubernetes {
 
 /// Checks that messages are not repeated in every round. With two operators and other changes, a message may still
 /// occur several times.
-fn says_everything_once(watched: &[Value]) {
+fn assert_no_repeated_messages(watched: &[Value]) {
     let mut said = BTreeMap::new();
     for status in watched {
         let message = status["message"].as_str().unwrap_or_default();
@@ -120,24 +120,24 @@ fn says_everything_once(watched: &[Value]) {
     }
 }
 
-fn play(test: impl Future<Output = ()>) {
+fn block_on_local(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("sockets");
     LocalSet::new().block_on(&runtime, test);
 }
 
 #[test]
 fn a_cluster_grows_and_shrinks_under_two_operators() {
-    play(async {
-        let kubernetes = Kubernetes::with(&json!({ "image": IMAGE, "replicas": 3 }));
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3 }));
         for _ in 0..2 {
-            spawn_local(run(kubernetes.operator()));
+            spawn_local(run(kubernetes.start_operator()));
         }
-        kubernetes.ready().await;
+        kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3"]);
-        kubernetes.certificates_are_renewed().await;
+        kubernetes.assert_certificates_renewed().await;
 
         kubernetes.patch("replicas", 4.into());
-        let steps = kubernetes.ready().await;
+        let steps = kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3", "s4"]);
         for step in ["AddLearner", "EnterJoint", "CommitNew", "LeaveJoint"] {
             assert!(steps.iter().any(|seen| seen == step), "{step} is missing in {steps:?}");
@@ -146,26 +146,26 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
         // One server loses its disk. Its replacement has an unused ID.
         kubernetes.api.lock().delete("persistentvolumeclaims", "kv-s2").expect("the volume exists");
         kubernetes.patch("replicas", 3.into());
-        kubernetes.ready().await;
+        kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s3", "s4"]);
     });
 }
 
 #[test]
 fn misspelt_image_stops_no_server() {
-    play(async {
-        let kubernetes = Kubernetes::with(&json!({ "image": IMAGE, "replicas": 3, "backup": false }));
-        spawn_local(run(kubernetes.operator()));
-        kubernetes.ready().await;
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3, "backup": false }));
+        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.wait_until_ready().await;
         kubernetes.patch("image", "kvsrever".into());
-        kubernetes.says("image not found").await;
+        kubernetes.wait_for_message("image not found").await;
         assert_ne!(kubernetes.cluster()["status"]["leader"], "-");
         kubernetes.patch("image", IMAGE.into());
-        kubernetes.ready().await;
+        kubernetes.wait_until_ready().await;
 
         // The service for etcd clients is available as soon as it is enabled.
         kubernetes.patch("etcd", true.into());
-        kubernetes.ready().await;
+        kubernetes.wait_until_ready().await;
         assert!(kubernetes.api.lock().get("services", "kv-etcd").is_some());
         for server in 1..=3 {
             let address = format!("{}:2379", kubernetes.node.address(server));
@@ -176,36 +176,36 @@ fn misspelt_image_stops_no_server() {
 
 #[test]
 fn lost_node_is_removed_by_the_user() {
-    play(async {
-        let kubernetes = Kubernetes::with(&json!({ "image": IMAGE, "replicas": 3 }));
-        spawn_local(run(kubernetes.operator()));
-        kubernetes.ready().await;
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3 }));
+        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.wait_until_ready().await;
         let mut pod = kubernetes.api.lock().get("pods", "kv-s2").expect("the pod exists").clone();
         pod["spec"]["nodeName"] = GONE.into();
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
         kubernetes.api.lock().put("pods", pod);
-        kubernetes.says("kubectl delete node gone").await;
+        kubernetes.wait_for_message("kubectl delete node gone").await;
         // Kubernetes then deletes the pods of that node.
         kubernetes.api.lock().remove("pods", "kv-s2");
-        kubernetes.says("The cluster is up to date").await;
+        kubernetes.wait_for_message("The cluster is up to date").await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3"]);
     });
 }
 
 #[test]
 fn lost_majority_requires_a_user_decision() {
-    play(async {
-        let kubernetes = Kubernetes::with(&json!({ "image": IMAGE, "replicas": 3 }));
-        spawn_local(run(kubernetes.operator()));
-        kubernetes.ready().await;
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3 }));
+        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.wait_until_ready().await;
         for lost in ["kv-s2", "kv-s3"] {
             let mut api = kubernetes.api.lock();
             api.remove("persistentvolumeclaims", lost);
             api.delete("pods", lost).expect("the pod exists");
         }
-        kubernetes.says("recoverFrom").await;
+        kubernetes.wait_for_message("recoverFrom").await;
         kubernetes.patch("recoverFrom", "s1".into());
-        kubernetes.ready().await;
+        kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s4", "s5"]);
     });
 }
@@ -213,12 +213,12 @@ fn lost_majority_requires_a_user_decision() {
 #[test]
 #[ignore = "requires earlier versions of `kvserver` and `kv` in the directory RAFTLAB_OLD_PROGRAMS"]
 fn earlier_versions_are_upgraded() {
-    play(async {
-        let kubernetes = Kubernetes::with(&json!({ "image": OLD_IMAGE, "replicas": 3 }));
-        spawn_local(run(kubernetes.operator()));
-        kubernetes.ready().await;
+    block_on_local(async {
+        let kubernetes = Kubernetes::with_cluster(&json!({ "image": OLD_IMAGE, "replicas": 3 }));
+        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.wait_until_ready().await;
         kubernetes.patch("image", IMAGE.into());
-        let steps = kubernetes.ready().await;
+        let steps = kubernetes.wait_until_ready().await;
         for step in ["Backup", "Restart", "LeaderTransfer"] {
             assert!(steps.iter().any(|seen| seen == step), "{step} is missing in {steps:?}");
         }
@@ -227,11 +227,11 @@ fn earlier_versions_are_upgraded() {
 
 #[test]
 fn unsafe_modes_are_rejected() {
-    play(async {
+    block_on_local(async {
         let kubernetes =
-            Kubernetes::with(&json!({ "image": IMAGE, "replicas": 3, "mode": "unsafe-no-joint" }));
-        spawn_local(run(kubernetes.operator()));
-        kubernetes.says("create a RaftLesson").await;
+            Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3, "mode": "unsafe-no-joint" }));
+        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.wait_for_message("create a RaftLesson").await;
         let refused = &kubernetes.cluster()["status"]["conditions"][1];
         assert_eq!((&refused["type"], &refused["status"]), (&"Refused".into(), &"True".into()));
         assert!(kubernetes.servers().is_empty());

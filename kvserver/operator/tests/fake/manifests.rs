@@ -1,4 +1,4 @@
-//! Checks that the manifests contain only fields of a supported Kubernetes version.
+//! Checks that the manifests use only fields that exist in a supported Kubernetes version.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ServiceAccount;

@@ -17,12 +17,12 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// The image with the programs built in this workspace.
+/// The image that contains the binaries built in this workspace.
 pub(crate) const IMAGE: &str = "kvserver";
-/// The image with the programs of an earlier version, from the directory `RAFTLAB_OLD_PROGRAMS`.
+/// The image that contains the binaries of an earlier version, from the directory `RAFTLAB_OLD_PROGRAMS`.
 pub(crate) const OLD_IMAGE: &str = "kvserver:1";
 
-/// A failed node. Its pods keep their last reported state.
+/// The name of a failed node. Its pods keep their last reported state.
 pub(crate) const GONE: &str = "gone";
 
 /// The fake node. It runs until it is dropped.
@@ -34,32 +34,32 @@ pub(crate) struct Node {
     port: u16,
 }
 
-struct Work {
+struct Kubelet {
     api: FakeApi,
     folder: PathBuf,
     /// The ports for HTTP and health checks. Every pod uses the same ports at its own address.
     ports: [u16; 2],
     running: BTreeMap<String, Process>,
-    /// The pods that have received SIGTERM. A second one would skip the leadership transfer.
-    told: BTreeSet<String>,
+    /// The pods that have received SIGTERM. A second signal would skip the leadership transfer.
+    signaled: BTreeSet<String>,
 }
 
 impl Node {
     pub(crate) fn start(api: FakeApi) -> Node {
         let folder = TempDir::new().expect("a temporary directory").keep();
         let free = free_addresses(2).expect("two ports are free");
-        let mut work = Work {
+        let mut work = Kubelet {
             api,
             folder: folder.clone(),
             ports: [free[0].port(), free[1].port()],
             running: BTreeMap::new(),
-            told: BTreeSet::new(),
+            signaled: BTreeSet::new(),
         };
         let ends = Arc::new(AtomicBool::new(false));
         let told = ends.clone();
         let thread = thread::spawn(move || {
             while !told.load(Ordering::Relaxed) {
-                work.look();
+                work.sync_pods();
                 thread::sleep(Duration::from_millis(50));
             }
         });
@@ -103,8 +103,8 @@ fn built(name: &str) -> PathBuf {
     program
 }
 
-/// Returns the server of a pod; 255 for all others.
-fn number(pod: &Value) -> u8 {
+/// Returns the ID of a pod's server; 255 for any other pod.
+fn server_id(pod: &Value) -> u8 {
     let server = pod["metadata"]["labels"]["raftlab.io/server"].as_str();
     server.and_then(|server| server.trim_start_matches('s').parse().ok()).unwrap_or(255)
 }
@@ -115,12 +115,12 @@ fn address(port: u16, server: u8) -> String {
     format!("127.{high}.{low}.{server}")
 }
 
-impl Work {
+impl Kubelet {
     fn address(&self, server: u8) -> String {
         address(self.ports[0], server)
     }
 
-    fn look(&mut self) {
+    fn sync_pods(&mut self) {
         let pods = self.api.lock().list("pods");
         for pod in &pods {
             let name = pod["metadata"]["name"].as_str().expect("pods have names");
@@ -130,16 +130,16 @@ impl Work {
             }
             let leaves = pod["metadata"]["deletionTimestamp"].is_string();
             let status = match self.running.get_mut(name) {
-                Some(process) => match process.ended() {
+                Some(process) => match process.exit_status() {
                     Some(_) if leaves => {
                         self.running.remove(name);
-                        self.told.remove(name);
+                        self.signaled.remove(name);
                         self.api.lock().remove("pods", name);
                         continue;
                     }
                     Some(end) => json!({ "phase": if end.success() { "Succeeded" } else { "Failed" } }),
                     None if leaves => {
-                        if self.told.insert(name.to_owned()) {
+                        if self.signaled.insert(name.to_owned()) {
                             kill(Pid::from_raw(process.id() as i32), Signal::SIGTERM)
                                 .expect("the server is running");
                         }
@@ -152,7 +152,7 @@ impl Work {
                     continue;
                 }
                 None if program(&pod["spec"]["containers"][0]["image"], "kvserver").is_none() => {
-                    waiting("image not found")
+                    waiting_status("image not found")
                 }
                 None => {
                     let Some(process) = self.run(name, pod) else { continue };
@@ -172,7 +172,7 @@ impl Work {
     }
 
     fn running_status(&self, pod: &Value) -> Value {
-        let address = self.address(number(pod));
+        let address = self.address(server_id(pod));
         let ready = is_ready(&format!("{address}:{}", self.ports[1]));
         json!({
             "phase": "Running",
@@ -218,8 +218,8 @@ impl Work {
             let text = &secret.data.as_ref()?.get(file["key"].as_str()?)?.0;
             fs::write(certificates.join(file["path"].as_str()?), text).expect("the file is written");
         }
-        // Translate what Kubernetes would: names, addresses and directories.
-        let own = self.address(number(pod));
+        // Do the translation that Kubernetes would do: names, addresses and directories.
+        let own = self.address(server_id(pod));
         let here = |text: &Value| {
             let mut text = text.as_str().unwrap_or_default().to_owned();
             for server in 1..=255 {
@@ -246,7 +246,7 @@ impl Work {
     }
 }
 
-fn waiting(why: &str) -> Value {
+fn waiting_status(why: &str) -> Value {
     json!({
         "phase": "Pending",
         "containerStatuses": [{

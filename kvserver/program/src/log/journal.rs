@@ -1,11 +1,11 @@
 //! Priorities for the systemd journal, which reads them from a number at the start of a line, for example `<4>` for a
-//! warning: see sd-daemon(3). Without it, every line would have the priority "info".
+//! warning; see sd-daemon(3). Without this prefix, every line would have the priority "info".
 
 use std::sync::LazyLock;
 use tracing::Level;
 
 /// Whether standard error is connected to the journal rather than to a terminal or a file.
-static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| stream().is_some_and(|ours| ours == said()));
+static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| stream().is_some_and(|ours| ours == journal_stream()));
 
 /// Returns the prefix for a line of this level.
 pub(super) fn priority(level: Level) -> &'static str {
@@ -19,7 +19,7 @@ pub(super) fn priority(level: Level) -> &'static str {
 }
 
 /// Returns the journal's stream as reported by systemd: its device and inode.
-fn said() -> String {
+fn journal_stream() -> String {
     std::env::var("JOURNAL_STREAM").unwrap_or_default()
 }
 

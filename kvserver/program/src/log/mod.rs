@@ -1,9 +1,9 @@
 //! The server's log: one line per event, on standard error and optionally in a directory.
 //!
-//! Decision: a small custom layer that escapes control characters and line breaks in values from outside. Rejected: the
-//! layer of `tracing-subscriber`, where a value can start a new line.
+//! Decision: a small custom layer that escapes control characters and line breaks in untrusted values. Rejected: the
+//! `tracing-subscriber` layer, in which a value can start a new line.
 
-mod days;
+mod daily;
 mod journal;
 
 use crate::Failure;
@@ -23,13 +23,13 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 pub(crate) struct Settings {
     /// The minimum severity.
     pub(crate) level: LevelFilter,
-    /// The directory for log files, and the number of earlier days to keep.
+    /// The directory for log files, and the number of previous days to keep.
     pub(crate) folder: Option<(PathBuf, usize)>,
     /// Whether each line is a JSON object.
     pub(crate) json: bool,
 }
 
-/// The active log. Dropping this writes all remaining lines.
+/// The active log. Dropping it flushes all remaining lines.
 pub(crate) struct Log {
     file: Option<(NonBlocking, WorkerGuard)>,
     json: bool,
@@ -37,17 +37,17 @@ pub(crate) struct Log {
 
 impl Log {
     /// Writes the reason for the exit to the log directory. The program itself prints it on standard error.
-    pub(crate) fn last_words(&mut self, Failure(_, sentences): &Failure) {
+    pub(crate) fn log_failure(&mut self, Failure(_, sentences): &Failure) {
         let Some((file, _)) = &mut self.file else { return };
         for sentence in sentences {
             let line = if self.json {
                 let mut line = JsonLine::new(Level::ERROR);
                 line.0.insert("message".to_owned(), sentence.as_str().into());
-                line.end()
+                line.finish()
             } else {
                 format!("{} ERROR {sentence}\n", now())
             };
-            // Write errors are reported by `days`.
+            // Write errors are reported by `DailyLog`.
             let _ = file.write_all(line.as_bytes());
         }
     }
@@ -65,31 +65,31 @@ fn now() -> impl fmt::Display {
 /// Starts logging with these settings.
 pub(crate) fn start(Settings { level, folder, json }: &Settings) -> Result<Log, Failure> {
     let open = |(folder, days): &(PathBuf, usize)| {
-        days::open(folder.clone(), *days)
+        daily::open(folder.clone(), *days)
             .map_err(|why| Failure::failed(format!("cannot write the log to {}: {why}", folder.display())))
     };
     let (level, files) = (*level, folder.as_ref().map(open).transpose()?);
     // The RPC library logs every call, which is only useful for debugging it.
     let calls = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
     let filter = Targets::new().with_default(level).with_target("tarpc", calls);
-    let lines = Lines { file: files.as_ref().map(|(file, _)| file.clone()), json: *json };
+    let lines = LineLayer { file: files.as_ref().map(|(file, _)| file.clone()), json: *json };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
     tracing::subscriber::set_global_default(subscriber).expect("no other subscriber has been set");
     Ok(Log { file: files, json: *json })
 }
 
-struct Lines {
+struct LineLayer {
     file: Option<NonBlocking>,
     json: bool,
 }
 
-impl<S: Subscriber> Layer<S> for Lines {
+impl<S: Subscriber> Layer<S> for LineLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let level = event.metadata().level();
         let line = if self.json {
             let mut line = JsonLine::new(*level);
             event.record(&mut line);
-            line.end()
+            line.finish()
         } else {
             let mut line = Line(format!("{} {level:5}", now()));
             event.record(&mut line);
@@ -108,7 +108,7 @@ struct Line(String);
 
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        // Escape control characters in values from outside.
+        // Escape control characters in untrusted values.
         let value = format!("{value:?}");
         let value = value.chars().flat_map(|letter| {
             let steers = letter.is_control();
@@ -132,7 +132,7 @@ impl JsonLine {
         JsonLine(known.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect())
     }
 
-    fn end(self) -> String {
+    fn finish(self) -> String {
         Value::Object(self.0).to_string() + "\n"
     }
 }

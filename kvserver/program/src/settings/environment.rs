@@ -2,33 +2,33 @@
 //!
 //! Invariants
 //! - A variable that looks like a setting but is unknown is an error, with the closest match as a suggestion. If it
-//!   were ignored, a typo in the server list would start a cluster of one.
+//!   were ignored, a misspelled variable for the server list would start a single-server cluster.
 //! - An empty variable counts as not set.
-//! - Kubernetes and Docker set similar variables with the addresses of services. They are recognized by their form,
-//!   because some may be missing and a service may have the name of a setting.
+//! - Kubernetes and Docker set similar-looking variables that hold service addresses. These are recognized by their
+//!   form, because some may be missing and a service may have the same name as a setting.
 
-use super::table::{SETTINGS, nearest, plain};
+use super::table::{SETTINGS, nearest, normalize};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 const PREFIX: &str = "KVSERVER_";
 
-/// The variable with the path of the settings file.
+/// The variable that holds the path of the settings file.
 pub(crate) const CONFIG: &str = "KVSERVER_CONFIG";
 
-/// The text of each variable that is a setting.
-pub(crate) type Said = BTreeMap<String, String>;
+/// The value of each variable that is a setting.
+pub(crate) type Variables = BTreeMap<String, String>;
 
-/// Returns the settings among these variables.
+/// Extracts the settings from these variables.
 ///
 /// # Errors
 /// Returns a message for every invalid variable.
-pub(crate) fn read(all: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Said, Vec<String>> {
+pub(crate) fn read(all: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Variables, Vec<String>> {
     let begins = |name: &str| name.get(..PREFIX.len()).is_some_and(|it| it.eq_ignore_ascii_case(PREFIX));
     let all = all.into_iter().map(|(name, text)| (name.to_string_lossy().into_owned(), text));
     let is_set = |text: &OsString| text.to_str().is_none_or(|text| !text.trim().is_empty());
     let all: BTreeMap<String, OsString> = all.filter(|(name, text)| begins(name) && is_set(text)).collect();
-    let (mut said, mut mistakes) = (Said::new(), Vec::new());
+    let (mut said, mut mistakes) = (Variables::new(), Vec::new());
     for (name, text) in &all {
         // On Windows, variable names are case-insensitive.
         let known = if cfg!(windows) { name.to_ascii_uppercase() } else { name.clone() };
@@ -36,7 +36,7 @@ pub(crate) fn read(all: impl IntoIterator<Item = (OsString, OsString)>) -> Resul
             continue;
         }
         if !SETTINGS.iter().any(|setting| setting.variable() == known) {
-            mistakes.push(format!("unknown variable {}; {}", name.escape_debug(), instead(name)));
+            mistakes.push(format!("unknown variable {}; {}", name.escape_debug(), suggestion(name)));
         } else if let Some(text) = text.to_str() {
             said.insert(known, text.to_owned());
         } else {
@@ -63,20 +63,20 @@ fn is_service_variable(name: &str, text: &str) -> bool {
         || name.strip_suffix("_NAME").is_some_and(|linked| is_link(linked, text))
 }
 
-/// Returns whether this is Docker's name of a linked container: `/web/db`, set as `DB_NAME` in the container `web`.
+/// Returns whether this is Docker's name for a linked container: `/web/db`, set as `DB_NAME` in the container `web`.
 fn is_link(linked: &str, text: &str) -> bool {
     let alias = text.strip_prefix('/').and_then(|text| text.split_once('/')).map(|(_, alias)| alias);
     alias.is_some_and(|alias| alias.replace('-', "_").eq_ignore_ascii_case(linked))
 }
 
-/// Suggests a variable or refers to the help.
-fn instead(name: &str) -> String {
+/// Suggests a similar variable, or points to the help.
+fn suggestion(name: &str) -> String {
     let variables: Vec<String> = SETTINGS.iter().map(|setting| setting.variable()).collect();
     let own = |name: &str| name[PREFIX.len()..].to_owned();
     let known: Vec<String> = variables.iter().map(|variable| own(variable)).chain([own(CONFIG)]).collect();
     // The user may have omitted the section.
     let without = |known: &&String| {
-        known.split_once('_').is_some_and(|(_, last)| plain(last) == plain(&name[PREFIX.len()..]))
+        known.split_once('_').is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))
     };
     let near = nearest(&own(name), known.iter().map(String::as_str));
     match near.or_else(|| known.iter().find(without).map(String::as_str)) {
@@ -90,12 +90,12 @@ fn instead(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn set(variables: &[(&str, &str)]) -> Result<Said, Vec<String>> {
+    fn read_variables(variables: &[(&str, &str)]) -> Result<Variables, Vec<String>> {
         read(variables.iter().map(|(name, text)| (name.into(), text.into())))
     }
 
     #[test]
-    fn service_variables_of_kubernetes_and_docker_are_ignored() {
+    fn kubernetes_and_docker_service_variables_are_ignored() {
         for (name, text) in [
             ("KVSERVER_SERVICE_HOST", "10.0.0.1"),
             ("KVSERVER_SERVICE_PORT", "8080"),
@@ -111,7 +111,7 @@ mod tests {
             ("KVSERVER_ENV_PATH", "/bin"),
             ("KVSERVER_1_ENV_KVSERVER_ID", "s1"),
         ] {
-            assert_eq!(set(&[(name, text)]), Ok(Said::new()), "{name}");
+            assert_eq!(read_variables(&[(name, text)]), Ok(Variables::new()), "{name}");
         }
         for (name, text) in [
             ("KVSERVER_PORT", "7001"),
@@ -120,15 +120,18 @@ mod tests {
             ("KVSERVER_PORT_HTTP", "8080"),
             ("KVSERVER_CLUSTER_NODE", "s1=127.0.0.1:7001"),
         ] {
-            assert!(set(&[(name, text)]).is_err(), "accepted {name}");
+            assert!(read_variables(&[(name, text)]).is_err(), "accepted {name}");
         }
         assert!(SETTINGS.iter().all(|setting| !is_service_variable(&setting.variable(), "kv")));
     }
 
     #[test]
-    fn an_empty_variable_is_not_set() {
-        let said =
-            set(&[("KVSERVER_CLUSTER_JOIN", ""), ("KVSERVER_ID", " "), ("KVSERVER_CLUSTER_NAME", "a")]);
-        assert_eq!(said, Ok(Said::from([("KVSERVER_CLUSTER_NAME".to_owned(), "a".to_owned())])));
+    fn an_empty_variable_counts_as_unset() {
+        let said = read_variables(&[
+            ("KVSERVER_CLUSTER_JOIN", ""),
+            ("KVSERVER_ID", " "),
+            ("KVSERVER_CLUSTER_NAME", "a"),
+        ]);
+        assert_eq!(said, Ok(Variables::from([("KVSERVER_CLUSTER_NAME".to_owned(), "a".to_owned())])));
     }
 }

@@ -1,27 +1,27 @@
 //! Reads a settings file.
 //!
-//! Invariant: all errors are reported at once, each with its line. An unknown name is an error, with the closest match
-//! as a suggestion.
+//! Invariant: all errors are reported at once, each with its line number. An unknown name is an error, with the closest
+//! match as a suggestion.
 
-use super::table::{Kind, SETTINGS, Setting, nearest, plain};
+use super::table::{Kind, SETTINGS, Setting, nearest, normalize};
 use super::values;
-use super::yaml::{LineError, What, YamlNode, parse};
+use super::yaml::{LineError, YamlNode, YamlValue, parse};
 
-/// The settings in a file, each with its line.
-pub(crate) type Found = Vec<(&'static Setting, usize, String)>;
+/// The settings in a file, each with its line number.
+pub(crate) type FileSettings = Vec<(&'static Setting, usize, String)>;
 
 /// The fields of a server in `cluster.nodes`.
 const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 
 /// Parses a settings file.
-pub(crate) fn read(text: &str) -> Result<Found, Vec<LineError>> {
+pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
     let mut reader = Reader::default();
     match parse(text).map_err(|mistake| vec![mistake])? {
-        // An empty file is more likely lost than meant to start a cluster of one server.
-        YamlNode { line, what: What::Nothing } => {
+        // An empty file more likely means that its content was lost than that a single-server cluster is wanted.
+        YamlNode { line, what: YamlValue::Nothing } => {
             reader.mistakes.push((line.max(1), "the file contains no settings".to_owned()));
         }
-        YamlNode { what: What::Map(sections), .. } => {
+        YamlNode { what: YamlValue::Map(sections), .. } => {
             for (line, name, yaml) in sections {
                 reader.section(line, &name, yaml);
             }
@@ -37,30 +37,30 @@ pub(crate) fn read(text: &str) -> Result<Found, Vec<LineError>> {
 
 #[derive(Default)]
 struct Reader {
-    found: Found,
+    found: FileSettings,
     mistakes: Vec<LineError>,
 }
 
 impl Reader {
     fn section(&mut self, line: usize, name: &str, yaml: YamlNode) {
         // `id` and `service` have no section.
-        if let Some(setting) = SETTINGS.iter().find(|setting| plain(setting.name) == plain(name)) {
+        if let Some(setting) = SETTINGS.iter().find(|setting| normalize(setting.name) == normalize(name)) {
             return self.value(setting, yaml);
         }
         let sections = || SETTINGS.iter().filter_map(|setting| Some(setting.name.split_once('.')?.0));
-        let Some(section) = sections().find(|section| plain(section) == plain(name)) else {
-            return self.unknown(line, name, "", sections().chain(["id"]));
+        let Some(section) = sections().find(|section| normalize(section) == normalize(name)) else {
+            return self.report_unknown(line, name, "", sections().chain(["id"]));
         };
         match yaml.what {
-            What::Nothing => {}
-            What::Map(settings) => {
+            YamlValue::Nothing => {}
+            YamlValue::Map(settings) => {
                 let known =
                     || SETTINGS.iter().filter(|setting| setting.name.starts_with(&format!("{section}.")));
                 let own = |setting: &Setting| &setting.name[section.len() + 1..];
                 for (line, name, yaml) in settings {
-                    match known().find(|setting| plain(own(setting)) == plain(&name)) {
+                    match known().find(|setting| normalize(own(setting)) == normalize(&name)) {
                         Some(setting) => self.value(setting, yaml),
-                        None => self.unknown(line, &name, section, known().map(own)),
+                        None => self.report_unknown(line, &name, section, known().map(own)),
                     }
                 }
             }
@@ -70,7 +70,7 @@ impl Reader {
         }
     }
 
-    fn unknown<'a>(
+    fn report_unknown<'a>(
         &mut self,
         line: usize,
         name: &str,
@@ -81,7 +81,7 @@ impl Reader {
             setting
                 .name
                 .split_once('.')
-                .is_some_and(|(other, own)| other != section && plain(own) == plain(name))
+                .is_some_and(|(other, own)| other != section && normalize(own) == normalize(name))
         });
         let instead = match (nearest(name, known.clone()), elsewhere) {
             (Some(near), _) => format!("did you mean {near}?"),
@@ -101,18 +101,18 @@ impl Reader {
         let is_list = matches!(setting.kind, Kind::Nodes | Kind::Addresses | Kind::Hosts);
         let before = self.mistakes.len();
         let text = match yaml.what {
-            What::Nothing => String::new(),
-            What::Text(text) => text,
-            What::List(list) if is_list => {
+            YamlValue::Nothing => String::new(),
+            YamlValue::Text(text) => text,
+            YamlValue::List(list) if is_list => {
                 let servers: Vec<String> = list.into_iter().filter_map(|yaml| self.server(yaml)).collect();
                 servers.join(",")
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
-            What::Map(servers) if setting.kind == Kind::Nodes => {
-                let named = |(line, id, yaml)| self.named(line, id, yaml);
+            YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
+                let named = |(line, id, yaml)| self.named_server(line, id, yaml);
                 servers.into_iter().filter_map(named).collect::<Vec<_>>().join(",")
             }
-            What::List(_) | What::Map(_) => {
+            YamlValue::List(_) | YamlValue::Map(_) => {
                 let said =
                     format!("{} must be a single value; expected {}", setting.name, setting.kind.expected());
                 return self.mistakes.push((line, said));
@@ -121,47 +121,47 @@ impl Reader {
         if self.mistakes.len() > before {
             return;
         }
-        match values::read(setting, &text) {
+        match values::validate(setting, &text) {
             Ok(text) => self.found.push((setting, line, text)),
             Err(why) => self.mistakes.push((line, why)),
         }
     }
 
     /// Parses a server whose ID is the key of a map.
-    fn named(&mut self, line: usize, id: String, yaml: YamlNode) -> Option<String> {
+    fn named_server(&mut self, line: usize, id: String, yaml: YamlNode) -> Option<String> {
         let mut fields = match yaml.what {
-            What::Text(address) => return Some(format!("{id}={address}")),
-            What::Map(fields) => fields,
+            YamlValue::Text(address) => return Some(format!("{id}={address}")),
+            YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
-        fields.push((line, "id".to_owned(), YamlNode { line, what: What::Text(id) }));
-        self.server(YamlNode { line, what: What::Map(fields) })
+        fields.push((line, "id".to_owned(), YamlNode { line, what: YamlValue::Text(id) }));
+        self.server(YamlNode { line, what: YamlValue::Map(fields) })
     }
 
     /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and its HTTP address if it
     /// has one.
     fn server(&mut self, yaml: YamlNode) -> Option<String> {
         let line = yaml.line;
-        let known = |name: &str| NODE_FIELDS.iter().position(|known| plain(known) == plain(name));
+        let known = |name: &str| NODE_FIELDS.iter().position(|known| normalize(known) == normalize(name));
         let mut fields = match yaml.what {
-            What::Text(text) => return Some(text),
-            What::Map(fields) => fields,
+            YamlValue::Text(text) => return Some(text),
+            YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
         // A list item in the form of a map: `- s1: 10.0.0.1:7001`.
         if let [(_, id, _)] = &fields[..]
             && known(id).is_none()
-            && values::number(id).is_some()
+            && values::trailing_number(id).is_some()
         {
             let (line, id, yaml) = fields.remove(0);
-            return self.named(line, id, yaml);
+            return self.named_server(line, id, yaml);
         }
         let (mut said, before) = ([None, None, None], self.mistakes.len());
         for (line, name, yaml) in fields {
             match (known(&name), yaml.what) {
-                (Some(at), What::Text(text)) => said[at] = Some(text),
+                (Some(at), YamlValue::Text(text)) => said[at] = Some(text),
                 (Some(_), _) => self.mistakes.push((line, format!("{name} must be a single value"))),
-                (None, _) => self.unknown(line, &name, "cluster.nodes", NODE_FIELDS.into_iter()),
+                (None, _) => self.report_unknown(line, &name, "cluster.nodes", NODE_FIELDS.into_iter()),
             }
         }
         if self.mistakes.len() > before {
@@ -177,6 +177,6 @@ impl Reader {
                 return None;
             }
         };
-        values::nodes(&server).map_err(|why| self.mistakes.push((line, why))).ok().map(|_| server)
+        values::parse_nodes(&server).map_err(|why| self.mistakes.push((line, why))).ok().map(|_| server)
     }
 }

@@ -1,9 +1,9 @@
-//! The settings of a server from all sources.
+//! A server's settings, merged from all sources.
 //!
 //! Invariants
 //! - Options override the environment, which overrides the file, which overrides the defaults.
-//! - Each value records where it was set, and errors name that place.
-//! - A server without certificates that other machines can reach starts only if this is explicitly allowed.
+//! - Each value records where it was set, and errors name that source.
+//! - A server that has no certificates and is reachable from other machines starts only if this is explicitly allowed.
 
 pub(crate) mod environment;
 mod file;
@@ -40,7 +40,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// All settings with valid values, which are empty if neither set nor defaulted.
+/// All settings, with validated values. A value is empty if it is not set and has no default.
 #[derive(Debug)]
 pub(crate) struct Settings(BTreeMap<&'static str, (String, Origin)>);
 
@@ -48,10 +48,10 @@ impl Settings {
     /// Combines the options, the environment and a file.
     ///
     /// # Errors
-    /// Returns a message for every error, with its place.
-    pub(crate) fn gather(
+    /// Returns a message for every error, with its location.
+    pub(crate) fn load(
         option: impl Fn(&Setting) -> Option<String>,
-        environment: &environment::Said,
+        environment: &environment::Variables,
         file: Option<&Path>,
     ) -> Result<Settings, Vec<String>> {
         let mut settings = BTreeMap::new();
@@ -75,7 +75,7 @@ impl Settings {
             let said =
                 said.or_else(|| Some((environment.get(&variable)?.clone(), Origin::Environment(variable))));
             let Some((text, origin)) = said else { continue };
-            match values::read(setting, &text) {
+            match values::validate(setting, &text) {
                 Ok(text) => {
                     settings.insert(setting.name, (text, origin));
                 }
@@ -103,8 +103,8 @@ impl Settings {
         self.value(name, |text| text.parse().ok())
     }
 
-    /// Returns the first non-empty text of the two.
-    fn first<'a>(&'a self, name: &str, otherwise: &'a str) -> &'a str {
+    /// Returns the text of a setting, or `otherwise` if it is empty.
+    fn text_or<'a>(&'a self, name: &str, otherwise: &'a str) -> &'a str {
         Some(self.text(name)).filter(|text| !text.is_empty()).unwrap_or(otherwise)
     }
 }
@@ -117,9 +117,9 @@ mod tests {
     #[test]
     fn defaults_are_valid() {
         for setting in SETTINGS.iter().filter(|setting| !setting.default.is_empty()) {
-            assert_eq!(values::read(setting, setting.default).as_deref(), Ok(setting.default));
+            assert_eq!(values::validate(setting, setting.default).as_deref(), Ok(setting.default));
         }
-        let settings = Settings::gather(|_| None, &BTreeMap::new(), None).expect("the defaults are valid");
+        let settings = Settings::load(|_| None, &BTreeMap::new(), None).expect("the defaults are valid");
         let plan = settings.plan().expect("the settings are consistent");
         let http = plan.sockets.http.map(|socket| socket.place.address);
         assert_eq!((plan.server.me, http.as_deref()), (Server(1), Some("127.0.0.1:8080")));

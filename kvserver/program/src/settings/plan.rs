@@ -1,36 +1,36 @@
 //! Derives everything that a server needs to start from the settings.
 //!
 //! Invariant: `kvserver check` accepts the same settings as `kvserver run`, because both use this module. Only
-//! temporary conditions, such as a port in use, are detected at startup.
+//! temporary conditions, such as a port in use, go undetected until startup.
 
 use super::values::{self, NodeEntry};
 use super::{Origin, Settings};
 use crate::log;
 use crate::sockets::{Socket, SocketError};
 use kv_cluster::{Files, Tls};
-use kv_http::Place;
+use kv_http::ListenAddress;
 use kv_node::StartError;
 use raft_words::Server;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The setting for the only socket that never uses TLS.
-const HEALTH: &str = "health.listen";
-/// The setting for the socket for etcd clients.
-const ETCD: &str = "etcd.listen";
+const HEALTH_LISTEN: &str = "health.listen";
+/// The setting for the etcd client socket.
+const ETCD_LISTEN: &str = "etcd.listen";
 
 /// Everything that a server needs to start.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) server: kv_node::Settings,
     /// The server's name in the settings, if it differs from its ID.
-    pub(crate) called: Option<String>,
+    pub(crate) alias: Option<String>,
     /// The addresses to listen on.
     pub(crate) sockets: Sockets,
-    /// The HTTP addresses of the servers, if the settings contain them.
-    pub(crate) places: BTreeMap<Server, String>,
+    /// The servers' HTTP addresses, if the settings specify them.
+    pub(crate) http_addresses: BTreeMap<Server, String>,
     pub(crate) limits: kv_http::Limits,
-    /// The accepted host names in HTTP requests.
+    /// The host names accepted in HTTP requests.
     pub(crate) hosts: Vec<String>,
     /// The TLS configuration, if TLS is used.
     pub(crate) tls: Option<Tls>,
@@ -61,41 +61,43 @@ impl Settings {
     /// Derives what a server needs to start.
     ///
     /// # Errors
-    /// Returns a message for every inconsistency, with what to do.
+    /// Returns a message for every inconsistency, including how to fix it.
     pub(crate) fn plan(&self) -> Result<Plan, Vec<String>> {
-        let nodes = self.value("cluster.nodes", |text| values::nodes(text).ok());
+        let nodes = self.value("cluster.nodes", |text| values::parse_nodes(text).ok());
         let me = self.me(&nodes).map_err(|why| vec![why])?;
         let own = &nodes[&me];
-        // A settings file for all servers contains the HTTP address of each. An option or variable for this server
-        // overrides it.
+        // A settings file shared by all servers contains each server's HTTP address. An option or variable for this
+        // server overrides it.
         let http = match (&own.http, self.origin("api.listen")) {
             (Some(http), Origin::Default | Origin::File(..)) => http.as_str(),
             _ => self.text("api.listen"),
         };
         let unless_off = |address: &str| (address != "off").then(|| address.to_owned());
-        let (http, health) = (unless_off(http), unless_off(self.text(HEALTH)));
-        let etcd = unless_off(self.text(ETCD));
+        let (http, health) = (unless_off(http), unless_off(self.text(HEALTH_LISTEN)));
+        let etcd = unless_off(self.text(ETCD_LISTEN));
         let (mut mistakes, mut warnings) = (Vec::new(), Vec::new());
 
-        let mut server = self.owner().map_err(|why| vec![why])?;
-        server.listen = self.first("cluster.listen", &own.address).to_owned();
-        server.join = values::list(self.text("cluster.join"));
-        server.replaces = values::find_other(self.text("cluster.replace"), &nodes).unwrap_or_else(|why| {
+        let mut server = self.offline_settings().map_err(|why| vec![why])?;
+        server.listen = self.text_or("cluster.listen", &own.address).to_owned();
+        server.join = values::split_list(self.text("cluster.join"));
+        server.replaces = values::find_replaced(self.text("cluster.replace"), &nodes).unwrap_or_else(|why| {
             mistakes.push(format!("{}: {why}", self.origin("cluster.replace")));
             None
         });
         server.size = self.text("cluster.size").parse().ok();
         server.service = self.text("service").parse().ok();
-        server.http =
-            http.as_ref().map(|http| self.first("api.address", &reachable(http, &own.address)).to_owned());
-        server.etcd =
-            etcd.as_ref().map(|etcd| self.first("etcd.address", &reachable(etcd, &own.address)).to_owned());
-        server.heartbeat = self.value("raft.heartbeat", values::duration);
-        server.election_timeout = self.value("raft.election-timeout", values::duration);
+        server.http = http
+            .as_ref()
+            .map(|http| self.text_or("api.address", &advertised_address(http, &own.address)).to_owned());
+        server.etcd = etcd
+            .as_ref()
+            .map(|etcd| self.text_or("etcd.address", &advertised_address(etcd, &own.address)).to_owned());
+        server.heartbeat = self.value("raft.heartbeat", values::parse_duration);
+        server.election_timeout = self.value("raft.election-timeout", values::parse_duration);
         server.max_entries = self.number("raft.max-entries");
-        server.snapshot_bytes = self.value("storage.snapshot-size", values::size);
+        server.snapshot_bytes = self.value("storage.snapshot-size", values::parse_size);
         server.trailing_entries = self.number("storage.trailing-entries");
-        server.fsync = self.value("storage.fsync", values::switch);
+        server.fsync = self.value("storage.fsync", values::parse_bool);
         server.trace = Some(self.text("storage.trace")).filter(|path| !path.is_empty()).map(PathBuf::from);
         server.tls = self.tls().unwrap_or_else(|why| {
             mistakes.push(why);
@@ -104,7 +106,7 @@ impl Settings {
         let tls = server.check().unwrap_or_else(|why| {
             mistakes.push(match why {
                 // Raft also checks other values, but only the timeouts can be invalid here.
-                StartError::Settings(_) => self.wrong_times(),
+                StartError::Settings(_) => self.timing_error(),
                 why => why.to_string(),
             });
             None
@@ -113,17 +115,17 @@ impl Settings {
         let sockets = Sockets {
             cluster: socket("cluster.listen", &server.listen),
             http: http.map(|address| socket("api.listen", &address)),
-            health: health.map(|address| socket(HEALTH, &address)),
-            etcd: etcd.map(|address| socket(ETCD, &address)),
+            health: health.map(|address| socket(HEALTH_LISTEN, &address)),
+            etcd: etcd.map(|address| socket(ETCD_LISTEN, &address)),
         };
         let mut taken: BTreeMap<&str, &str> = BTreeMap::new();
         for socket in sockets.all() {
             let (name, address) = (socket.name, &*socket.place.address);
-            // A host name may be resolvable only later, so it is checked when the socket is opened.
-            match (!socket.place.is_name()).then(|| socket.look()) {
-                None | Some(Err(SocketError::Absent(_))) => {}
+            // A host name may not resolve until later, so it is checked when the socket is opened.
+            match (!socket.place.is_host_name()).then(|| socket.resolve()) {
+                None | Some(Err(SocketError::Unavailable(_))) => {}
                 Some(Ok((_, warning))) => warnings.extend(warning),
-                Some(Err(SocketError::Wrong(why) | SocketError::Taken(why) | SocketError::Refused(why))) => {
+                Some(Err(SocketError::Invalid(why) | SocketError::InUse(why) | SocketError::Denied(why))) => {
                     mistakes.push(why)
                 }
             }
@@ -152,18 +154,18 @@ impl Settings {
         let log = log::Settings {
             level: self.number("log.level"),
             folder,
-            json: self.value("log.json", values::switch),
+            json: self.value("log.json", values::parse_bool),
         };
-        let called = values::counts_from_0(&nodes).then(|| nodes[&me].name.clone());
-        let hosts = values::list(self.text("api.hosts"));
+        let called = values::has_zero_based_names(&nodes).then(|| nodes[&me].name.clone());
+        let hosts = values::split_list(self.text("api.hosts"));
         let places =
             nodes.into_iter().filter_map(|(server, reached)| Some((server, reached.http?))).collect();
-        Ok(Plan { server, called, sockets, hosts, places, limits, tls, log, warnings })
+        Ok(Plan { server, alias: called, sockets, hosts, http_addresses: places, limits, tls, log, warnings })
     }
 
-    /// Returns the identity of the server and its data directory, as needed for a server that is not running.
-    pub(crate) fn owner(&self) -> Result<kv_node::Settings, String> {
-        let nodes = self.value("cluster.nodes", |text| values::nodes(text).ok());
+    /// Returns just the server's identity and data directory, for commands that operate on a stopped server.
+    pub(crate) fn offline_settings(&self) -> Result<kv_node::Settings, String> {
+        let nodes = self.value("cluster.nodes", |text| values::parse_nodes(text).ok());
         let me = self.me(&nodes)?;
         let members = nodes.into_iter().map(|(server, reached)| (server, reached.address)).collect();
         let data = Path::new(self.text("storage.data")).join(me.to_string());
@@ -173,7 +175,7 @@ impl Settings {
     /// Returns the ID of this server.
     fn me(&self, nodes: &BTreeMap<Server, NodeEntry>) -> Result<Server, String> {
         let called = |(server, node): (&Server, &NodeEntry)| {
-            if values::counts_from_0(nodes) {
+            if values::has_zero_based_names(nodes) {
                 format!("{} ({server})", node.name)
             } else {
                 server.to_string()
@@ -200,7 +202,7 @@ impl Settings {
         }
     }
 
-    /// Returns the TLS files: all of them or none.
+    /// Returns the TLS files. Either all or none of them must be set.
     fn tls(&self) -> Result<Option<Files>, String> {
         const NAMES: [&str; 3] = ["security.authority", "security.certificate", "security.key"];
         match NAMES.map(|name| self.text(name)) {
@@ -217,7 +219,7 @@ impl Settings {
         }
     }
 
-    fn wrong_times(&self) -> String {
+    fn timing_error(&self) -> String {
         let said = |name| format!("{name} ({}, {})", self.text(name), self.origin(name));
         format!(
             "{} must be more than twice {}; otherwise, a single late heartbeat starts an election",
@@ -229,15 +231,15 @@ impl Settings {
     /// Returns the socket for a setting.
     fn socket(&self, name: &'static str, address: &str, encrypted: bool) -> Socket {
         // The health socket provides no access to keys.
-        let open = !encrypted && name != HEALTH;
-        let only_here = open && !self.value("security.unprotected", values::switch);
-        Socket { name, place: Place { address: address.to_owned(), only_here }, open }
+        let open = !encrypted && name != HEALTH_LISTEN;
+        let only_here = open && !self.value("security.unprotected", values::parse_bool);
+        Socket { name, place: ListenAddress { address: address.to_owned(), only_here }, unprotected: open }
     }
 }
 
 /// Returns the address at which others reach a socket that listens on `listen`. If that means all interfaces, the host
 /// of the server's own address is used.
-fn reachable(listen: &str, server: &str) -> String {
+fn advertised_address(listen: &str, server: &str) -> String {
     match (listen.rsplit_once(':'), server.rsplit_once(':')) {
         (Some(("0.0.0.0" | "[::]", port)), Some((host, _))) => format!("{host}:{port}"),
         _ => listen.to_owned(),

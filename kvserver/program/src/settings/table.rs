@@ -31,7 +31,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Returns the expected value, to follow "expected ".
+    /// Describes a valid value, as text that follows "expected ".
     pub(crate) fn expected(self) -> &'static str {
         match self {
             Kind::Text => "non-empty text",
@@ -53,7 +53,7 @@ impl Kind {
 }
 
 pub(crate) struct Setting {
-    /// The name, including the section and a dot if it has a section.
+    /// The name, prefixed with its section and a dot if it has a section.
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
     /// The default. If empty, it depends on other settings, as the help explains.
@@ -88,8 +88,8 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "service",
         Kind::Service,
         "",
-        "Service of a new cluster: `store`, or `lab` for the students' code of labs 1 and 3. An existing \
-         cluster keeps its service [default: store]",
+        "Service for a new cluster: `store`, or `lab` for the students' code from labs 1 and 3. An existing cluster \
+         keeps its service [default: store]",
     ),
     setting(
         "cluster.name",
@@ -132,7 +132,7 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "",
         "Address to listen on for servers and `kv`. Defaults to this server's address in `cluster.nodes`",
     ),
-    setting("raft.heartbeat", Kind::Duration, "50ms", "Interval between heartbeats of the leader"),
+    setting("raft.heartbeat", Kind::Duration, "50ms", "Interval between leader heartbeats"),
     setting(
         "raft.election-timeout",
         Kind::Duration,
@@ -193,13 +193,13 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "api.max-imports",
         Kind::Number,
         "4",
-        "Maximum number of concurrent imports. Further ones are rejected",
+        "Maximum number of concurrent imports. Additional imports are rejected",
     ),
     setting(
         "etcd.listen",
         Kind::AddressOrOff,
         "off",
-        "Address to listen on for etcd clients (v3), such as etcdctl or Kubernetes, usually with port 2379",
+        "Address to listen on for etcd clients (v3), such as etcdctl or Kubernetes, usually on port 2379",
     ),
     setting(
         "etcd.address",
@@ -223,7 +223,7 @@ pub(crate) const SETTINGS: [Setting; 32] = [
          take effect without a restart",
     ),
     setting("security.certificate", Kind::Path, "", "Certificate of this server"),
-    setting("security.key", Kind::Path, "", "Private key of this server's certificate"),
+    setting("security.key", Kind::Path, "", "Private key for this server's certificate"),
     setting(
         "security.unprotected",
         Kind::Switch,
@@ -239,7 +239,7 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "",
         "Also log to this directory: one file per day, in a subdirectory for each server",
     ),
-    setting("log.days", Kind::Number, "14", "Number of earlier days for which log files are kept"),
+    setting("log.days", Kind::Number, "14", "Number of previous days of log files to keep"),
 ];
 
 pub(crate) fn find(name: &str) -> &'static Setting {
@@ -253,12 +253,13 @@ pub(crate) fn find(name: &str) -> &'static Setting {
 pub(crate) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     /// The minimum similarity for a suggestion.
     const MIN_SIMILARITY: f64 = 0.6;
-    let alike = |one: &'a str| (strsim::normalized_damerau_levenshtein(&plain(name), &plain(one)), one);
+    let alike =
+        |one: &'a str| (strsim::normalized_damerau_levenshtein(&normalize(name), &normalize(one)), one);
     let best = known.into_iter().map(alike).max_by(|one, other| one.0.total_cmp(&other.0));
     best.filter(|(likeness, _)| *likeness >= MIN_SIMILARITY).map(|(_, name)| name)
 }
 
 /// Normalizes the spelling of a name: `electionTimeout`, `election_timeout` and `election-timeout` are equivalent.
-pub(crate) fn plain(name: &str) -> String {
+pub(crate) fn normalize(name: &str) -> String {
     name.chars().filter(|letter| !matches!(letter, '-' | '_')).flat_map(char::to_lowercase).collect()
 }

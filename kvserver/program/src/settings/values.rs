@@ -16,7 +16,7 @@ pub(crate) struct NodeEntry {
     pub(crate) name: String,
     /// The address for servers and clients.
     pub(crate) address: String,
-    /// Its HTTP address, if the settings contain it.
+    /// Its HTTP address, if the settings specify one.
     pub(crate) http: Option<String>,
 }
 
@@ -24,24 +24,24 @@ pub(crate) struct NodeEntry {
 ///
 /// # Errors
 /// Returns a message if the value is invalid.
-pub(crate) fn read(setting: &Setting, text: &str) -> Result<String, String> {
+pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String, String> {
     let fits = match setting.kind {
         Kind::Text => !text.is_empty(),
         Kind::Path if !text.is_empty() => {
-            return path(text)
+            return expand_path(text)
                 .map_err(|why| format!("invalid {} `{}`: {why}", setting.name, text.escape_debug()));
         }
         Kind::Path => false,
-        Kind::Id => number(text).is_some(),
-        Kind::Nodes => nodes(text).map(|_| true).map_err(|why| format!("{}: {why}", setting.name))?,
-        Kind::Address => address(text),
-        Kind::Addresses => !list(text).is_empty() && list(text).iter().all(|one| address(one)),
-        Kind::Hosts => !list(text).is_empty() && list(text).iter().all(|one| host(one)),
-        Kind::AddressOrOff => text == "off" || address(text),
-        Kind::Duration => duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
-        Kind::Size => size(text).is_some_and(|bytes| bytes > 0),
+        Kind::Id => trailing_number(text).is_some(),
+        Kind::Nodes => parse_nodes(text).map(|_| true).map_err(|why| format!("{}: {why}", setting.name))?,
+        Kind::Address => is_address(text),
+        Kind::Addresses => !split_list(text).is_empty() && split_list(text).iter().all(|one| is_address(one)),
+        Kind::Hosts => !split_list(text).is_empty() && split_list(text).iter().all(|one| is_host(one)),
+        Kind::AddressOrOff => text == "off" || is_address(text),
+        Kind::Duration => parse_duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
+        Kind::Size => parse_size(text).is_some_and(|bytes| bytes > 0),
         Kind::Number => text.parse::<u32>().is_ok_and(|number| number > 0),
-        Kind::Switch => switch(text).is_some(),
+        Kind::Switch => parse_bool(text).is_some(),
         Kind::Level => LevelFilter::from_str(text).is_ok() && text.parse::<u8>().is_err(),
         Kind::Service => text.parse::<kv_node::Service>().is_ok(),
     };
@@ -53,14 +53,14 @@ pub(crate) fn read(setting: &Setting, text: &str) -> Result<String, String> {
     Err(format!("{} {said}; expected {}", setting.name, setting.kind.expected()))
 }
 
-/// Expands `~` in a path as a shell would. Not every shell does this for an option, and it is never done for
+/// Expands `~` in a path as a shell would. Not every shell does this in an option value, and none does it in
 /// environment variables or files.
 ///
 /// # Errors
 /// Returns a message for a path that would otherwise be taken literally.
-pub(crate) fn path(text: &str) -> Result<String, String> {
+pub(crate) fn expand_path(text: &str) -> Result<String, String> {
     let home = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
-    // Earlier versions created directories with such names, and their data must be found.
+    // Earlier versions created directories with such literal names, and their data must still be found.
     if Path::new(text).exists() {
         return Ok(text.to_owned());
     }
@@ -78,19 +78,19 @@ pub(crate) fn path(text: &str) -> Result<String, String> {
 }
 
 /// Returns the number at the end of a server name.
-pub(crate) fn number(name: &str) -> Option<u8> {
+pub(crate) fn trailing_number(name: &str) -> Option<u8> {
     let fits = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let digits = name.len() - name.trim_end_matches(|letter: char| letter.is_ascii_digit()).len();
     (name.len() < 64 && name.chars().all(fits)).then(|| name[name.len() - digits..].parse().ok())?
 }
 
 /// Returns whether names count from 0, as the pods of a StatefulSet do. `kv-0` is then s1.
-fn count_from_0<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
-    names.any(|name| number(name) == Some(0))
+fn are_zero_based<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
+    names.any(|name| trailing_number(name) == Some(0))
 }
 
 fn server(name: &str, from_0: bool) -> Option<Server> {
-    number(name)?.checked_add(from_0.into()).filter(|id| *id > 0).map(Server)
+    trailing_number(name)?.checked_add(from_0.into()).filter(|id| *id > 0).map(Server)
 }
 
 /// Returns the server with this name, whether or not the list contains it.
@@ -98,22 +98,25 @@ pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Se
     let called = nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
     // Messages and suggested options use the names s1, s2 and so on.
     let own = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
-    called.or_else(own).or_else(|| server(name, counts_from_0(nodes)))
+    called.or_else(own).or_else(|| server(name, has_zero_based_names(nodes)))
 }
 
 /// Returns whether the names in this list count from 0.
-pub(crate) fn counts_from_0(nodes: &BTreeMap<Server, NodeEntry>) -> bool {
-    count_from_0(nodes.values().map(|node| &*node.name))
+pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool {
+    are_zero_based(nodes.values().map(|node| &*node.name))
 }
 
-/// Returns the server to remove. A new server's list does not need to contain it, and may not show whether names count
-/// from 0.
+/// Returns the server to remove. A new server's list does not have to contain it, and might not reveal whether names
+/// count from 0.
 ///
 /// # Errors
 /// Returns a message if the name is ambiguous.
-pub(crate) fn find_other(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Result<Option<Server>, String> {
+pub(crate) fn find_replaced(
+    name: &str,
+    nodes: &BTreeMap<Server, NodeEntry>,
+) -> Result<Option<Server>, String> {
     let found = find(name, nodes);
-    let listed = found.is_some_and(|server| nodes.contains_key(&server)) || counts_from_0(nodes);
+    let listed = found.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
     let clear = !name.contains(['-', '_']);
     if found.is_none() || listed || clear {
         return Ok(found);
@@ -125,10 +128,10 @@ pub(crate) fn find_other(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Res
 }
 
 /// Parses `s1=host:port,s2=host:port`. The port may be followed by the HTTP address: `/host:port`.
-pub(crate) fn nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, String> {
+pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, String> {
     let mut nodes: BTreeMap<Server, NodeEntry> = BTreeMap::new();
-    let all = list(text);
-    let from_0 = count_from_0(all.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
+    let all = split_list(text);
+    let from_0 = are_zero_based(all.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
     for node in &all {
         let expected =
             || format!("invalid server `{}`; expected {}", node.escape_debug(), Kind::Nodes.expected());
@@ -140,7 +143,7 @@ pub(crate) fn nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, String> {
         let (place, http) =
             places.split_once('/').map_or((places, None), |(place, http)| (place, Some(http)));
         for place in [place].into_iter().chain(http) {
-            if !address(place.trim()) {
+            if !is_address(place.trim()) {
                 let expected = Kind::Address.expected();
                 return Err(format!(
                     "invalid address `{}` of {name}; expected {expected}",
@@ -172,17 +175,17 @@ pub(crate) fn nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, String> {
 }
 
 /// Splits a comma-separated list.
-pub(crate) fn list(text: &str) -> Vec<String> {
+pub(crate) fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect()
 }
 
 /// Returns whether this is a valid host, optionally with a port.
-fn host(text: &str) -> bool {
+fn is_host(text: &str) -> bool {
     !text.contains(|letter: char| letter.is_whitespace() || matches!(letter, '/' | '*' | '@' | '?'))
 }
 
 /// Returns whether this is a host with a port. Host names are resolved only when they are used.
-fn address(text: &str) -> bool {
+fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let bracketed = host.starts_with('[') && host.ends_with(']');
     let host_fits = !host.is_empty() && (bracketed || !host.contains(':'));
@@ -191,16 +194,16 @@ fn address(text: &str) -> bool {
         && port.parse::<u16>().is_ok()
 }
 
-pub(crate) fn duration(text: &str) -> Option<Duration> {
+pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     humantime::parse_duration(text).ok()
 }
 
-pub(crate) fn size(text: &str) -> Option<u64> {
+pub(crate) fn parse_size(text: &str) -> Option<u64> {
     text.parse::<ByteSize>().ok().map(|size| size.as_u64())
 }
 
 /// Parses a boolean in any of the usual spellings.
-pub(crate) fn switch(text: &str) -> Option<bool> {
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Some(true),
         "false" | "no" | "off" | "0" => Some(false),
@@ -215,8 +218,8 @@ mod tests {
     #[test]
     fn server_names_resolve_as_in_the_list() {
         let found = |list: &str, name: &str| {
-            let nodes = nodes(list).expect("a list");
-            find_other(name, &nodes).map(|server| server.map(|server| server.0))
+            let nodes = parse_nodes(list).expect("a list");
+            find_replaced(name, &nodes).map(|server| server.map(|server| server.0))
         };
         let pods = "kv-0=a:1,kv-1=b:1,kv-2=c:1";
         assert_eq!(found(pods, "kv-1"), Ok(Some(2)));
@@ -233,6 +236,6 @@ mod tests {
         assert_eq!(found("s4=a:1", "s1"), Ok(Some(1)));
         assert_eq!(found("s4=a:1", "node1"), Ok(Some(1)));
         assert_eq!(found("s4=a:1", ""), Ok(None));
-        assert!(nodes("kv-0=a:1,kv-00=b:1").is_err() && nodes("kv-0=a:1,kv-255=b:1").is_err());
+        assert!(parse_nodes("kv-0=a:1,kv-00=b:1").is_err() && parse_nodes("kv-0=a:1,kv-255=b:1").is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Parses YAML to a tree of strings with line numbers.
+//! Parses YAML into a tree of strings with line numbers.
 //!
 //! Values remain exactly as written, so `no`, `1e3` and `010` are not converted. Each setting parses its own value.
 
@@ -7,19 +7,19 @@ use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 #[derive(Debug)]
 pub(crate) struct YamlNode {
     pub(crate) line: usize,
-    pub(crate) what: What,
+    pub(crate) what: YamlValue,
 }
 
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum YamlValue {
     Nothing,
     Text(String),
     List(Vec<YamlNode>),
-    /// The keys with their lines, in file order.
+    /// The keys with their line numbers, in file order.
     Map(Vec<(usize, String, YamlNode)>),
 }
 
-/// The line and the message of an error.
+/// An error's line number and message.
 pub(crate) type LineError = (usize, String);
 
 /// Parses a file with a single document.
@@ -28,7 +28,9 @@ pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
     loop {
         match reader.next()? {
             (Event::StreamStart | Event::DocumentStart(_) | Event::Nothing, _) => {}
-            (Event::StreamEnd, span) => return Ok(YamlNode { line: span.start.line(), what: What::Nothing }),
+            (Event::StreamEnd, span) => {
+                return Ok(YamlNode { line: span.start.line(), what: YamlValue::Nothing });
+            }
             (first, span) => {
                 let node = reader.node(first, span)?;
                 return match (reader.next()?, reader.next()?) {
@@ -57,8 +59,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because the parser reports a
-    /// later problem.
+    /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because the parser reports
+    /// only a follow-on error.
     fn explain(&self, line: usize, why: &str) -> LineError {
         let begins_with_tab = |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);
@@ -80,14 +82,14 @@ impl<'a> Reader<'a> {
         let line = span.start.line();
         let what = match begins {
             Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(&*text, "" | "~" | "null") => {
-                What::Nothing
+                YamlValue::Nothing
             }
-            Event::Scalar(text, ..) => What::Text(text.into_owned()),
+            Event::Scalar(text, ..) => YamlValue::Text(text.into_owned()),
             Event::SequenceStart(..) => {
                 let mut list = Vec::new();
                 loop {
                     match self.next()? {
-                        (Event::SequenceEnd, _) => break What::List(list),
+                        (Event::SequenceEnd, _) => break YamlValue::List(list),
                         (event, span) => list.push(self.node(event, span)?),
                     }
                 }
@@ -97,14 +99,14 @@ impl<'a> Reader<'a> {
                 loop {
                     let (event, span) = self.next()?;
                     if event == Event::MappingEnd {
-                        break What::Map(map);
+                        break YamlValue::Map(map);
                     }
                     let at = span.start.line();
-                    let YamlNode { what: What::Text(key), .. } = self.node(event, span)? else {
+                    let YamlNode { what: YamlValue::Text(key), .. } = self.node(event, span)? else {
                         return Err((at, "expected a name".to_owned()));
                     };
                     if let Some((first, ..)) = map.iter().find(|(_, known, _)| *known == key) {
-                        return Err((at, format!("duplicate {key}; first set in line {first}")));
+                        return Err((at, format!("duplicate {key}; first set on line {first}")));
                     }
                     let (event, span) = self.next()?;
                     map.push((at, key, self.node(event, span)?));

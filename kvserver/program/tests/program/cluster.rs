@@ -1,4 +1,4 @@
-//! Runs real servers: a single one, and the three of `kvserver dev`.
+//! Runs real servers: a single server, and the three that `kvserver dev` starts.
 
 use crate::{kvserver, output, wait_for};
 use kv_cluster::certificates::{Holder, make};
@@ -29,48 +29,48 @@ impl Program {
     }
 
     /// Returns the complete lines of output.
-    pub(crate) fn said(&self) -> Vec<String> {
+    pub(crate) fn output_lines(&self) -> Vec<String> {
         let said = fs::read_to_string(&self.says).expect("the output is text");
         said.split_inclusive('\n').filter_map(|line| Some(line.strip_suffix('\n')?.to_owned())).collect()
     }
 
     /// Waits for a line that contains this text.
-    pub(crate) fn line(&self, what: &str) -> String {
-        let find = || self.said().into_iter().find(|line| line.contains(what));
-        wait_for(&format!("{what} in {:?}", self.said()), find)
+    pub(crate) fn wait_for_line(&self, what: &str) -> String {
+        let find = || self.output_lines().into_iter().find(|line| line.contains(what));
+        wait_for(&format!("{what} in {:?}", self.output_lines()), find)
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        send(self.process.id(), signal);
+        send_signal(self.process.id(), signal);
     }
 
-    pub(crate) fn end(&mut self) -> ExitStatus {
-        wait_for("the program to exit", || self.process.ended())
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
+        wait_for("the program to exit", || self.process.exit_status())
     }
 }
 
 impl Drop for Program {
     fn drop(&mut self) {
         if thread::panicking() {
-            eprintln!("{}", self.said().join("\n"));
+            eprintln!("{}", self.output_lines().join("\n"));
         }
     }
 }
 
-fn send(process: u32, signal: Signal) {
+fn send_signal(process: u32, signal: Signal) {
     kill(Pid::from_raw(process.try_into().expect("the process ID is valid")), signal)
         .expect("the process exists");
 }
 
 /// Returns the number after `before` in a line.
-fn number(line: &str, before: &str) -> u32 {
+fn number_after(line: &str, before: &str) -> u32 {
     let (_, rest) = line.split_once(before).unwrap_or_else(|| panic!("no `{before}` in {line}"));
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().unwrap_or_else(|_| panic!("no number after `{before}` in {line}"))
 }
 
 pub(crate) fn port(line: &str) -> u16 {
-    u16::try_from(number(line, "http://127.0.0.1:")).expect("a port")
+    u16::try_from(number_after(line, "http://127.0.0.1:")).expect("a port")
 }
 
 #[test]
@@ -82,13 +82,13 @@ fn single_server_persists_its_data() {
         Program::start(command.current_dir(&folder))
     };
     let mut server = start();
-    let at = port(&server.line("s1 is listening on"));
+    let at = port(&server.wait_for_line("s1 is listening on"));
     let written = || http(at, "PUT", "/kv/greeting", "hello").filter(|(status, _)| *status == 200);
     wait_for("a leader", written);
     server.signal(Signal::SIGTERM);
-    assert_eq!(server.end().code(), Some(0), "{:?}", server.said());
+    assert_eq!(server.wait_for_exit().code(), Some(0), "{:?}", server.output_lines());
     let server = start();
-    let at = port(&server.line("s1 is listening on"));
+    let at = port(&server.wait_for_line("s1 is listening on"));
     let read =
         wait_for("a leader", || http(at, "GET", "/kv/greeting?raw", "").filter(|(status, _)| *status != 503));
     assert_eq!(read, (200, "hello".to_owned()));
@@ -99,7 +99,7 @@ fn servers_require_a_client_certificate() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let holder = |name: &str, server| Holder { name: name.to_owned(), server, hosts: Vec::new() };
     make(folder.path(), &[holder("s1", true), holder("kv", false)], 2026).expect("certificates");
-    // A fixed address, because `health` needs it, too.
+    // Use a fixed address, because `health` needs it too.
     let free = free_addresses(2).expect("two ports");
     let (at, at_http) = (free[0].to_string(), free[1].to_string());
     let nodes = format!("s1={at}");
@@ -111,7 +111,7 @@ fn servers_require_a_client_certificate() {
         command
     };
     let server = Program::start(&mut command("run"));
-    assert!(server.line("s1 is listening on").contains(&format!("https://{at_http}")));
+    assert!(server.wait_for_line("s1 is listening on").contains(&format!("https://{at_http}")));
     wait_for("the server to become ready", || {
         output(command("health").arg("--ready")).0.filter(|code| *code == 0)
     });
@@ -131,8 +131,8 @@ fn servers_require_a_client_certificate() {
 }
 
 /// Starts `kvserver dev` on free ports.
-fn dev(folder: &Path) -> Program {
-    // `dev` searches for nine free ports from the first one on. No other test receives these 20.
+fn start_dev(folder: &Path) -> Program {
+    // `dev` searches for nine free ports, starting at the first. No other test is given these 20.
     let first = free_addresses(20).expect("ports")[0].port().to_string();
     let ports = ["--http", &first, "--peers", &first, "--etcd", &first];
     Program::start(kvserver(&["dev"]).args(ports).current_dir(folder))
@@ -141,13 +141,13 @@ fn dev(folder: &Path) -> Program {
 #[test]
 fn writes_are_applied_once_while_the_leader_is_killed() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let mut dev = dev(folder.path());
-    dev.line("Ready. Try:");
-    let introduced: Vec<String> = (1..=3).map(|n| dev.line(&format!("  s{n}  http://"))).collect();
+    let mut dev = start_dev(folder.path());
+    dev.wait_for_line("Ready. Try:");
+    let introduced: Vec<String> = (1..=3).map(|n| dev.wait_for_line(&format!("  s{n}  http://"))).collect();
     let ports: Vec<u16> = introduced.iter().map(|line| port(line)).collect();
     let (_, leader) = http(ports[0], "GET", "/cluster/leader", "").expect("the server responds");
-    let leader = number(&leader, "\"leader\":\"s") as usize;
-    let victim = number(&introduced[leader - 1], "process ");
+    let leader = number_after(&leader, "\"leader\":\"s") as usize;
+    let victim = number_after(&introduced[leader - 1], "process ");
 
     let addresses = fs::read_to_string(folder.path().join("kv-data/servers")).expect("`dev` writes the file");
     let addresses = addresses.lines().map(str::to_owned).collect();
@@ -158,7 +158,7 @@ fn writes_are_applied_once_while_the_leader_is_killed() {
         let mut client = cluster.client(patience).await.expect("the servers respond");
         for n in 0..40 {
             if n == 10 {
-                send(victim, Signal::SIGKILL);
+                send_signal(victim, Signal::SIGKILL);
             }
             client.append("log", &format!("{n},")).await.expect("two servers keep a quorum");
         }
@@ -166,27 +166,27 @@ fn writes_are_applied_once_while_the_leader_is_killed() {
         assert_eq!(client.get("log").await.as_deref(), Ok(&*expected));
     });
 
-    // The message explains how to restart the server, which must work.
-    let told = dev.line(&format!("s{leader} exited"));
+    // The message explains how to restart the server; check that those instructions work.
+    let told = dev.wait_for_line(&format!("s{leader} exited"));
     let again = told.split_once("kvserver run ").expect("the message contains a command").1;
     let again: Vec<&str> = std::iter::once("run").chain(again.split(' ')).collect();
     let mut again = Program::start(kvserver(&again).current_dir(&folder));
     let ready = || http(ports[leader - 1], "GET", "/readyz", "").filter(|(status, _)| *status == 200);
     wait_for("the killed server to return", ready);
     again.signal(Signal::SIGTERM);
-    assert_eq!(again.end().code(), Some(0), "{:?}", again.said());
+    assert_eq!(again.wait_for_exit().code(), Some(0), "{:?}", again.output_lines());
 
     dev.signal(Signal::SIGINT);
-    assert_eq!(dev.end().code(), Some(0), "{:?}", dev.said());
+    assert_eq!(dev.wait_for_exit().code(), Some(0), "{:?}", dev.output_lines());
     assert!(ports.iter().all(|port| http(*port, "GET", "/livez", "").is_none()));
 }
 
 #[test]
 fn no_server_outlives_the_terminal() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let mut dev = dev(folder.path());
-    let ports: Vec<u16> = (1..=3).map(|n| port(&dev.line(&format!("  s{n}  http://")))).collect();
-    dev.line("Ready. Try:");
+    let mut dev = start_dev(folder.path());
+    let ports: Vec<u16> = (1..=3).map(|n| port(&dev.wait_for_line(&format!("  s{n}  http://")))).collect();
+    dev.wait_for_line("Ready. Try:");
     // A second instance must not change the files that the first has written for `kv`.
     let (code, said, error) = output(kvserver(&["dev"]).current_dir(&folder));
     assert_eq!((code, said.as_str()), (Some(1), ""));
@@ -196,7 +196,7 @@ fn no_server_outlives_the_terminal() {
          --data\n"
     );
     dev.signal(Signal::SIGKILL);
-    dev.end();
+    dev.wait_for_exit();
     wait_for("all servers to exit", || {
         ports.iter().all(|port| http(*port, "GET", "/livez", "").is_none()).then_some(())
     });

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// Longer than any step takes, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns a command with these options, without settings from the environment of the tests.
+/// Returns a command with these options that does not inherit settings from the test environment.
 fn kvserver(options: &[&str]) -> Command {
     let mut command = kv_process::command(env!("CARGO_BIN_EXE_kvserver"));
     command.args(options);

@@ -1,4 +1,4 @@
-//! Integration with the operators' environment: certificates, health checks, log files, systemd, containers.
+//! Integration with the deployment environment: certificates, health checks, log files, systemd, containers.
 
 use crate::cluster::{Program, port};
 use crate::{kvserver, output, wait_for};
@@ -11,10 +11,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Options for a single server on free ports.
-const ALONE: [&str; 5] =
+const SINGLE_SERVER: [&str; 5] =
     ["run", "--cluster-nodes", "s1=127.0.0.1:0", "--api-listen=127.0.0.1:0", "--health-listen=127.0.0.1:0"];
 
-fn certificates(folder: &Path, servers: &[&str]) {
+fn create_certificates(folder: &Path, servers: &[&str]) {
     let holder = |name: &&str| Holder { name: (*name).to_owned(), server: true, hosts: Vec::new() };
     make(folder, &servers.iter().map(holder).collect::<Vec<_>>(), 2026)
         .expect("the certificates are created");
@@ -23,10 +23,10 @@ fn certificates(folder: &Path, servers: &[&str]) {
 #[test]
 fn health_checks_need_no_certificate() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    certificates(folder.path(), &["s1"]);
+    create_certificates(folder.path(), &["s1"]);
     let files = ["--security-authority=ca.pem", "--security-certificate=s1.pem", "--security-key=s1-key.pem"];
-    let server = Program::start(kvserver(&ALONE).args(files).current_dir(&folder));
-    let line = server.line("s1 is listening on");
+    let server = Program::start(kvserver(&SINGLE_SERVER).args(files).current_dir(&folder));
+    let line = server.wait_for_line("s1 is listening on");
     let at_health = port(&line);
     let status = |path: &str| http(at_health, "GET", path, "").map(|(status, _)| status);
     wait_for("the server to become ready", || status("/readyz").filter(|status| *status == 200));
@@ -48,7 +48,7 @@ fn health_checks_need_no_certificate() {
 }
 
 /// Returns what s1 has written to the log directory.
-fn log(folder: &Path) -> Option<String> {
+fn read_log(folder: &Path) -> Option<String> {
     let files = fs::read_dir(folder.join("log/s1")).ok()?.flatten();
     files.map(|file| fs::read_to_string(file.path()).ok()).collect()
 }
@@ -62,32 +62,32 @@ fn log_directory_keeps_a_limited_number_of_days() {
             .expect("the file is written");
     }
     let start = || {
-        let mut command = kvserver(&ALONE);
+        let mut command = kvserver(&SINGLE_SERVER);
         command.args(["--log-folder=log", "--log-days=2"]).current_dir(&folder);
         Program::start(&mut command)
     };
     let mut server = start();
-    let leads = server.line(" leads");
-    wait_for("the line in the log directory", || log(folder.path()).filter(|log| log.contains(&leads)));
+    let leads = server.wait_for_line(" leads");
+    wait_for("the line in the log directory", || read_log(folder.path()).filter(|log| log.contains(&leads)));
     assert_eq!(fs::read_dir(folder.path().join("log/s1")).expect("the directory exists").count(), 3);
 
     // If the directory is deleted, the next line creates it again.
     fs::remove_dir_all(folder.path().join("log")).expect("the directory exists");
-    let at = port(&server.line("s1 is listening on"));
+    let at = port(&server.wait_for_line("s1 is listening on"));
     wait_for("a write", || http(at, "PUT", "/kv/greeting", "hello").filter(|(status, _)| *status == 200));
     assert_eq!(http(at, "POST", "/cluster/snapshot", "").expect("the server responds").0, 200);
-    wait_for("a new file", || log(folder.path()).filter(|log| log.contains("took a snapshot")));
+    wait_for("a new file", || read_log(folder.path()).filter(|log| log.contains("took a snapshot")));
 
-    // The log directory also contains the reason for a failed start: the data directory is in use.
+    // The log directory also records why a start failed: here, the data directory is in use.
     let mut other = start();
-    assert_eq!(other.end().code(), Some(1));
-    let said = other.line("error: s1 cannot start: ");
+    assert_eq!(other.wait_for_exit().code(), Some(1));
+    let said = other.wait_for_line("error: s1 cannot start: ");
     let said = said.strip_prefix("error: ").expect("the message starts like this");
     wait_for("the error in the log", || {
-        log(folder.path()).filter(|log| log.contains(&format!(" ERROR {said}\n")))
+        read_log(folder.path()).filter(|log| log.contains(&format!(" ERROR {said}\n")))
     });
     server.signal(Signal::SIGTERM);
-    assert_eq!(server.end().code(), Some(0), "{:?}", server.said());
+    assert_eq!(server.wait_for_exit().code(), Some(0), "{:?}", server.output_lines());
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn journal_lines_start_with_their_priority() {
         let file = File::create(&path).expect("the file is written");
         let data = file.metadata().expect("the file exists");
         let stream = format!("{}:{}", data.dev(), data.ino() + u64::from(!is_journal));
-        let mut command = kvserver(&ALONE);
+        let mut command = kvserver(&SINGLE_SERVER);
         command.args(options).arg("--until-stdin-closes").current_dir(&folder);
         let ended = command.env("JOURNAL_STREAM", stream).stdin(Stdio::null()).stderr(file).status();
         ended.expect("the program starts");
@@ -124,15 +124,15 @@ fn completions_and_manual_pages_cover_every_command() {
 #[test]
 fn json_log_lines_are_valid() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let mut command = kvserver(&ALONE);
+    let mut command = kvserver(&SINGLE_SERVER);
     let mut server =
         Program::start(command.args(["--log-json=true", "--log-folder=log"]).current_dir(&folder));
-    let line = server.line("leads");
+    let line = server.wait_for_line("leads");
     let line: serde_json::Value = serde_json::from_str(&line).expect("the line is valid JSON");
     assert_eq!((line["level"].as_str(), line["message"].as_str()), (Some("INFO"), Some("leads")), "{line}");
     server.signal(Signal::SIGTERM);
-    server.end();
-    let written = log(folder.path()).expect("the file exists");
+    server.wait_for_exit();
+    let written = read_log(folder.path()).expect("the file exists");
     assert!(written.lines().all(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()), "{written}");
 }
 
@@ -140,8 +140,8 @@ fn json_log_lines_are_valid() {
 fn warns_if_http_is_unreachable_from_outside_a_container() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     // Podman and systemd-nspawn set this variable.
-    let server = Program::start(kvserver(&ALONE).env("container", "podman").current_dir(&folder));
-    let said = server.line("cannot be reached from outside this container");
+    let server = Program::start(kvserver(&SINGLE_SERVER).env("container", "podman").current_dir(&folder));
+    let said = server.wait_for_line("cannot be reached from outside this container");
     assert!(said.contains("KVSERVER_API_LISTEN=0.0.0.0:"), "{said}");
 }
 
@@ -156,13 +156,13 @@ fn server_waits_for_an_unresolvable_host_name() {
         ["--cluster-nodes", "s1=127.0.0.1:0", "--api-listen=kv1.not-yet.invalid:8080"],
     ] {
         let mut server = Program::start(kvserver(&["run", &health]).args(options).current_dir(&folder));
-        server.line("the host name cannot be resolved yet");
+        server.wait_for_line("the host name cannot be resolved yet");
         wait_for("the health check to succeed", || {
             http(free.port(), "GET", "/livez", "").filter(|(status, _)| *status == 200)
         });
         assert_eq!(http(free.port(), "GET", "/readyz", "").expect("the server responds").0, 503);
         server.signal(Signal::SIGTERM);
-        assert_eq!(server.end().code(), Some(0), "{:?}", server.said());
+        assert_eq!(server.wait_for_exit().code(), Some(0), "{:?}", server.output_lines());
     }
     assert_eq!(
         fs::read_dir(&folder).expect("a temporary directory").count(),
@@ -177,7 +177,7 @@ fn server_waits_for_an_unresolvable_host_name() {
 fn systemd_unit_starts_a_server_with_its_certificate() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let (settings, credentials) = (folder.path().join("settings"), folder.path().join("credentials"));
-    certificates(&settings, &["s1"]);
+    create_certificates(&settings, &["s1"]);
     fs::create_dir(&credentials).expect("a temporary directory");
     fs::write(
         settings.join("node.yaml"),
@@ -199,10 +199,10 @@ fn systemd_unit_starts_a_server_with_its_certificate() {
     let mut command: Command = kvserver(&options);
     command.envs(all("Environment").filter_map(|set| set.split_once('='))).current_dir(&folder);
     let server = Program::start(&mut command);
-    assert!(server.line("s1 is listening on").contains("HTTP: https://"));
+    assert!(server.wait_for_line("s1 is listening on").contains("HTTP: https://"));
 }
 
-/// Returns the environment variables of the servers in a file for Compose or Kubernetes.
+/// Returns the servers' environment variables from a Compose or Kubernetes file.
 fn environment(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     lines.filter_map(|line| {
@@ -223,7 +223,7 @@ fn check<'a>(environment: impl Iterator<Item = (&'a str, &'a str)>, replaced: &[
 #[test]
 fn compose_settings_are_valid_with_and_without_certificates() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    certificates(folder.path(), &["s1", "s2", "s3"]);
+    create_certificates(folder.path(), &["s1", "s2", "s3"]);
     let replaced = [("/certificates", folder.path().to_str().expect("the path is valid UTF-8"))];
     let plain = include_str!("../../deploy/compose.yaml");
     let protected = include_str!("../../deploy/compose.tls.yaml");
@@ -243,7 +243,7 @@ fn compose_settings_are_valid_with_and_without_certificates() {
 #[test]
 fn pod_settings_are_valid_with_and_without_certificates() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    certificates(folder.path(), &["s1", "s2", "s3", "s4", "s5"]);
+    create_certificates(folder.path(), &["s1", "s2", "s3", "s4", "s5"]);
     let here = folder.path().to_str().expect("the path is valid UTF-8");
     let plain = include_str!("../../deploy/kubernetes.yaml").to_owned();
     // The file itself recommends this.

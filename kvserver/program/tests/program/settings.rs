@@ -7,11 +7,11 @@ use std::net::TcpListener;
 use std::process::Command;
 use tempfile::TempDir;
 
-fn folder() -> TempDir {
+fn temp_dir() -> TempDir {
     tempfile::tempdir().expect("a temporary directory")
 }
 
-const THREE: &str = "cluster:
+const THREE_SERVERS: &str = "cluster:
   nodes:
     - id: s1
       address: 127.0.0.1:7001
@@ -22,8 +22,8 @@ raft:
   heartbeat: 100ms
 ";
 
-/// Returns the lines of `kvserver check` for a setting: its value and where it was set.
-fn checked(text: &str, name: &str) -> Vec<String> {
+/// Returns what `kvserver check` prints for a setting: its value and where it was set.
+fn reported_setting(text: &str, name: &str) -> Vec<String> {
     let line = text.lines().find(|line| line.split_whitespace().next() == Some(name));
     line.unwrap_or_else(|| panic!("no {name} in {text}"))
         .split_whitespace()
@@ -34,16 +34,16 @@ fn checked(text: &str, name: &str) -> Vec<String> {
 
 #[test]
 fn options_override_environment_and_file() {
-    let folder = folder();
-    fs::write(folder.path().join("node.yaml"), THREE).expect("the file is written");
+    let folder = temp_dir();
+    fs::write(folder.path().join("node.yaml"), THREE_SERVERS).expect("the file is written");
     let mut check = kvserver(&["check", "--config", "node.yaml", "--id", "2", "--raft-max-entries", "7"]);
     check.env("KVSERVER_RAFT_MAX_ENTRIES", "8").env("KVSERVER_RAFT_HEARTBEAT", "20ms").current_dir(&folder);
     let (code, said, mistakes) = output(&mut check);
     assert_eq!((code, mistakes.as_str()), (Some(0), ""));
-    assert_eq!(checked(&said, "raft.max-entries"), ["7", "--raft-max-entries"]);
-    assert_eq!(checked(&said, "raft.heartbeat"), ["20ms", "KVSERVER_RAFT_HEARTBEAT"]);
-    assert_eq!(checked(&said, "raft.election-timeout"), ["1s", "node.yaml:8"]);
-    assert_eq!(checked(&said, "storage.fsync"), ["true", "default"]);
+    assert_eq!(reported_setting(&said, "raft.max-entries"), ["7", "--raft-max-entries"]);
+    assert_eq!(reported_setting(&said, "raft.heartbeat"), ["20ms", "KVSERVER_RAFT_HEARTBEAT"]);
+    assert_eq!(reported_setting(&said, "raft.election-timeout"), ["1s", "node.yaml:8"]);
+    assert_eq!(reported_setting(&said, "storage.fsync"), ["true", "default"]);
     assert!(
         said.ends_with(
             "\ns2 listens on 127.0.0.1:7002; HTTP: 127.0.0.1:8082; health: off; data: kv-data/s2\n"
@@ -53,23 +53,27 @@ fn options_override_environment_and_file() {
 }
 
 #[test]
-fn import_handles_common_csv_variants() {
-    let folder = folder();
-    let windows = THREE.replace('\n', "\r\n");
+fn settings_file_may_use_a_bom_crlf_or_utf16() {
+    let folder = temp_dir();
+    let windows = THREE_SERVERS.replace('\n', "\r\n");
     let utf16: Vec<u8> = format!("\u{feff}{windows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (n, bytes) in
-        [format!("\u{feff}{THREE}").into_bytes(), windows.into_bytes(), utf16].iter().enumerate()
+        [format!("\u{feff}{THREE_SERVERS}").into_bytes(), windows.into_bytes(), utf16].iter().enumerate()
     {
         fs::write(folder.path().join("node.yaml"), bytes).expect("the file is written");
         let (code, said, _) =
             output(kvserver(&["check", "--config", "node.yaml", "--id", "s3"]).current_dir(&folder));
-        assert_eq!((code, checked(&said, "raft.heartbeat")[1].as_str()), (Some(0), "node.yaml:9"), "{n}");
+        assert_eq!(
+            (code, reported_setting(&said, "raft.heartbeat")[1].as_str()),
+            (Some(0), "node.yaml:9"),
+            "{n}"
+        );
     }
 }
 
 #[test]
-fn settings_file_errors_contain_their_line() {
-    let folder = folder();
+fn settings_file_errors_include_line_numbers() {
+    let folder = temp_dir();
     let said = |text: &str| {
         fs::write(folder.path().join("node.yaml"), text).expect("the file is written");
         let (code, _, said) = output(kvserver(&["run", "--config", "node.yaml"]).current_dir(&folder));
@@ -105,7 +109,7 @@ error: node.yaml:10: unknown setting storge; did you mean storage?
         "error: node.yaml:2: the line is indented with a tab. Use spaces\n"
     );
     assert_eq!(said(""), "error: node.yaml:1: the file contains no settings\n");
-    assert_eq!(said("id: s1\nid: s2\n"), "error: node.yaml:2: duplicate id; first set in line 1\n");
+    assert_eq!(said("id: s1\nid: s2\n"), "error: node.yaml:2: duplicate id; first set on line 1\n");
     assert_eq!(
         said("- id: s1\n"),
         "error: node.yaml:1: expected sections, for example `cluster:` with `nodes:`\n"
@@ -114,7 +118,7 @@ error: node.yaml:10: unknown setting storge; did you mean storage?
 
 #[test]
 fn server_lists_are_accepted_in_every_notation() {
-    let folder = folder();
+    let folder = temp_dir();
     for nodes in [
         "{s1: \"127.0.0.1:7001\", s2: \"127.0.0.2:7001\"}",
         "{s1: {address: \"127.0.0.1:7001\"}, node2: {address: \"127.0.0.2:7001\", http: \"127.0.0.2:8080\"}}",
@@ -171,7 +175,7 @@ fn names_counting_from_0_resolve_as_in_the_list() {
 
 #[test]
 fn home_directories_in_paths_are_expanded_or_rejected() {
-    let folder = folder();
+    let folder = temp_dir();
     let home = folder.path().join("user");
     let home = home.to_str().expect("the path is valid UTF-8");
     fs::write(folder.path().join("node.yaml"), "storage: {data: ~/kv}\nlog: {folder: \"~\"}\n")
@@ -183,9 +187,9 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     };
     let (code, said, _) = check(Some(home), &["--storage-trace=~/trace"]);
     assert_eq!(code, Some(0));
-    assert_eq!(checked(&said, "storage.data")[0], format!("{home}/kv"));
-    assert_eq!(checked(&said, "log.folder")[0], home);
-    assert_eq!(checked(&said, "storage.trace")[0], format!("{home}/trace"));
+    assert_eq!(reported_setting(&said, "storage.data")[0], format!("{home}/kv"));
+    assert_eq!(reported_setting(&said, "log.folder")[0], home);
+    assert_eq!(reported_setting(&said, "storage.trace")[0], format!("{home}/trace"));
     for (home, more, why) in [
         (None, &[][..], "HOME is not an absolute path"),
         (Some("relative"), &[], "HOME is not an absolute path"),
@@ -201,13 +205,13 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     assert!(!folder.path().join("~").exists());
     // Data that an earlier version has written there remains in use.
     fs::create_dir_all(folder.path().join("~/kv")).expect("a temporary directory");
-    assert_eq!(checked(&check(Some(home), &[]).1, "storage.data")[0], "~/kv");
+    assert_eq!(reported_setting(&check(Some(home), &[]).1, "storage.data")[0], "~/kv");
 }
 
 #[test]
 fn unknown_variables_are_rejected_with_a_suggestion() {
-    let folder = folder();
-    // Without the list of servers, it would start a cluster of one.
+    let folder = temp_dir();
+    // Without the server list, it would start a single-server cluster.
     for command in ["run", "check", "health", "dev"] {
         let mut command = kvserver(&[command]);
         command.env("KVSERVER_CLUSTER_NOEDS", "s1=127.0.0.1:1,s2=127.0.0.1:2").env("KVSERVER_NODES", "s1");
@@ -231,7 +235,7 @@ error: unknown variable KVSERVER_XYZ; `kvserver run --help` lists all settings (
 
 #[test]
 fn check_refuses_what_run_refuses() {
-    let folder = folder();
+    let folder = temp_dir();
     let said = |command: &[&str], options: &[&str]| {
         let (code, _, said) = output(kvserver(command).args(options).current_dir(&folder));
         (code, said)
@@ -260,7 +264,7 @@ fn check_refuses_what_run_refuses() {
 #[test]
 fn inconsistent_settings_are_rejected() {
     let said = |options: &[&str]| {
-        let folder = folder();
+        let folder = temp_dir();
         let (code, out, said) = output(kvserver(&["run"]).args(options).current_dir(&folder));
         assert_eq!((code, out.as_str()), (Some(2), ""), "{said}");
         assert_eq!(
@@ -299,7 +303,7 @@ fn inconsistent_settings_are_rejected() {
 
 #[test]
 fn example_settings_are_valid_on_every_server() {
-    let folder = folder();
+    let folder = temp_dir();
     let certificates = folder.path().to_str().expect("the path is valid UTF-8");
     for id in ["s1", "s2", "s3"] {
         make(folder.path(), &[Holder { name: id.to_owned(), server: true, hosts: Vec::new() }], 2026)

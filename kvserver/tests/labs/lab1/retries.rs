@@ -1,6 +1,6 @@
 //! Lab 1: requests that are sent again after other clients have written, or that are refused.
 
-use crate::check::{finds, ok};
+use crate::check::{check_value, ok};
 use crate::harness::simulate_lone;
 use crate::lone::SERVER;
 use crate::setup::Setup;
@@ -35,7 +35,7 @@ pub(super) fn others_write(seed: u64) -> Run {
             let (repeated, result) = join(one.operate(call), meanwhile).await;
             ok(&write, result)?;
             ok(&what, repeated)?;
-            finds("get a", &ok("get a", other.get("a").await)?, written)?;
+            check_value("get a", &ok("get a", other.get("a").await)?, written)?;
         }
         one.stop();
         other.stop();
@@ -44,7 +44,7 @@ pub(super) fn others_write(seed: u64) -> Run {
 }
 
 /// The maximum number of requests that a client may send in five seconds. Even a client that waits only 2 ms between
-/// its attempts stays below it.
+/// attempts stays below it.
 const MAX_REQUESTS: u64 = 1_000;
 /// If the client's timeout expires during an attempt, the outcome of that put is unknown. That is rare, and practically
 /// impossible for this many puts in a row.
@@ -55,7 +55,7 @@ pub(super) fn refused(seed: u64) -> Run {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = lone.client(patience);
         ok("get a", client.get("a").await)?;
-        lone.refuses();
+        lone.refuse_all();
         let node = client.host.recorder().node();
         let mut said = String::new();
         for _ in 0..PUTS {
@@ -69,8 +69,8 @@ pub(super) fn refused(seed: u64) -> Run {
                         "A server refused a put immediately each time, and its client sent {asked} requests \
                          within 5 s."
                     ),
-                    "It should wait for `patience.pause` between two attempts. Otherwise it adds load to a \
-                     server that is already overloaded.",
+                    "It should wait for `patience.pause` between attempts. Otherwise it adds load to a server that \
+                     is already overloaded.",
                     Vec::new(),
                 ));
             }
@@ -83,8 +83,8 @@ pub(super) fn refused(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "The server refused all requests of {PUTS} puts in a row without executing them, but the \
-                 result of each put was: {said}."
+                "The server refused every request for {PUTS} puts in a row without executing them, but the result \
+                 of each put was: {said}."
             ),
             "The client should report that the put did not take effect. Only then can the calling program \
              safely submit it as a new operation.",

@@ -8,9 +8,9 @@ use futures::future::join;
 use kvclient::protocol::SERVICE;
 use kvserver::Limits;
 use labrpc::schema::Node;
-use scenario::{Done, Run, unmet};
+use scenario::{Run, ScenarioResult, unmet};
 
-/// The maximum number of announcements in one second after three servers know their coordinator. A few may still be in
+/// The maximum number of announcements per second once three servers know their coordinator. A few may still be in
 /// flight.
 const MAX_ANNOUNCEMENTS: u64 = 20;
 /// The maximum number of calls by a client in 10 s without a quorum: one to each of three servers every 10 ms.
@@ -18,10 +18,10 @@ const MAX_CALLS: u64 = 3_000;
 
 pub(super) fn no_flood(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_23_no_flood", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         cluster.await_coordinator(&all).await?;
-        silent(&cluster).await?;
+        check_idle_traffic(&cluster).await?;
         let mut client = cluster.client(all[0]);
         ok("get a", client.get("a").await)?;
         for server in &all {
@@ -56,15 +56,15 @@ pub(super) fn no_flood(seed: u64) -> Run {
         Err(unmet(
             "the course's design, ServerRejoin",
             format!("No server had a quorum for 10 s, and a client called the servers {asked} times."),
-            "It should wait at least `patience.pause` between two attempts, and between two checks whether \
-             a server is back.",
+            "It should wait at least `patience.pause` between attempts, and between checks of whether a server is \
+             back.",
             Vec::new(),
         ))
     })
 }
 
-/// Checks that servers without client requests exchange only Raft messages.
-async fn silent(cluster: &Cluster) -> Done {
+/// Checks that servers exchange only Raft messages when there are no client requests.
+async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
     let all = cluster.all();
     let sent =
         || all.iter().map(|server| cluster.sim.sent_by(Node::Server(*server), SERVICE).rpcs).sum::<u64>();
@@ -82,7 +82,7 @@ async fn silent(cluster: &Cluster) -> Done {
         ),
         "A server should announce its start only until the others have received the announcement or it \
          knows a coordinator.",
-        cluster.last_of(&all),
+        cluster.witnesses(&all),
     ))
 }
 
@@ -91,7 +91,7 @@ const MAX_GET_MS: u128 = 2_500;
 
 pub(super) fn passed_over(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_24_passed_over", 5), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let cut = cluster.others(&[coordinator])[0];
         let mut client = cluster.client(cut);
@@ -101,7 +101,7 @@ pub(super) fn passed_over(seed: u64) -> Run {
         // Five times, disconnect the client from the server that answered it last.
         for _ in 0..5 {
             let known = cluster.counts.unavailable.borrow().contains(&cut);
-            let silent = cluster.counts.asked.get().unwrap_or(coordinator);
+            let silent = cluster.counts.last_target.get().unwrap_or(coordinator);
             cluster.sim.link(node, silent.into(), |link| link.cut = true);
             let before = cluster.sim.now();
             ok("get a", client.get("a").await)?;
@@ -119,7 +119,7 @@ pub(super) fn passed_over(seed: u64) -> Run {
                     ),
                     "Three other servers answer immediately. The client should switch to one of them and \
                      stay with it.",
-                    cluster.last_of(&[cut]),
+                    cluster.witnesses(&[cut]),
                 ));
             }
         }
@@ -132,7 +132,7 @@ pub(super) fn busy(seed: u64) -> Run {
     let setup = Setup::new("lab3a_27_busy", 3);
     let setup = Setup { limits: Limits { waiting: 1, ..setup.limits }, ..setup };
     simulate(seed, setup, async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let asked = cluster.others(&[coordinator])[0];
         let mut clients: Vec<_> = (0..5).map(|_| cluster.client(asked)).collect();
@@ -147,8 +147,8 @@ pub(super) fn busy(seed: u64) -> Run {
         Err(unmet(
             "the course's design, ServerFail",
             format!("{noted} had too many requests, and a client recorded it as unavailable."),
-            "Only a server that reports a missing quorum is unavailable. A busy server can be tried again.",
-            cluster.last_of(&[noted]),
+            "A server is unavailable only if it reports that there is no quorum. A busy server can be tried again.",
+            cluster.witnesses(&[noted]),
         ))
     })
 }
@@ -158,7 +158,7 @@ const MAX_READ_MS: u128 = 500;
 
 pub(super) fn two_reads(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_28_two_reads", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let (mut first, mut second) = (cluster.client(coordinator), cluster.client(coordinator));
         ok("put a 1", first.put("a", "1").await)?;
@@ -177,14 +177,14 @@ pub(super) fn two_reads(seed: u64) -> Run {
             if waited > MAX_READ_MS {
                 return Err(unmet(
                     "thesis §6.4",
-                    format!("Two clients read concurrently, and one of them waited for {waited} ms."),
+                    format!("Two clients read concurrently, and one of them waited {waited} ms."),
                     "A read that arrives during a round belongs to the next one, which should start as soon \
                      as the first one ends.",
-                    cluster.last_of(&[coordinator]),
+                    cluster.witnesses(&[coordinator]),
                 ));
             }
         }
-        super::small_clusters::quick_reads(&cluster, &mut first).await?;
+        super::small_clusters::check_read_latency(&cluster, &mut first).await?;
         first.stop();
         second.stop();
         Ok(())

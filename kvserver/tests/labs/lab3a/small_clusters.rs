@@ -11,22 +11,21 @@ use labrpc::schema::Node;
 use labrpc_sim::Link;
 use raft::ProposeError;
 use raft::core::NotLeader;
-use scenario::{Done, Run, unmet};
+use scenario::{Run, ScenarioResult, unmet};
 use std::pin::pin;
 
 /// The time limit for an operation that involves no other server. It should take a few milliseconds.
 const MAX_ALONE_MS: u128 = 500;
 /// The maximum number of announcements by a server that waits for two others for 5 s: one to each every 5 ms.
 const MAX_ANNOUNCEMENTS_WHILE_WAITING: u64 = 2_000;
-/// The maximum number of announcements in one second by a server that knows a coordinator. A few may still be in
-/// flight.
+/// The maximum number of announcements per second by a server that knows a coordinator. A few may still be in flight.
 const MAX_ANNOUNCEMENTS_WITH_COORDINATOR: u64 = 20;
 /// The time limit for a response that involves no other server.
 const MAX_RESPONSE_MS: u64 = 100;
 
 pub(super) fn alone(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_29_alone", 1), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let mut client = cluster.client(all[0]);
         for n in 0..20 {
@@ -40,11 +39,11 @@ pub(super) fn alone(seed: u64) -> Run {
                     format!("The only server of a cluster took {waited} ms for an append and a get."),
                     "It is a majority by itself, so its proposals can be committed and executed before \
                      `propose` returns.",
-                    cluster.last_of(&all),
+                    cluster.witnesses(&all),
                 ));
             }
         }
-        quick_reads(&cluster, &mut client).await?;
+        check_read_latency(&cluster, &mut client).await?;
         client.stop();
         Ok(())
     })
@@ -54,7 +53,7 @@ pub(super) fn alone(seed: u64) -> Run {
 /// next heartbeat.
 const MAX_READS_MS: u128 = 2_500;
 
-pub(super) async fn quick_reads(cluster: &Cluster, client: &mut Client) -> Done {
+pub(super) async fn check_read_latency(cluster: &Cluster, client: &mut Client) -> ScenarioResult {
     let before = cluster.sim.now();
     for _ in 0..100 {
         ok("get a", client.get("a").await)?;
@@ -68,13 +67,13 @@ pub(super) async fn quick_reads(cluster: &Cluster, client: &mut Client) -> Done 
         format!("A hundred consecutive gets took {waited} ms."),
         "A get that arrives while no round is in progress should start one immediately instead of waiting \
          for the next heartbeat.",
-        cluster.last_of(&cluster.all()),
+        cluster.witnesses(&cluster.all()),
     ))
 }
 
 pub(super) fn waits_for_others(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_30_waits", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let first = all[0];
         all.iter().for_each(|server| cluster.crash(*server));
@@ -89,11 +88,11 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
                 format!(
                     "{first} waited 5 s for two servers that were down, and called them {announced} times."
                 ),
-                "It should wait for `limits.pause` between two announcements to the same server.",
-                cluster.last_of(&[first]),
+                "It should wait for `limits.pause` between announcements to the same server.",
+                cluster.witnesses(&[first]),
             ));
         }
-        // Two servers are a quorum. The server that is still down need not be called constantly.
+        // Two servers are a quorum, so there is no need to keep calling the one that is still down.
         cluster.start_server(all[1]);
         cluster.await_coordinator(&all[..2]).await?;
         let before = sent();
@@ -104,7 +103,7 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
                 "the course's design, server_join",
                 format!("{first} knows a coordinator, but called {} {announced} times within 1 s.", all[2]),
                 "A server that knows a coordinator should stop announcing its start.",
-                cluster.last_of(&[first]),
+                cluster.witnesses(&[first]),
             ));
         }
         cluster.start_server(all[2]);
@@ -118,7 +117,7 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
 
 pub(super) fn read_anywhere(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_31_read_anywhere", 3), async |cluster: Cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         for other in cluster.others(&[coordinator]) {
             let Some(server) = cluster.server(other) else { continue };
@@ -137,7 +136,7 @@ pub(super) fn read_anywhere(seed: u64) -> Run {
                 "thesis §6.4",
                 format!("{other}, a follower of {coordinator}, was asked for a read and {answer}."),
                 format!("It should immediately return {coordinator} as the leader."),
-                cluster.last_of(&[other]),
+                cluster.witnesses(&[other]),
             ));
         }
         let mut client = cluster.client(coordinator);
@@ -149,7 +148,7 @@ pub(super) fn read_anywhere(seed: u64) -> Run {
 
 pub(super) fn two_servers(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_32_two_servers", 2), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         for unreachable in &all {
             let mut client = cluster.client(*unreachable);
@@ -169,7 +168,7 @@ const MAX_FORWARD_MS: u128 = 500;
 pub(super) fn far_apart(seed: u64) -> Run {
     let link = Link { delay_ns: 12_000_000..=15_000_000, ..Link::reliable() };
     simulate(seed, Setup { link, ..Setup::new("lab3a_33_far_apart", 3) }, async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let through = cluster.others(&[coordinator])[0];
         let mut client = cluster.client(through);
@@ -185,9 +184,8 @@ pub(super) fn far_apart(seed: u64) -> Run {
                         "Messages took at most 15 ms, but an append and a get through {through} took \
                          {waited} ms."
                     ),
-                    "A server that forwards a request should wait for the response instead of starting \
-                     again.",
-                    cluster.last_of(&[through, coordinator]),
+                    "A server that forwards a request should wait for the response instead of starting over.",
+                    cluster.witnesses(&[through, coordinator]),
                 ));
             }
         }

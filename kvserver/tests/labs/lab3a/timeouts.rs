@@ -1,6 +1,6 @@
 //! Lab 3A: requests that time out before their outcome is known.
 //!
-//! The rules judge the responses: K4 those that report success, K6 those that report failure.
+//! The rules judge the responses: K4 checks those that report success, and K6 those that report failure.
 
 use crate::check::ok;
 use crate::cluster::Cluster;
@@ -22,26 +22,26 @@ const TIMEOUT_MS: u64 = 500;
 const REQUESTS: u64 = 120;
 const INTERVAL_MS: u64 = 10;
 
-/// Sends a request once to one server, and records whatever it answers.
-async fn ask(cluster: &Cluster, to: Server, call: KvCall) {
+/// Sends a request once to one server, and records the response, whatever it is.
+async fn send_once(cluster: &Cluster, to: Server, call: KvCall) {
     let raw = cluster.raw_client();
     let request = raw.invoke(call);
     let response = raw.send(&request, to, 5_000).await;
-    raw.give_back(&request, &response);
+    raw.complete(&request, &response);
     raw.stop();
 }
 
 pub(super) fn out_of_time(seed: u64) -> Run {
     let setup = Setup::new("lab3a_25_out_of_time", 4);
     let limits = Limits { no_quorum: Duration::from_millis(TIMEOUT_MS), ..setup.limits };
-    let setup = Setup { limits, link: Link::reliable().exactly(10), ..setup };
+    let setup = Setup { limits, link: Link::reliable().with_fixed_delay(10), ..setup };
     simulate(seed, setup, async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         for (keys, is_paused) in [("a", false), ("b", true)] {
             let old = cluster.await_coordinator(&all).await?;
-            unanswered(&cluster, old, keys, is_paused).await;
-            cluster.calm();
+            stall_coordinator(&cluster, old, keys, is_paused).await;
+            cluster.heal_all();
         }
         // The next coordinator commits the entries that the old one proposed.
         cluster.await_coordinator(&all).await?;
@@ -52,7 +52,7 @@ pub(super) fn out_of_time(seed: u64) -> Run {
 
 /// The coordinator can reach all three other servers, but only one of them can answer. Two of four servers are not a
 /// quorum, so it commits nothing until it steps down or is paused. Requests arrive throughout.
-async fn unanswered(cluster: &Cluster, old: Server, keys: &str, is_paused: bool) {
+async fn stall_coordinator(cluster: &Cluster, old: Server, keys: &str, is_paused: bool) {
     let others = cluster.others(&[old]);
     for other in &others[1..] {
         cluster.sim.cut(*other, old);
@@ -63,7 +63,7 @@ async fn unanswered(cluster: &Cluster, old: Server, keys: &str, is_paused: bool)
         let key = format!("{keys}{n}");
         let call = if n % 5 == 0 { KvCall::Get { key } } else { KvCall::Put { key, value: "x".to_owned() } };
         if n % 7 > 0 {
-            return ask(cluster, to, call).await;
+            return send_once(cluster, to, call).await;
         }
         // This client has time for only one attempt.
         let patience = Patience { operation: Duration::from_millis(TIMEOUT_MS), ..Patience::default() };
@@ -85,14 +85,14 @@ async fn unanswered(cluster: &Cluster, old: Server, keys: &str, is_paused: bool)
 
 pub(super) fn same_index(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_26_same_index", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let old = cluster.await_coordinator(&all).await?;
         let others = cluster.others(&[old]);
         cluster.isolate(old);
         let key = |n: u64| format!("lost{n}");
         let asking = join_all((0..3).map(|n| {
-            ask(&cluster, old, KvCall::Cas { key: key(n), from: String::new(), to: "x".to_owned() })
+            send_once(&cluster, old, KvCall::Cas { key: key(n), from: String::new(), to: "x".to_owned() })
         }));
         let replacing = async {
             cluster.sleep_ms(10).await;

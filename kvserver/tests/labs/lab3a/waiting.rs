@@ -1,6 +1,6 @@
-//! Lab 3A: requests that wait for a coordinator or a quorum, or that exceed the limit of waiting requests.
+//! Lab 3A: requests that wait for a coordinator or a quorum, or that exceed the limit on waiting requests.
 
-use crate::check::{describe, finds, ok};
+use crate::check::{check_value, describe, ok};
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -9,18 +9,18 @@ use kvclient::Patience;
 use kvclient::protocol::{KvCall, Refusal, Response};
 use kvserver::Limits;
 use raft::core::Server;
-use scenario::{Done, Run, unmet};
+use scenario::{Run, ScenarioResult, unmet};
 use std::time::Duration;
 
 pub(super) fn unavailable(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_05_unavailable", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let mut client = cluster.client(cluster.others(&[coordinator])[0]);
         ok("put a 1", client.put("a", "1").await)?;
         // Cut off the server that the client used last.
-        let cut = cluster.counts.asked.get().unwrap_or(coordinator);
+        let cut = cluster.counts.last_target.get().unwrap_or(coordinator);
         cluster.isolate(cut);
         let before = cluster.sim.now();
         // A second client makes the same observation, and stops before the server is back. It must not record anything
@@ -39,20 +39,20 @@ pub(super) fn unavailable(seed: u64) -> Run {
                      ms, but the client did not record {cut} as unavailable."
                 ),
                 format!(
-                    "{cut} should report the missing quorum within 4 s; the client should then record \
+                    "{cut} should report within 4 s that there is no quorum; the client should then record \
                      Unavailable and use another server."
                 ),
-                cluster.last_of(&[cut]),
+                cluster.witnesses(&[cut]),
             ));
         }
-        finds("get a", &ok("get a", client.get("a").await)?, "2")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "2")?;
         cluster.sleep_ms(1_000).await;
         if cluster.counts.available.borrow().contains(&cut) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
                 format!("{cut} is still cut off, but its client recorded it as available again."),
                 "A server is available when its status says that it has joined and knows a coordinator.",
-                cluster.last_of(&[cut]),
+                cluster.witnesses(&[cut]),
             ));
         }
         cluster.sim.heal_all(&all);
@@ -64,16 +64,16 @@ pub(super) fn unavailable(seed: u64) -> Run {
                 format!("{cut} has been reconnected for 4 s, but its client has not recorded that."),
                 "A client should regularly check whether an unavailable server is back, and then record \
                  Available.",
-                cluster.last_of(&[cut]),
+                cluster.witnesses(&[cut]),
             ));
         }
         client.stop();
         // A crashed server does not answer at all. Its client must also switch to another one.
         let mut client = cluster.client(cut);
         ok("put a 4", client.put("a", "4").await)?;
-        cluster.crash(cluster.counts.asked.get().unwrap_or(cut));
+        cluster.crash(cluster.counts.last_target.get().unwrap_or(cut));
         ok("put a 5", client.put("a", "5").await)?;
-        finds("get a", &ok("get a", client.get("a").await)?, "5")?;
+        check_value("get a", &ok("get a", client.get("a").await)?, "5")?;
         client.stop();
         Ok(())
     })
@@ -89,7 +89,7 @@ fn get(key: &str) -> KvCall {
 
 pub(super) fn minority(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_06_minority", 5), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let old = cluster.await_coordinator(&all).await?;
         let mut client = cluster.client(cluster.others(&[old])[1]);
@@ -97,7 +97,7 @@ pub(super) fn minority(seed: u64) -> Run {
         let small_clusters = [old, cluster.others(&[old])[0]];
         let many = cluster.others(&small_clusters);
         cluster.sim.partition(&all, &[&small_clusters, &many]);
-        // Both servers of the minority receive writes and a read, while the majority continues.
+        // Both servers in the minority receive writes and a read, while the majority carries on.
         let asking = async {
             // Rule K4 checks that they do not report success: two of five servers cannot commit writes or confirm
             // reads.
@@ -109,7 +109,7 @@ pub(super) fn minority(seed: u64) -> Run {
                 let raw = cluster.raw_client();
                 let request = raw.invoke(call);
                 let response = raw.send(&request, server, 3_600).await;
-                raw.give_back(&request, &response);
+                raw.complete(&request, &response);
                 raw.stop();
             }
         };
@@ -118,18 +118,24 @@ pub(super) fn minority(seed: u64) -> Run {
         cluster.sim.heal_all(&all);
         let why = "The server has been reconnected, so it should follow the others' coordinator and forward \
             requests to it.";
-        answered(&cluster, small_clusters[0], put("c", "healed"), 3_000, why).await?;
+        expect_success(&cluster, small_clusters[0], put("c", "healed"), 3_000, why).await?;
         client.stop();
         Ok(())
     })
 }
 
 /// Sends a request once to one server, and checks that it succeeds within this time.
-async fn answered(cluster: &Cluster, through: Server, call: KvCall, within_ms: u64, why: &str) -> Done {
+async fn expect_success(
+    cluster: &Cluster,
+    through: Server,
+    call: KvCall,
+    within_ms: u64,
+    why: &str,
+) -> ScenarioResult {
     let raw = cluster.raw_client();
     let request = raw.invoke(call);
     let response = raw.send(&request, through, within_ms).await;
-    raw.give_back(&request, &response);
+    raw.complete(&request, &response);
     raw.stop();
     if matches!(response, Some(Response::Done(_))) {
         return Ok(());
@@ -142,13 +148,13 @@ async fn answered(cluster: &Cluster, through: Server, call: KvCall, within_ms: u
             describe(response.as_ref())
         ),
         why,
-        cluster.last_of(&cluster.all()),
+        cluster.witnesses(&cluster.all()),
     ))
 }
 
 pub(super) fn single_shot(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_07_single_shot", 5), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let why = "Four of five servers are running. They should elect a coordinator, and the request \
             should wait for it.";
         for round in 0..3 {
@@ -157,7 +163,7 @@ pub(super) fn single_shot(seed: u64) -> Run {
             let asked = cluster.others(&[old])[round];
             // The others have missed a few heartbeats, but have not elected another coordinator yet.
             cluster.sleep_ms(150).await;
-            answered(&cluster, asked, put("a", &round.to_string()), 3_500, why).await?;
+            expect_success(&cluster, asked, put("a", &round.to_string()), 3_500, why).await?;
             cluster.start_server(old);
         }
         Ok(())
@@ -166,7 +172,7 @@ pub(super) fn single_shot(seed: u64) -> Run {
 
 pub(super) fn no_quorum(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_08_no_quorum", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         for other in cluster.others(&[coordinator]) {
@@ -183,7 +189,7 @@ pub(super) fn no_quorum(seed: u64) -> Run {
             let before = cluster.sim.now();
             let response = raw.send(&request, coordinator, 10_000).await;
             let waited = (cluster.sim.now() - before).as_millis();
-            raw.give_back(&request, &response);
+            raw.complete(&request, &response);
             raw.stop();
             if waited > 4_000 || !matches!(response, Some(Response::Refused { why: Refusal::NoQuorum, .. })) {
                 return Err(unmet(
@@ -194,7 +200,7 @@ pub(super) fn no_quorum(seed: u64) -> Run {
                         describe(response.as_ref())
                     ),
                     "It has no quorum, and should report that within 4 s.",
-                    cluster.last_of(&[coordinator]),
+                    cluster.witnesses(&[coordinator]),
                 ));
             }
         }
@@ -202,9 +208,9 @@ pub(super) fn no_quorum(seed: u64) -> Run {
         let mut late = cluster.client_with(coordinator, patience);
         let _ = late.get("lost").await;
         late.stop();
-        cluster.calm();
+        cluster.heal_all();
         let why = "All servers are running again.";
-        answered(&cluster, coordinator, put("a", "2"), 3_500, why).await?;
+        expect_success(&cluster, coordinator, put("a", "2"), 3_500, why).await?;
         let mut client = cluster.client(coordinator);
         for key in ["short", "lost"] {
             ok("get", client.get(key).await)?;
@@ -218,7 +224,7 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
     let setup = Setup::new("lab3a_14_bounded_queue", 3);
     let setup = Setup { limits: Limits { waiting: 10, ..setup.limits }, ..setup };
     simulate(seed, setup, async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let asked = cluster.all()[0];
         for other in cluster.others(&[asked]) {
             cluster.crash(other);
@@ -230,7 +236,7 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
                 let request = raw.invoke(put(&format!("k{n}"), "x"));
                 let before = sim.now();
                 let response = raw.send(&request, asked, 10_000).await;
-                raw.give_back(&request, &response);
+                raw.complete(&request, &response);
                 raw.stop();
                 let busy = matches!(response, Some(Response::Refused { why: Refusal::Busy, .. }));
                 (busy, (sim.now() - before).as_millis())
@@ -239,26 +245,26 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
         let answers = futures::future::join_all(asking).await;
         let at_once = answers.iter().filter(|(busy, waited)| *busy && *waited < 100).count();
         if at_once == 20 {
-            cluster.calm();
+            cluster.heal_all();
             cluster.await_coordinator(&cluster.all()).await?;
             let why = "All servers are running again, and no other request is waiting here.";
-            return answered(&cluster, asked, put("a", "1"), 3_500, why).await;
+            return expect_success(&cluster, asked, put("a", "1"), 3_500, why).await;
         }
         Err(unmet(
             "the course's design",
             format!(
-                "30 requests arrived at {asked} at the same time, and 10 of them may wait. It refused \
-                 {at_once} as too many within 100 ms."
+                "30 requests arrived at {asked} at the same time, and only 10 are allowed to wait. Within 100 ms it \
+                 refused {at_once} because too many were waiting."
             ),
             "There is no coordinator, so 10 requests should wait and 20 should be refused immediately.",
-            cluster.last_of(&[asked]),
+            cluster.witnesses(&[asked]),
         ))
     })
 }
 
 pub(super) fn coordinator_changes(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_11_coordinator_changes", 5), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let mut expected = String::new();
         let mut client = cluster.client(all[0]);
@@ -274,9 +280,9 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
             let why = "Another coordinator is elected within 2 s, and the server holding the request should \
                 forward it there.";
             let append = KvCall::Append { key: "a".to_owned(), value: format!("{round},") };
-            let forwarded = answered(&cluster, others[round], append, 3_500, why);
-            // A get waits at the old coordinator, which cannot confirm that it still leads.
-            let waiting = answered(&cluster, old, get("b"), 3_500, why);
+            let forwarded = expect_success(&cluster, others[round], append, 3_500, why);
+            // A get waits at the old coordinator, which cannot confirm that it is still the leader.
+            let waiting = expect_success(&cluster, old, get("b"), 3_500, why);
             let healing = async {
                 let elected = cluster.await_coordinator(&others).await;
                 cluster.sleep_ms(100).await;
@@ -290,7 +296,7 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
             expected += &format!("{round},");
         }
         cluster.sleep_ms(500).await;
-        finds("get a", &ok("get a", client.get("a").await)?, &expected)?;
+        check_value("get a", &ok("get a", client.get("a").await)?, &expected)?;
         client.stop();
         Ok(())
     })
@@ -298,7 +304,7 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
 
 pub(super) fn handed_on(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_21_handed_on", 5), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let old = cluster.await_coordinator(&all).await?;
         let others = cluster.others(&[old]);
@@ -309,9 +315,9 @@ pub(super) fn handed_on(seed: u64) -> Run {
         let why = "The server should learn of the new coordinator, and forward the requests that it could not \
              complete itself.";
         let asking = join3(
-            answered(&cluster, old, put("a", "1"), 3_500, why),
-            answered(&cluster, old, get("b"), 3_500, why),
-            answered(&cluster, old, get("c"), 3_500, why),
+            expect_success(&cluster, old, put("a", "1"), 3_500, why),
+            expect_success(&cluster, old, get("b"), 3_500, why),
+            expect_success(&cluster, old, get("c"), 3_500, why),
         );
         let healing = async {
             let elected = cluster.await_coordinator(&others).await;
@@ -329,7 +335,7 @@ pub(super) fn handed_on(seed: u64) -> Run {
         cluster.sim.pause(old);
         let why = "The coordinator is paused without notice. Another one is elected within 2 s, and servers \
             that forwarded requests to the old one should forward them to the new one.";
-        answered(&cluster, asked, put("a", "2"), 3_500, why).await?;
+        expect_success(&cluster, asked, put("a", "2"), 3_500, why).await?;
         cluster.sim.resume(old);
         cluster.sleep_ms(500).await;
         Ok(())
@@ -338,7 +344,7 @@ pub(super) fn handed_on(seed: u64) -> Run {
 
 pub(super) fn lost_answer(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_22_lost_answer", 3), async |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let all = cluster.all();
         let coordinator = cluster.await_coordinator(&all).await?;
         let asked = cluster.others(&[coordinator])[0];
@@ -347,7 +353,7 @@ pub(super) fn lost_answer(seed: u64) -> Run {
         let raw = cluster.raw_client();
         let request = raw.invoke(put("a", "1"));
         let response = raw.send(&request, asked, 3_600).await;
-        raw.give_back(&request, &response);
+        raw.complete(&request, &response);
         raw.stop();
         cluster.sim.heal_all(&all);
         // Rule K6 checks the result: if the client reports a failure, no read may return the value.
@@ -362,14 +368,14 @@ pub(super) fn no_loops(seed: u64) -> Run {
     let stranger = Server(4);
     let setup = Setup { scripted: Some(stranger), ..Setup::new("lab3a_12_no_loops", 3) };
     simulate(seed, setup, async move |cluster| {
-        cluster.ready().await?;
+        cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let asked = cluster.others(&[coordinator])[0];
         let raw = cluster.raw_client();
         let request = raw.invoke(put("a", "1"));
         let response = cluster.forward_as(stranger, asked, &request).await;
         let forwards = cluster.counts.forwards.borrow().get(&request.op).copied().unwrap_or(0);
-        raw.give_back(&request, &response);
+        raw.complete(&request, &response);
         raw.stop();
         if forwards == 1 && matches!(response, Some(Response::Refused { .. })) {
             return Ok(());
@@ -383,7 +389,7 @@ pub(super) fn no_loops(seed: u64) -> Run {
             ),
             "A server that is not the coordinator should refuse a forwarded request. The server that \
              received it from the client then tries again.",
-            cluster.last_of(&[asked]),
+            cluster.witnesses(&[asked]),
         ))
     })
 }

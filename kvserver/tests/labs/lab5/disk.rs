@@ -4,9 +4,9 @@ use labrpc_sim::{Sim, Stream};
 use raft::core::Server;
 use raft_wal::recover::recover;
 use raft_wal::recovery::{Damage, Recovery, Tail};
-use raft_wal::segment::{BATCH_HEAD, Batch, HEAD, Segment};
-use raft_wal::specimen::{Left, Specimen, Written};
-use scenario::{Done, Expectation, unmet};
+use raft_wal::segment::{BATCH_HEADER_BYTES, Batch, HEAD, Segment};
+use raft_wal::specimen::{CrashImage, SimulatedLog, WrittenBatch};
+use scenario::{Expectation, ScenarioResult, unmet};
 use std::ops::RangeInclusive;
 
 const SOURCE: &str = "Lab 5";
@@ -17,7 +17,7 @@ pub(super) struct Disk {
 }
 
 /// The result of recovering a disk.
-pub(super) struct Trial {
+pub(super) struct RecoveryResult {
     /// The accepted batches: their numbers and records.
     accepted: Vec<(u64, Vec<u8>)>,
     result: Result<(), Damage>,
@@ -25,7 +25,7 @@ pub(super) struct Trial {
 }
 
 /// Returns random commands for one batch.
-pub(super) fn commands(
+pub(super) fn random_commands(
     chance: &mut Stream,
     count: RangeInclusive<u64>,
     bytes: RangeInclusive<u64>,
@@ -36,7 +36,7 @@ pub(super) fn commands(
 }
 
 /// Returns the bytes of a segment for modification.
-pub(super) fn segment_with_batches(left: &mut Left, number: u64) -> &mut [u8] {
+pub(super) fn segment_mut(left: &mut CrashImage, number: u64) -> &mut [u8] {
     let segment = left.segments.iter_mut().find(|segment| segment.number == number);
     &mut segment.expect("the segment exists, because batches were written to it").bytes
 }
@@ -48,7 +48,7 @@ impl Disk {
     }
 
     /// Runs the student's recovery on this disk.
-    pub(super) async fn recover(&self, left: &Left) -> Trial {
+    pub(super) async fn recover(&self, left: &CrashImage) -> RecoveryResult {
         let segments = left.segments.clone().into_iter();
         let mut accepted = Vec::new();
         let mut take = |_: &Segment, batch: &Batch<'_>| {
@@ -58,43 +58,43 @@ impl Disk {
         let mut log = Recovery::new(&mut take);
         let result = self.sim.on(Server(1).into(), async { recover(segments, &mut log) }).await;
         let tail = log.tail;
-        Trial { accepted, result, tail }
+        RecoveryResult { accepted, result, tail }
     }
 }
 
-impl Trial {
-    /// Checks a log with no damage other than what a crash can cause. `what` describes the event.
-    pub(super) fn is_lawful(&self, left: &Left, what: &str) -> Done {
-        self.are_as_written(left, what)?;
+impl RecoveryResult {
+    /// Checks the recovery of a log that has only the damage that a crash can cause. `what` describes the event.
+    pub(super) fn check_crash_recovery(&self, left: &CrashImage, what: &str) -> ScenarioResult {
+        self.check_accepted_batches(left, what)?;
         if let Err(Damage { segment, at, what: found }) = &self.result {
-            return Err(refused(
+            return Err(rejected_log_failure(
                 left,
                 format!("{what}. Recovery reports damage in segment {segment}, byte {at}: {found}."),
-                self.goes_on(left),
+                self.describe_continuation(left),
             ));
         }
         let confirmed = left.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
-        if let Some(confirmed) = confirmed.filter(|confirmed| self.last() < *confirmed) {
-            return Err(wrong(
+        if let Some(confirmed) = confirmed.filter(|confirmed| self.last_accepted() < *confirmed) {
+            return Err(wrong_data_failure(
                 left,
                 format!(
                     "{what}. Recovery ends the log {}, although batch {confirmed} was confirmed.",
-                    self.end()
+                    self.describe_end()
                 ),
                 "It should keep that batch: a completed sync covered it, so the server may have \
                  acknowledged it to others.",
             ));
         }
-        self.can_go_on(left, what)
+        self.check_can_resume(left, what)
     }
 
     /// Describes how the log continues after the accepted batches.
-    fn goes_on(&self, left: &Left) -> String {
-        let Some(next) = left.written.iter().find(|batch| batch.number > self.last()) else {
+    fn describe_continuation(&self, left: &CrashImage) -> String {
+        let Some(next) = left.written.iter().find(|batch| batch.number > self.last_accepted()) else {
             return "There is no damage: every batch that was written is intact.".to_owned();
         };
-        let Written { number, segment, begin, .. } = next;
-        if whole(left, next).is_none() {
+        let WrittenBatch { number, segment, begin, .. } = next;
+        if intact_batch(left, next).is_none() {
             return format!(
                 "There is no damage: nothing on this disk shows that batch {number} was ever durable, so \
                  the log ends before it, as it can after any crash."
@@ -106,20 +106,22 @@ impl Trial {
 
     /// Checks that the server will write its next batch where the next recovery looks for it, and that no valid batch
     /// will be erased.
-    fn can_go_on(&self, left: &Left, what: &str) -> Done {
+    fn check_can_resume(&self, left: &CrashImage, what: &str) -> ScenarioResult {
         let Tail { segment, at, leftovers, .. } = &self.tail;
-        let mut accepted = left.written.iter().filter(|batch| batch.number <= self.last());
-        let holds = |one: &&Written, place: &usize| (one.begin..one.begin + one.bytes.len()).contains(place);
+        let mut accepted = left.written.iter().filter(|batch| batch.number <= self.last_accepted());
+        let holds =
+            |one: &&WrittenBatch, place: &usize| (one.begin..one.begin + one.bytes.len()).contains(place);
         let mut in_tail = accepted.clone().filter(|one| one.segment == *segment);
         let spoilt = in_tail.find(|one| leftovers.iter().any(|place| holds(one, place)));
-        if let Some(Written { number, .. }) = spoilt {
-            return Err(wrong(
+        if let Some(WrittenBatch { number, .. }) = spoilt {
+            return Err(wrong_data_failure(
                 left,
                 format!("{what}. Recovery accepts batch {number}, but also lists it as a leftover."),
-                "The kit erases leftovers, so they may only contain batches after the end of the log.",
+                "The kit erases leftovers, so the list must contain only batches after the end of the log.",
             ));
         }
-        let Some((last, batch)) = accepted.next_back().and_then(|last| Some((last, whole(left, last)?)))
+        let Some((last, batch)) =
+            accepted.next_back().and_then(|last| Some((last, intact_batch(left, last)?)))
         else {
             return Ok(());
         };
@@ -137,7 +139,7 @@ impl Trial {
         if belongs == (*segment, *at) {
             return Ok(());
         }
-        Err(wrong(
+        Err(wrong_data_failure(
             left,
             format!("{what}. Recovery sets `tail` to segment {segment}, byte {at}."),
             format!(
@@ -148,23 +150,22 @@ impl Trial {
     }
 
     /// Checks that the accepted batches are the first ones that were written, in order and without duplicates.
-    fn are_as_written(&self, left: &Left, what: &str) -> Done {
+    fn check_accepted_batches(&self, left: &CrashImage, what: &str) -> ScenarioResult {
         let mut wanted = left.written.iter();
         for (number, records) in &self.accepted {
             let batch = wanted.next();
             if !batch.is_some_and(|batch| batch.number == *number && batch.bytes.ends_with(records)) {
                 let next = match batch {
                     None => "the log ends there".to_owned(),
-                    Some(batch) if whole(left, batch).is_none() => {
+                    Some(batch) if intact_batch(left, batch).is_none() => {
                         format!("the next batch is {}, which is not intact", batch.number)
                     }
                     Some(batch) => format!("the next batch is {}", batch.number),
                 };
-                return Err(wrong(
+                return Err(wrong_data_failure(
                     left,
                     format!("{what}. Recovery accepts batch {number}, which does not belong there: {next}."),
-                    "It should accept each batch of the log once, in the order of their numbers, and \
-                     nothing else.",
+                    "It should accept each batch of the log exactly once, in numerical order, and nothing else.",
                 ));
             }
         }
@@ -172,74 +173,80 @@ impl Trial {
     }
 
     /// Checks the recovery of a log in which one bit of this batch has flipped.
-    pub(super) fn names_damage(&self, left: &Left, batch: &Written) -> Done {
-        let Written { number, segment, begin, .. } = batch;
+    pub(super) fn check_damage_reported(&self, left: &CrashImage, batch: &WrittenBatch) -> ScenarioResult {
+        let WrittenBatch { number, segment, begin, .. } = batch;
         let what = format!("A bit of batch {number} flipped");
-        let proves = |one: &&Written| whole(left, one).is_some_and(|one| one.durable >= *number);
+        let proves = |one: &&WrittenBatch| intact_batch(left, one).is_some_and(|one| one.durable >= *number);
         let why = if let Some(later) = left.written.iter().find(proves) {
             format!(
-                "{} records that batch {number} was durable. So this is damage and not an incomplete write.",
-                place(later)
+                "{} records that batch {number} was durable, so this is damage and not an incomplete write.",
+                describe_batch(later)
             )
         } else if left.written.first() == Some(batch) {
-            "A log always contains its first batch before the server does anything else. So this is damage \
-             and not an incomplete write."
+            "A log always contains its first batch before the server does anything else, so this is damage and not \
+             an incomplete write."
                 .to_owned()
         } else {
             // On the disk, this looks the same as an incomplete write.
             let mut left = left.clone();
             left.written.iter_mut().filter(|one| one.number >= *number).for_each(|one| one.synced = false);
-            return self.is_lawful(&left, &what);
+            return self.check_crash_recovery(&left, &what);
         };
-        self.are_as_written(left, &what)?;
+        self.check_accepted_batches(left, &what)?;
         match &self.result {
             Err(damage) if (damage.segment, damage.at) == (*segment, *begin) => Ok(()),
-            Err(damage) => Err(refused(
+            Err(damage) => Err(rejected_log_failure(
                 left,
                 format!("{what}. Recovery reports damage in segment {}, byte {}.", damage.segment, damage.at),
-                format!("It should report the place of the damaged batch: segment {segment}, byte {begin}."),
+                format!(
+                    "It should report the location of the damaged batch: segment {segment}, byte {begin}."
+                ),
             )),
-            Ok(()) => Err(wrong(
+            Ok(()) => Err(wrong_data_failure(
                 left,
-                format!("{what}. Recovery ends the log {} without reporting damage.", self.end()),
+                format!("{what}. Recovery ends the log {} without reporting damage.", self.describe_end()),
                 why,
             )),
         }
     }
 
     /// Checks the recovery of a log in which this segment, and every later one, is missing.
-    pub(super) fn misses_segment(&self, left: &Left, missing: u64) -> Done {
+    pub(super) fn check_missing_segment(&self, left: &CrashImage, missing: u64) -> ScenarioResult {
         let what = format!("Segment {missing} is missing");
-        self.are_as_written(left, &what)?;
+        self.check_accepted_batches(left, &what)?;
         if self.result.is_err() {
             return Ok(());
         }
         let last = left.written.iter().rfind(|batch| batch.segment < missing);
-        Err(wrong(
+        Err(wrong_data_failure(
             left,
-            format!("{what}. Recovery ends the log {} without reporting damage.", self.end()),
+            format!("{what}. Recovery ends the log {} without reporting damage.", self.describe_end()),
             format!(
                 "{} says that the log continues in segment {missing}.",
-                last.map_or_else(String::new, place)
+                last.map_or_else(String::new, describe_batch)
             ),
         ))
     }
 
     /// Continues the log as a restarted server would.
-    pub(super) fn go_on(&self, left: &Left) -> Result<Specimen, Expectation> {
-        Specimen::resume(left, &self.tail, false).map_err(|why| {
+    pub(super) fn resume(&self, left: &CrashImage) -> Result<SimulatedLog, Expectation> {
+        SimulatedLog::resume(left, &self.tail, false).map_err(|why| {
             let sentence = format!(
                 "Recovery ends the log in segment {}, where the server cannot continue it: {why}.",
                 self.tail.segment
             );
-            wrong(left, sentence, "The log should end in the segment of its last batch.")
+            wrong_data_failure(left, sentence, "The log should end in the segment of its last batch.")
         })
     }
 
     /// Checks the second recovery of a server that continued its log after recovering `first`.
-    pub(super) fn has_nothing_old(&self, first: &Trial, after: &Left) -> Done {
+    pub(super) fn check_no_stale_batches(
+        &self,
+        first: &RecoveryResult,
+        after: &CrashImage,
+    ) -> ScenarioResult {
         if let Err(Damage { segment, at, what }) = &self.result {
-            return Err(wrong(
+            return Err(wrong_data_failure(
                 after,
                 format!(
                     "A server continued its log after a crash, and the next recovery found damage in \
@@ -249,8 +256,8 @@ impl Trial {
                  of the log.",
             ));
         }
-        let new = after.written.iter().filter(|batch| batch.number > first.last());
-        let new = new.map(|batch| (batch.number, batch.bytes[BATCH_HEAD..].to_vec()));
+        let new = after.written.iter().filter(|batch| batch.number > first.last_accepted());
+        let new = new.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
         let wanted: Vec<_> = first.accepted.iter().cloned().chain(new).collect();
         if self.accepted == wanted {
             return Ok(());
@@ -263,7 +270,7 @@ impl Trial {
                 let is_it = |one: &Batch<'_>| one.number == *number && one.records == records;
                 let begin = after.segments.iter().find_map(|all| all.batches_after(HEAD).find(is_it));
                 let begin = begin.map_or(0, |batch| batch.begin);
-                wrong(
+                wrong_data_failure(
                     after,
                     format!("{went_on} also accepted batch {number} from before the crash."),
                     format!(
@@ -272,57 +279,57 @@ impl Trial {
                     ),
                 )
             }
-            None => wrong(
+            None => wrong_data_failure(
                 after,
-                format!("{went_on} returned a log that ends {}.", self.end()),
+                format!("{went_on} returned a log that ends {}.", self.describe_end()),
                 "It should contain every batch that the server wrote after the crash.",
             ),
         })
     }
 
     /// Returns the number of the last accepted batch; 0 if there is none.
-    fn last(&self) -> u64 {
+    fn last_accepted(&self) -> u64 {
         self.accepted.last().map_or(0, |(number, _)| *number)
     }
 
     /// Describes where the log ends, for the end of a sentence.
-    fn end(&self) -> String {
+    fn describe_end(&self) -> String {
         if self.accepted.is_empty() {
             "before its first batch".to_owned()
         } else {
-            format!("after batch {}", self.last())
+            format!("after batch {}", self.last_accepted())
         }
     }
 }
 
-/// The failure of a recovery that loses data, or returns data that it should ignore.
-fn wrong(left: &Left, sentence: String, expected: impl Into<String>) -> Expectation {
-    refused(left, sentence, expected).losing_data()
+/// Builds the failure for a recovery that loses data, or returns data that it should ignore.
+fn wrong_data_failure(left: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
+    rejected_log_failure(left, sentence, expected).losing_data()
 }
 
-/// The failure of a recovery that rejects a valid log, so that the server does not start.
-fn refused(left: &Left, sentence: String, expected: impl Into<String>) -> Expectation {
-    unmet(SOURCE, sentence, format!("{} {}", expected.into(), on_disk(left)), Vec::new())
+/// Builds the failure for a recovery that rejects a valid log, which would keep the server from starting.
+fn rejected_log_failure(left: &CrashImage, sentence: String, expected: impl Into<String>) -> Expectation {
+    unmet(SOURCE, sentence, format!("{} {}", expected.into(), describe_disk(left)), Vec::new())
 }
 
 /// Returns the batch if it is intact on this disk.
-fn whole<'a>(left: &'a Left, batch: &Written) -> Option<Batch<'a>> {
+fn intact_batch<'a>(left: &'a CrashImage, batch: &WrittenBatch) -> Option<Batch<'a>> {
     let segment = left.segments.iter().find(|segment| segment.number == batch.segment)?;
     segment.batch_at(batch.begin).filter(|found| found.number == batch.number)
 }
 
 /// Names a batch and its location, for the start of a sentence.
-fn place(Written { number, segment, begin, .. }: &Written) -> String {
+fn describe_batch(WrittenBatch { number, segment, begin, .. }: &WrittenBatch) -> String {
     format!("Batch {number} (segment {segment}, byte {begin})")
 }
 
 /// Describes the content of a disk: "On the disk: segment 3 with batches 7 to 9 (damaged: 9)."
-fn on_disk(left: &Left) -> String {
+fn describe_disk(left: &CrashImage) -> String {
     let mut all: Vec<[Vec<u64>; 3]> = Vec::new();
     for segment in &left.segments {
         let written = || left.written.iter().filter(|batch| batch.segment == segment.number);
         let batches: Vec<u64> = written().map(|batch| batch.number).collect();
-        let torn = written().filter(|batch| whole(left, batch).is_none());
+        let torn = written().filter(|batch| intact_batch(left, batch).is_none());
         let torn: Vec<u64> = torn.map(|batch| batch.number).collect();
         match all.last_mut() {
             _ if batches.is_empty() => {}
@@ -335,15 +342,16 @@ fn on_disk(left: &Left) -> String {
         }
     }
     let all = all.iter().map(|[segments, batches, torn]| {
-        let torn = if torn.is_empty() { String::new() } else { format!(" (damaged: {})", spans(torn)) };
+        let torn =
+            if torn.is_empty() { String::new() } else { format!(" (damaged: {})", format_ranges(torn)) };
         let (s, es) = (if segments.len() > 1 { "s" } else { "" }, if batches.len() > 1 { "es" } else { "" });
-        format!("segment{s} {} with batch{es} {}{torn}", spans(segments), spans(batches))
+        format!("segment{s} {} with batch{es} {}{torn}", format_ranges(segments), format_ranges(batches))
     });
     format!("On the disk: {}.", all.collect::<Vec<_>>().join("; "))
 }
 
 /// Formats ascending numbers as ranges: "2, 5 to 10".
-fn spans(numbers: &[u64]) -> String {
+fn format_ranges(numbers: &[u64]) -> String {
     let spans = numbers.chunk_by(|one, next| one + 1 == *next).map(|span| match span {
         [first, .., last] => format!("{first} to {last}"),
         span => span.iter().map(u64::to_string).collect(),

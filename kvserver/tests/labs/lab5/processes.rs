@@ -1,19 +1,19 @@
 //! Tests with the student's own servers as real processes: one is killed, and a log is damaged between two starts.
 //!
-//! These tests do not count towards the grade, because they depend on real time. If the machine is the cause of a
-//! failure, the test is reported as not judged.
+//! These tests do not count towards the grade, because they depend on real time. If the host machine causes a failure,
+//! the test is reported as not judged.
 
-use super::servers::{Cluster, Done, Programs, Stop, name, wait, while_trying_to};
-use super::{play, specimen};
+use super::servers::{Binaries, Cluster, TestError, TestResult, name, wait, while_trying_to};
+use super::{run_disk_scenario, specimen};
 use labrpc::NotImplemented;
-use raft_wal::segment::{BATCH_HEAD, HEAD, Segment};
-use scenario::{Abort, Ending, Other};
+use raft_wal::segment::{BATCH_HEADER_BYTES, HEAD, Segment};
+use scenario::{Abort, Ending, ExtraTest};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Adds these tests to the others.
-pub(crate) fn with_processes(mut others: Vec<Other>) -> Vec<Other> {
-    let mut add = |name: &'static str, story: fn(&mut Cluster) -> Done| {
+pub(crate) fn with_processes(mut others: Vec<ExtraTest>) -> Vec<ExtraTest> {
+    let mut add = |name: &'static str, story: fn(&mut Cluster) -> TestResult| {
         others.push((name.to_owned(), Box::new(move || run(name, story)) as _));
     };
     add("lab5_servers_survive_kill_9", killed_leader);
@@ -21,25 +21,25 @@ pub(crate) fn with_processes(mut others: Vec<Other>) -> Vec<Other> {
     others
 }
 
-fn run(name: &str, story: fn(&mut Cluster) -> Done) -> Result<(), String> {
-    is_written()?;
+fn run(name: &str, story: fn(&mut Cluster) -> TestResult) -> Result<(), String> {
+    check_implemented()?;
     let result =
-        Programs::build().and_then(|programs| Cluster::start(programs, name)).and_then(|mut cluster| {
+        Binaries::build().and_then(|programs| Cluster::start(programs, name)).and_then(|mut cluster| {
             story(&mut cluster).and_then(|()| cluster.judge()).map_err(|stop| match stop {
-                Stop::Wrong(what) => Stop::Wrong(format!(
+                TestError::Failed(what) => TestError::Failed(format!(
                     "{what}\n  traces, logs and data are in {}",
                     cluster.folder.display()
                 )),
                 other => other,
             })?;
-            // If the directory cannot be deleted, the servers are not to blame.
+            // Failing to delete the directory is not the servers' fault.
             let _ = fs::remove_dir_all(&cluster.folder);
             Ok(())
         });
     match result {
         Ok(()) => Ok(()),
-        Err(Stop::Wrong(what)) => Err(what),
-        Err(Stop::NotJudged(why)) => {
+        Err(TestError::Failed(what)) => Err(what),
+        Err(TestError::NotJudged(why)) => {
             eprintln!("{name} was not judged: {}", why.trim_end());
             Ok(())
         }
@@ -47,8 +47,8 @@ fn run(name: &str, story: fn(&mut Cluster) -> Done) -> Result<(), String> {
 }
 
 /// Fails immediately if recovery is not implemented, because building the servers takes minutes the first time.
-fn is_written() -> Result<(), String> {
-    let run = play("lab5_servers", 0, async |disk| {
+fn check_implemented() -> Result<(), String> {
+    let run = run_disk_scenario("lab5_servers", 0, async |disk| {
         let log = specimen(0, true);
         disk.recover(&log.power_cut(log.changes(), |_| true)).await;
         Ok(())
@@ -65,7 +65,7 @@ fn is_written() -> Result<(), String> {
 }
 
 /// Writes 40 keys, kills the leader, writes 40 more, and restarts the killed server.
-fn killed_leader(cluster: &mut Cluster) -> Done {
+fn killed_leader(cluster: &mut Cluster) -> TestResult {
     (1..=40).try_for_each(|key| cluster.put(key))?;
     let leader = cluster.leader()?;
     cluster.kill(leader);
@@ -74,52 +74,53 @@ fn killed_leader(cluster: &mut Cluster) -> Done {
     // Now the quorum requires the restarted server.
     let next = cluster.leader()?;
     cluster.kill(if next == leader { (leader + 1) % 3 } else { next });
-    cluster.has_all(80)
+    cluster.check_all_keys(80)
 }
 
-/// Damages a server's log: first its last bytes, which were never acknowledged, later a bit of a confirmed batch.
-fn torn_log(cluster: &mut Cluster) -> Done {
+/// Damages a server's log: first its last bytes, which were never acknowledged, and then one bit in an acknowledged
+/// batch.
+fn torn_log(cluster: &mut Cluster) -> TestResult {
     (1..=20).try_for_each(|key| cluster.put(key))?;
     let victim = (cluster.leader()? + 1) % 3;
-    let (path, at) = killed_at_rest(cluster, victim)?;
-    change(&path, at + BATCH_HEAD / 2, |half| half[..BATCH_HEAD / 2].fill(0))?;
+    let (path, at) = kill_when_idle(cluster, victim)?;
+    modify_file(&path, at + BATCH_HEADER_BYTES / 2, |half| half[..BATCH_HEADER_BYTES / 2].fill(0))?;
     cluster.run(victim)?;
     // The other servers are a quorum without it, so wait until it has read its log. Otherwise the test would prove
     // nothing.
-    cluster.is_ready(victim)?;
+    cluster.wait_until_ready(victim)?;
     (21..=40).try_for_each(|key| cluster.put(key))?;
-    cluster.has_all(40)?;
+    cluster.check_all_keys(40)?;
 
     cluster.kill(victim);
     let flip = |bytes: &mut [u8]| bytes[0] ^= 1;
-    change(&path, HEAD + BATCH_HEAD, flip)?;
+    modify_file(&path, HEAD + BATCH_HEADER_BYTES, flip)?;
     cluster.run(victim)?;
     let file = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let output = cluster.refuses_to_start(victim)?;
+    let output = cluster.expect_start_failure(victim)?;
     if !output.contains(&format!("{file}, byte {HEAD}")) {
-        return Err(Stop::Wrong(format!(
+        return Err(TestError::Failed(format!(
             "The first batch of {file} (byte {HEAD}) is damaged, but recovery did not report it. {} \
              printed:\n{}",
             name(victim),
             output.trim_end()
         )));
     }
-    change(&path, HEAD + BATCH_HEAD, flip)?;
+    modify_file(&path, HEAD + BATCH_HEADER_BYTES, flip)?;
     cluster.run(victim)?;
-    cluster.is_ready(victim)?;
-    cluster.has_all(40)
+    cluster.wait_until_ready(victim)?;
+    cluster.check_all_keys(40)
 }
 
 /// Kills an idle server. Returns the position of its last batch, which is empty and was never acknowledged. A server
 /// writes such a batch after being idle for a moment.
-fn killed_at_rest(cluster: &mut Cluster, server: usize) -> Done<(PathBuf, usize)> {
-    let folder = cluster.log(server);
+fn kill_when_idle(cluster: &mut Cluster, server: usize) -> TestResult<(PathBuf, usize)> {
+    let folder = cluster.log_dir(server);
     let last_is_empty = || {
         let (path, segment) = last_segment(&folder)?;
         let last = segment.batches_after(HEAD).last();
         Ok(last.filter(|batch| batch.records.is_empty()).map(|batch| (path, batch.begin)))
     };
-    cluster.is_ready(server)?;
+    cluster.wait_until_ready(server)?;
     wait(&format!("{} was idle", name(server)), || {
         if last_is_empty()?.is_none() {
             return Ok(None);
@@ -129,14 +130,14 @@ fn killed_at_rest(cluster: &mut Cluster, server: usize) -> Done<(PathBuf, usize)
         let found = last_is_empty()?;
         if found.is_none() {
             cluster.run(server)?;
-            cluster.is_ready(server)?;
+            cluster.wait_until_ready(server)?;
         }
         Ok(found)
     })
 }
 
 /// Returns the last segment of a log.
-fn last_segment(folder: &Path) -> Done<(PathBuf, Segment)> {
+fn last_segment(folder: &Path) -> TestResult<(PathBuf, Segment)> {
     let entries = fs::read_dir(folder).map_err(while_trying_to("read a log directory"))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
@@ -152,11 +153,11 @@ fn last_segment(folder: &Path) -> Done<(PathBuf, Segment)> {
             return Ok((path, segment));
         }
     }
-    Err(Stop::NotJudged("a server was killed before it had a log".to_owned()))
+    Err(TestError::NotJudged("a server was killed before it had a log".to_owned()))
 }
 
-/// Changes the bytes of a file from this position on.
-fn change(path: &Path, at: usize, change: impl Fn(&mut [u8])) -> Done {
+/// Modifies the bytes of a file, starting at offset `at`.
+fn modify_file(path: &Path, at: usize, change: impl Fn(&mut [u8])) -> TestResult {
     let mut bytes = fs::read(path).map_err(while_trying_to("read a log"))?;
     change(&mut bytes[at..]);
     fs::write(path, bytes).map_err(while_trying_to("write a log"))

@@ -1,8 +1,8 @@
 //! Three real servers with the student's own code: processes with disks, reached over HTTP.
 //!
 //! Invariants
-//! - No server outlives its test: it exits when its standard input closes, and the operating system closes that even if
-//!   the test is killed.
+//! - No server outlives its test: it exits when its standard input closes, and the operating system closes that pipe
+//!   even if the test is killed.
 //! - Slowness is never a failure. A test that takes too long ends as not judged.
 
 use kv_process::{Process, free_addresses, http};
@@ -19,32 +19,32 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SERVERS: usize = 3;
 
 /// Why a test did not pass.
-pub(super) enum Stop {
-    /// The servers behave incorrectly.
-    Wrong(String),
-    /// The machine prevented the test from reaching a verdict.
+pub(super) enum TestError {
+    /// The servers behaved incorrectly.
+    Failed(String),
+    /// A problem with the host machine prevented the test from reaching a verdict.
     NotJudged(String),
 }
 
-pub(super) type Done<T = ()> = Result<T, Stop>;
+pub(super) type TestResult<T = ()> = Result<T, TestError>;
 
-/// Turns an error of the machine into a message that names the failed step.
-pub(super) fn while_trying_to<E: std::fmt::Display>(what: &str) -> impl FnOnce(E) -> Stop + '_ {
-    move |why| Stop::NotJudged(format!("this machine cannot {what}: {why}"))
+/// Turns a system error into a message that names the failed step.
+pub(super) fn while_trying_to<E: std::fmt::Display>(what: &str) -> impl FnOnce(E) -> TestError + '_ {
+    move |why| TestError::NotJudged(format!("this machine cannot {what}: {why}"))
 }
 
-/// The directory of the server programs, which are built here for the first time.
-pub(super) struct Programs(PathBuf);
+/// The directory that holds the server binaries, which are built on first use.
+pub(super) struct Binaries(PathBuf);
 
-impl Programs {
-    /// Builds the programs next to this test program, with the same profile.
-    pub(super) fn build() -> Done<Programs> {
+impl Binaries {
+    /// Builds the binaries next to this test binary, with the same profile.
+    pub(super) fn build() -> TestResult<Binaries> {
         let test = std::env::current_exe().map_err(while_trying_to("find this test program"))?;
         let place = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-        // When the whole workspace is tested, the programs already exist. Building them separately would use other
+        // When the whole workspace is tested, the binaries already exist. Building them separately would use different
         // features.
         if std::env::var_os("RAFTLAB_PROGRAMS").is_some_and(|output| output == "built") {
-            return Ok(Programs(place.to_owned()));
+            return Ok(Binaries(place.to_owned()));
         }
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cargo.args([
@@ -64,20 +64,20 @@ impl Programs {
         let built = built.map_err(while_trying_to("start cargo"))?;
         let output = String::from_utf8_lossy(&built.stderr).into_owned();
         if built.status.success() {
-            Ok(Programs(place.to_owned()))
+            Ok(Binaries(place.to_owned()))
         } else {
             Err(while_trying_to("build the servers")(output))
         }
     }
 
-    fn named(&self, name: &str) -> PathBuf {
+    fn path(&self, name: &str) -> PathBuf {
         self.0.join(name).with_extension(std::env::consts::EXE_EXTENSION)
     }
 }
 
 /// The servers s1, s2 and s3.
 pub(super) struct Cluster {
-    programs: Programs,
+    programs: Binaries,
     /// The directory with data, traces and output. It is preserved if a test fails.
     pub(super) folder: PathBuf,
     /// The HTTP port of each server.
@@ -87,7 +87,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn start(programs: Programs, name: &str) -> Done<Cluster> {
+    pub(super) fn start(programs: Binaries, name: &str) -> TestResult<Cluster> {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(while_trying_to("create a directory"))?;
         let free = free_addresses(2 * SERVERS).map_err(while_trying_to("find free ports"))?;
@@ -102,12 +102,12 @@ impl Cluster {
     }
 
     /// Starts a server with its existing data.
-    pub(super) fn run(&mut self, server: usize) -> Done {
+    pub(super) fn run(&mut self, server: usize) -> TestResult {
         let name = name(server);
-        let messages = File::create(self.messages(server)).map_err(while_trying_to("create a file"))?;
-        let mut command = kv_process::command(self.programs.named("kvserver"));
+        let messages = File::create(self.output_file(server)).map_err(while_trying_to("create a file"))?;
+        let mut command = kv_process::command(self.programs.path("kvserver"));
         command.args(["run", "--until-stdin-closes", "--id", &name, "--cluster-nodes", &self.nodes]);
-        // The store would not use the student's code of lab 3.
+        // The store would not use the student's lab 3 code.
         command.args(["--service", "lab"]);
         command.args(["--api-listen", &format!("127.0.0.1:{}", self.http[server])]);
         command.arg("--storage-data").arg(self.folder.join("data"));
@@ -123,21 +123,21 @@ impl Cluster {
     }
 
     /// Returns the directory of a server's log.
-    pub(super) fn log(&self, server: usize) -> PathBuf {
+    pub(super) fn log_dir(&self, server: usize) -> PathBuf {
         self.folder.join("data").join(name(server))
     }
 
-    fn messages(&self, server: usize) -> PathBuf {
+    fn output_file(&self, server: usize) -> PathBuf {
         self.folder.join(format!("{}.log", name(server)))
     }
 
     /// Returns what a server has printed since its last start.
     pub(super) fn output(&self, server: usize) -> String {
-        fs::read_to_string(self.messages(server)).unwrap_or_default()
+        fs::read_to_string(self.output_file(server)).unwrap_or_default()
     }
 
     /// Waits until a server has read its disk and caught up with the others.
-    pub(super) fn is_ready(&mut self, server: usize) -> Done {
+    pub(super) fn wait_until_ready(&mut self, server: usize) -> TestResult {
         wait(&format!("{} was ready", name(server)), || {
             self.check_running()?;
             let answer = http(self.http[server], "GET", "/readyz", "");
@@ -146,46 +146,46 @@ impl Cluster {
     }
 
     /// Waits until a server with an unusable disk exits. Returns its output.
-    pub(super) fn refuses_to_start(&mut self, server: usize) -> Done<String> {
+    pub(super) fn expect_start_failure(&mut self, server: usize) -> TestResult<String> {
         let what = format!("{} exited", name(server));
         wait(&what, || {
             let output = self.output(server);
             if output.contains("is listening on") {
-                return Err(Stop::Wrong(format!(
+                return Err(TestError::Failed(format!(
                     "{} has lost confirmed data, but starts anyway:\n{}",
                     name(server),
                     output.trim_end()
                 )));
             }
-            Ok(self.has_ended(server).then_some(()))
+            Ok(self.has_exited(server).then_some(()))
         })?;
         self.running[server] = None;
         Ok(self.output(server))
     }
 
     /// Waits until a server exits by itself.
-    fn ends(&mut self, server: usize) -> Done {
+    fn wait_for_exit(&mut self, server: usize) -> TestResult {
         let what = format!("{} exited", name(server));
-        wait(&what, || Ok(self.has_ended(server).then_some(())))?;
+        wait(&what, || Ok(self.has_exited(server).then_some(())))?;
         self.running[server] = None;
         Ok(())
     }
 
-    fn has_ended(&mut self, server: usize) -> bool {
+    fn has_exited(&mut self, server: usize) -> bool {
         let process = self.running[server].as_mut();
-        process.is_none_or(|process| process.ended().is_some())
+        process.is_none_or(|process| process.exit_status().is_some())
     }
 
-    /// Fails if a server exited that was not killed.
-    fn check_running(&mut self) -> Done {
+    /// Fails if a server has exited without being killed.
+    fn check_running(&mut self) -> TestResult {
         for server in 0..SERVERS {
-            let ended = self.running[server].as_mut().and_then(Process::ended);
+            let ended = self.running[server].as_mut().and_then(Process::exit_status);
             if let Some(status) = ended {
                 let output = self.output(server);
                 if output.contains("in use") {
-                    return Err(Stop::NotJudged(format!("another program took a port: {output}")));
+                    return Err(TestError::NotJudged(format!("another program took a port: {output}")));
                 }
-                return Err(Stop::Wrong(format!(
+                return Err(TestError::Failed(format!(
                     "{} exited unexpectedly ({status}):\n{}",
                     name(server),
                     output.trim_end()
@@ -196,7 +196,7 @@ impl Cluster {
     }
 
     /// Sends a request to the running servers in turn, until one answers with one of these status codes.
-    fn ask(&mut self, method: &str, path: &str, body: &str, codes: &[u16]) -> Done<(u16, String)> {
+    fn request(&mut self, method: &str, path: &str, body: &str, codes: &[u16]) -> TestResult<(u16, String)> {
         wait(&format!("a server answered {method} {path}"), || {
             self.check_running()?;
             let ports = self.http.iter().zip(&self.running).filter(|(_, process)| process.is_some());
@@ -205,18 +205,18 @@ impl Cluster {
         })
     }
 
-    /// Writes a key, and retries until the write is confirmed.
-    pub(super) fn put(&mut self, key: u32) -> Done {
-        self.ask("PUT", &format!("/kv/k{key}"), &key.to_string(), &[200]).map(drop)
+    /// Writes a key, and retries until the write is acknowledged.
+    pub(super) fn put(&mut self, key: u32) -> TestResult {
+        self.request("PUT", &format!("/kv/k{key}"), &key.to_string(), &[200]).map(drop)
     }
 
-    /// Checks that every key up to this one has its confirmed value.
-    pub(super) fn has_all(&mut self, last: u32) -> Done {
+    /// Checks that every key up to `last` has the value that was acknowledged.
+    pub(super) fn check_all_keys(&mut self, last: u32) -> TestResult {
         for key in 1..=last {
-            let (code, found) = self.ask("GET", &format!("/kv/k{key}?raw"), "", &[200, 404])?;
+            let (code, found) = self.request("GET", &format!("/kv/k{key}?raw"), "", &[200, 404])?;
             if code == 404 || found != key.to_string() {
                 let found = if code == 404 { "nothing".to_owned() } else { format!("{found:?}") };
-                return Err(Stop::Wrong(format!(
+                return Err(TestError::Failed(format!(
                     "The put of {key} to k{key} was confirmed, but a later get returned {found}."
                 )));
             }
@@ -224,19 +224,21 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the server that is the leader.
-    pub(super) fn leader(&mut self) -> Done<usize> {
-        let (_, answer) = self.ask("GET", "/cluster/leader", "", &[200])?;
+    /// Returns the current leader.
+    pub(super) fn leader(&mut self) -> TestResult<usize> {
+        let (_, answer) = self.request("GET", "/cluster/leader", "", &[200])?;
         let leads = |server: &usize| answer.contains(&format!("\"leader\":\"{}\"", name(*server)));
-        (0..SERVERS).find(leads).ok_or_else(|| Stop::Wrong(format!("no server is the leader in {answer}")))
+        (0..SERVERS)
+            .find(leads)
+            .ok_or_else(|| TestError::Failed(format!("no server is the leader in {answer}")))
     }
 
     /// Stops the servers and judges their combined traces as one run.
-    pub(super) fn judge(&mut self) -> Done {
+    pub(super) fn judge(&mut self) -> TestResult {
         for server in 0..SERVERS {
             if let Some(process) = &mut self.running[server] {
-                process.tell_to_end();
-                self.ends(server)?;
+                process.close_stdin();
+                self.wait_for_exit(server)?;
             }
         }
         let entries = fs::read_dir(&self.folder).map_err(while_trying_to("read a directory"))?;
@@ -245,12 +247,12 @@ impl Cluster {
             .map(|entry| entry.path())
             .filter(|path| path.extension().is_some_and(|it| it == "jsonl"));
         let output =
-            Command::new(self.programs.named("tracecheck")).args(["check", "--merge"]).args(traces).output();
+            Command::new(self.programs.path("tracecheck")).args(["check", "--merge"]).args(traces).output();
         let output = output.map_err(while_trying_to("start the judge"))?;
         match output.status.code() {
             Some(0) => Ok(()),
-            Some(1) => Err(Stop::Wrong(String::from_utf8_lossy(&output.stdout).into_owned())),
-            _ => Err(Stop::NotJudged(
+            Some(1) => Err(TestError::Failed(String::from_utf8_lossy(&output.stdout).into_owned())),
+            _ => Err(TestError::NotJudged(
                 String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
             )),
         }
@@ -262,7 +264,7 @@ pub(super) fn name(server: usize) -> String {
 }
 
 /// Retries until `attempt` returns a value, or the timeout expires.
-pub(super) fn wait<T>(what: &str, mut attempt: impl FnMut() -> Done<Option<T>>) -> Done<T> {
+pub(super) fn wait<T>(what: &str, mut attempt: impl FnMut() -> TestResult<Option<T>>) -> TestResult<T> {
     let begin = Instant::now();
     while begin.elapsed() < TIMEOUT {
         if let Some(found) = attempt()? {
@@ -270,5 +272,5 @@ pub(super) fn wait<T>(what: &str, mut attempt: impl FnMut() -> Done<Option<T>>) 
         }
         sleep(POLL_INTERVAL);
     }
-    Err(Stop::NotJudged(format!("{} s passed before {what}", TIMEOUT.as_secs())))
+    Err(TestError::NotJudged(format!("{} s passed before {what}", TIMEOUT.as_secs())))
 }

@@ -15,12 +15,12 @@ pub(crate) trait Echo {
 }
 
 #[derive(Clone)]
-struct Echoing {
+struct EchoServer {
     host: Rc<dyn Host>,
     handled: Rc<Cell<u64>>,
 }
 
-impl Echo for Echoing {
+impl Echo for EchoServer {
     async fn echo(self, _: tarpc::context::Context, text: String, ms: u64) -> String {
         self.handled.set(self.handled.get() + 1);
         self.host.sleep_until(self.host.now() + Duration::from_millis(ms)).await;
@@ -32,8 +32,7 @@ pub(crate) fn s(number: u8) -> Server {
     Server(number)
 }
 
-/// Creates a world with servers s1 and s2, of which s2 provides the service. Returns the number of calls that it has
-/// handled.
+/// Sets up servers s1 and s2, with the service on s2. Returns a counter of the calls that s2 has handled.
 pub(crate) fn echo_world(sim: &Sim) -> Rc<Cell<u64>> {
     sim.start(s(1).into());
     serve(sim, s(2))
@@ -42,7 +41,7 @@ pub(crate) fn echo_world(sim: &Sim) -> Rc<Cell<u64>> {
 pub(crate) fn serve(sim: &Sim, server: Server) -> Rc<Cell<u64>> {
     let handled = Rc::new(Cell::new(0));
     let host = sim.start(server.into());
-    let echoing = Echoing { host, handled: handled.clone() };
+    let echoing = EchoServer { host, handled: handled.clone() };
     let handler = ServiceHandler::new(server.into(), Rc::new(|| None), echoing.serve());
     sim.serve(server.into(), "echo", Rc::new(handler));
     handled
@@ -62,12 +61,12 @@ where
     F: FnOnce(Sim) -> T + 'static,
     T: Future<Output = ()>,
 {
-    let (outcome, records) = run_to_any_end(seed, options, main);
+    let (outcome, records) = run_with_outcome(seed, options, main);
     assert_eq!(outcome, Outcome::Completed);
     records
 }
 
-pub(crate) fn run_to_any_end<F, T>(seed: u64, options: Options, main: F) -> (Outcome, Vec<Record>)
+pub(crate) fn run_with_outcome<F, T>(seed: u64, options: Options, main: F) -> (Outcome, Vec<Record>)
 where
     F: FnOnce(Sim) -> T + 'static,
     T: Future<Output = ()>,

@@ -1,13 +1,13 @@
-//! Tests runs that do not simply complete.
+//! Tests runs that end abnormally.
 
-use super::{call, echo_world, run, run_to_any_end, s};
+use super::{call, echo_world, run, run_with_outcome, s};
 use labrpc::schema::{Event, Node};
 use labrpc_sim::{Abort, Options, Outcome};
 use std::time::Duration;
 
 #[test]
 fn a_deadlock_is_reported_immediately() {
-    let (outcome, _) = run_to_any_end(1, Options::default(), async |sim| {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async |sim| {
         let host = sim.start(s(1).into());
         host.spawn(Box::pin(std::future::pending()));
         sim.sleep(Duration::from_millis(5)).await;
@@ -21,7 +21,7 @@ fn a_deadlock_is_reported_immediately() {
 
 #[test]
 fn an_abandoned_timer_does_not_hide_a_deadlock() {
-    let (outcome, _) = run_to_any_end(1, Options::default(), async |sim| {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async |sim| {
         let host = sim.start(s(1).into());
         drop(host.sleep_until(Duration::from_secs(500)));
         std::future::pending::<()>().await;
@@ -32,7 +32,7 @@ fn an_abandoned_timer_does_not_hide_a_deadlock() {
 
 #[test]
 fn endless_wake_ups_are_a_livelock() {
-    let (outcome, _) = run_to_any_end(1, Options::default(), async |sim| {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async |sim| {
         sim.start(s(1).into()).spawn(Box::pin(std::future::poll_fn(|cx| {
             cx.waker().wake_by_ref();
             std::task::Poll::Pending
@@ -45,7 +45,7 @@ fn endless_wake_ups_are_a_livelock() {
 #[test]
 fn virtual_time_is_limited() {
     let options = Options { limit: Duration::from_secs(3), ..Options::default() };
-    let (outcome, _) = run_to_any_end(1, options, async |sim| {
+    let (outcome, _) = run_with_outcome(1, options, async |sim| {
         loop {
             sim.sleep(Duration::from_millis(100)).await;
         }
@@ -56,7 +56,7 @@ fn virtual_time_is_limited() {
 
 #[test]
 fn a_panic_reports_node_time_and_place() {
-    let (outcome, records) = run_to_any_end(1, Options::default(), async |sim| {
+    let (outcome, records) = run_with_outcome(1, Options::default(), async |sim| {
         let host = sim.start(s(2).into());
         host.clone().spawn(Box::pin(async move {
             host.sleep_until(Duration::from_millis(3)).await;
@@ -75,23 +75,23 @@ fn a_panic_reports_node_time_and_place() {
 #[test]
 fn misuse_is_attributed_to_the_node() {
     let client = Node::Client(7);
-    let (outcome, _) = run_to_any_end(1, Options::default(), async move |sim| {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async move |sim| {
         sim.start(client);
-        assert_eq!(sim.on(client, async { 1 }).await + sim.on_at_once(client, || 2), 3);
+        assert_eq!(sim.on(client, async { 1 }).await + sim.on_sync(client, || 2), 3);
         sim.on(client, async { panic!("its own") }).await;
     });
     let Outcome::Aborted(Abort::Panic { node, .. }) = outcome else { panic!("{outcome:?}") };
     assert_eq!(node, client);
 
-    let (outcome, _) = run_to_any_end(1, Options::default(), async move |sim| {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async move |sim| {
         sim.start(client);
-        drop(sim.on_at_once(client, || tokio::task::spawn_blocking(|| 1)));
+        drop(sim.on_sync(client, || tokio::task::spawn_blocking(|| 1)));
     });
     let Outcome::Aborted(Abort::Misused { node, .. }) = outcome else { panic!("{outcome:?}") };
     assert_eq!(node, client);
 
     // Afterwards, the turn belongs to the test again.
-    let (outcome, _) = run_to_any_end(1, Options::default(), async move |sim| {
+    let (outcome, _) = run_with_outcome(1, Options::default(), async move |sim| {
         sim.start(client);
         sim.on(client, sim.sleep(Duration::from_millis(1))).await;
         panic!("the test's");
@@ -103,7 +103,7 @@ fn misuse_is_attributed_to_the_node() {
 #[test]
 fn unimplemented_functions_are_reported() {
     let (outcome, _) =
-        run_to_any_end(1, Options::default(), async |_| labrpc::not_implemented!("lab9z: fly"));
+        run_with_outcome(1, Options::default(), async |_| labrpc::not_implemented!("lab9z: fly"));
     let Outcome::Aborted(Abort::NotImplemented(stub)) = outcome else { panic!("{outcome:?}") };
     assert_eq!(stub.what, "lab9z: fly");
     assert!(stub.place.contains("endings.rs:"), "{}", stub.place);

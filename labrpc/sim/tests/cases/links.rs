@@ -17,19 +17,19 @@ where
 fn calls_take_the_delay_in_both_directions() {
     events(1, async |sim| {
         echo_world(&sim);
-        sim.links(&Link::reliable().exactly(7));
+        sim.links(&Link::reliable().with_fixed_delay(7));
         assert_eq!(call(&sim, "hello", 5).await.as_deref(), Some("hello"));
         assert_eq!(sim.now(), Duration::from_millis(7 + 5 + 7));
     });
 }
 
-/// A message waits until the messages before it and its own bytes have been sent.
+/// A message arrives only after all earlier messages and its own bytes have been transmitted.
 #[test]
 fn a_slow_link_queues_messages() {
     events(1, async |sim| {
         echo_world(&sim);
         // 1,000 bytes per millisecond.
-        sim.links(&Link::reliable().exactly(2).megabits(8));
+        sim.links(&Link::reliable().with_fixed_delay(2).megabits(8));
         let text = "x".repeat(10_000);
         let (one, two) = futures::join!(call(&sim, &text, 0), call(&sim, &text, 0));
         assert!(one.is_some() && two.is_some());
@@ -70,7 +70,8 @@ fn requests_and_replies_are_lost_separately() {
             other => panic!("{other:?}"),
         }
     }
-    // 30 % each, the second of the 70 % that arrive; the tolerance is four standard deviations.
+    // 30% of requests are lost, and 30% of the replies to the 70% that arrive. The tolerance is four standard
+    // deviations.
     assert!((58..=122).contains(&unheard), "{unheard}");
     assert!((35..=92).contains(&unanswered), "{unanswered}");
 }
@@ -145,7 +146,7 @@ fn one_direction_can_be_cut() {
 fn a_cut_loses_messages_in_transit() {
     events(1, async |sim| {
         let handled = echo_world(&sim);
-        sim.links(&Link::reliable().exactly(50));
+        sim.links(&Link::reliable().with_fixed_delay(50));
         let host = sim.start(Node::Client(1));
         let calling = sim.clone();
         host.spawn(Box::pin(async move {

@@ -17,7 +17,7 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
             let ticks = ticks.clone();
             host.clone().spawn(Box::pin(async move {
                 let inner = host.clone();
-                // Spawned by a task of the node, not by the test, but ended by the crash all the same.
+                // Spawned by one of the node's tasks rather than by the test, but the crash still ends it.
                 host.spawn(Box::pin(async move {
                     loop {
                         inner.sleep_until(inner.now() + Duration::from_millis(1)).await;
@@ -60,7 +60,7 @@ fn a_crash_fails_calls_in_flight() {
 }
 
 #[test]
-fn incarnations_are_counted_and_restart_stamps() {
+fn each_incarnation_is_numbered_and_resets_stamps() {
     let records = run(1, Options::default(), async |sim| {
         for _ in 0..2 {
             let host = sim.start(s(1).into());
@@ -122,7 +122,7 @@ fn a_paused_server_resumes_with_late_timers() {
         };
         let (answer, ()) = futures::future::join(waiting, resuming).await;
         assert_eq!((answer.as_deref(), handled.get()), (Some("x"), 1));
-        // A crash ends the pause together with the incarnation.
+        // A crash ends both the incarnation and the pause.
         sim.pause(s(2));
         sim.crash(s(2).into());
         serve(&sim, s(2));

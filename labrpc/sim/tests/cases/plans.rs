@@ -3,13 +3,13 @@
 use super::echo::serve;
 use super::{call, echo_world, run, s};
 use labrpc::schema::{Event, Node};
-use labrpc_sim::{Link, Options, Plan, Sim, Trouble};
+use labrpc_sim::{FaultLog, Link, Options, Plan, Sim};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-fn with(plan: Plan) -> Options {
+fn options_with(plan: Plan) -> Options {
     Options { plan, ..Options::default() }
 }
 
@@ -18,10 +18,10 @@ fn only(numbers: &[u64]) -> Option<BTreeSet<u64>> {
 }
 
 /// Runs every kind of fault. Returns the run's events and its list of faults.
-fn faults(plan: Plan) -> (Vec<Event>, Trouble) {
-    let trouble: Rc<RefCell<Trouble>> = Rc::default();
+fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
+    let trouble: Rc<RefCell<FaultLog>> = Rc::default();
     let suffered = trouble.clone();
-    let records = run(1, with(plan), async move |sim| {
+    let records = run(1, options_with(plan), async move |sim| {
         let all = [s(1), s(2), s(3)];
         all.iter().for_each(|server| drop(sim.start((*server).into())));
         sim.crash(s(1).into());
@@ -37,13 +37,13 @@ fn faults(plan: Plan) -> (Vec<Event>, Trouble) {
         sim.isolate(s(3), &all);
         sim.heal_all(&all);
         sim.link(s(1).into(), s(2).into(), |link| *link = Link::unreliable());
-        // Healing has no number.
+        // Healing is not numbered.
         sim.link(s(1).into(), s(2).into(), |link| *link = Link::reliable());
         sim.crash_keeping(s(2).into(), 3);
         sim.delete(s(3).into());
-        // A fault without effect has a number.
+        // A fault with no effect still gets a number.
         sim.crash(s(3).into());
-        *suffered.borrow_mut() = sim.trouble();
+        *suffered.borrow_mut() = sim.fault_log();
     });
     (records.into_iter().map(|record| record.event).collect(), trouble.take())
 }
@@ -77,8 +77,8 @@ fn plans_select_faults() {
         assert_eq!(made, [number]);
     }
     let (none, trouble) = faults(Plan { faults: only(&[]), ..Plan::default() });
-    assert_eq!(trouble, Trouble::default());
-    // The crash of s1 was left out, so its incarnation ends only when the test restarts it.
+    assert_eq!(trouble, FaultLog::default());
+    // The plan skipped s1's crash, so its incarnation ends only when the test restarts it.
     let [Event::Crash { server_id }, Event::RunEnd { .. }] = &none[..] else { panic!("{none:?}") };
     assert_eq!(*server_id, s(1));
 }
@@ -88,7 +88,7 @@ fn plans_do_not_change_what_crashes_lose() {
     let left = |plan| {
         let left: Rc<Cell<usize>> = Rc::default();
         let to = left.clone();
-        run(7, with(plan), async move |sim| {
+        run(7, options_with(plan), async move |sim| {
             sim.start(s(1).into());
             sim.crash(s(1).into());
             let disk = sim.start(s(1).into()).disk();
@@ -106,9 +106,9 @@ fn plans_do_not_change_what_crashes_lose() {
 }
 
 #[test]
-fn a_server_without_its_crash_loses_nothing() {
+fn a_server_loses_nothing_if_its_crash_is_skipped() {
     for (plan, kept) in [(Plan { faults: only(&[]), ..Plan::default() }, 5), (Plan::default(), 2)] {
-        run(7, with(plan), async move |sim| {
+        run(7, options_with(plan), async move |sim| {
             let disk = sim.start(s(1).into()).disk();
             for n in 0..5 {
                 disk.write(&[n]);
@@ -122,10 +122,10 @@ fn a_server_without_its_crash_loses_nothing() {
 }
 
 /// Calls a service over a network that loses, duplicates and delays messages. Returns the results and the losses.
-fn calls(plan: Plan) -> (String, Trouble) {
-    let result: Rc<RefCell<(String, Trouble)>> = Rc::default();
+fn calls(plan: Plan) -> (String, FaultLog) {
+    let result: Rc<RefCell<(String, FaultLog)>> = Rc::default();
     let to = result.clone();
-    run(3, with(plan), async move |sim| {
+    run(3, options_with(plan), async move |sim| {
         let handled = echo_world(&sim);
         sim.links(
             &Link { late_replies: (300, 200_000_000..=900_000_000), ..Link::unreliable() }.duplicating(200),
@@ -136,7 +136,7 @@ fn calls(plan: Plan) -> (String, Trouble) {
             text.push_str(&format!("{n} {answer:?} {:?}\n", sim.now()));
         }
         text.push_str(&format!("handled {}", handled.get()));
-        *to.borrow_mut() = (text, sim.trouble());
+        *to.borrow_mut() = (text, sim.fault_log());
     });
     result.take()
 }
@@ -146,7 +146,7 @@ fn plans_select_losses() {
     let (whole, trouble) = calls(Plan::default());
     let all: Vec<u64> = trouble.losses.iter().map(|loss| loss.number).collect();
     assert!(all.len() > 10 && all == (1..=all.len() as u64).collect::<Vec<_>>(), "{all:?}");
-    let kinds: BTreeSet<&str> = trouble.losses.iter().map(|loss| loss.done).collect();
+    let kinds: BTreeSet<&str> = trouble.losses.iter().map(|loss| loss.action).collect();
     let expected = ["delay a reply", "lose a reply", "lose a request", "repeat a request"];
     assert_eq!(kinds, BTreeSet::from(expected));
     assert_eq!(calls(Plan { losses: only(&all), ..Plan::default() }).0, whole);
@@ -160,7 +160,7 @@ fn plans_select_losses() {
 
 #[test]
 fn prompt_messages_have_the_minimum_delay() {
-    let options = with(Plan { prompt: true, ..Plan::default() });
+    let options = options_with(Plan { prompt: true, ..Plan::default() });
     run(1, options, async |sim| {
         echo_world(&sim);
         for n in 1..=5u32 {
@@ -173,7 +173,7 @@ fn prompt_messages_have_the_minimum_delay() {
 #[test]
 fn idle_clients_never_run_and_waits_are_short() {
     let plan = Plan { idle_clients: BTreeSet::from([2]), wait_ms: Some(10), ..Plan::default() };
-    run(1, with(plan), async |sim: Sim| {
+    run(1, options_with(plan), async |sim: Sim| {
         serve(&sim, s(1));
         let ticks = Rc::new([Cell::new(0), Cell::new(0)]);
         for client in 1..=2u32 {
@@ -192,6 +192,6 @@ fn idle_clients_never_run_and_waits_are_short() {
         sim.sleep(Duration::from_millis(4)).await;
         assert_eq!(sim.now(), Duration::from_millis(14), "shorter waits do not change");
         assert_eq!((ticks[0].get(), ticks[1].get()), (4, 0));
-        assert_eq!(sim.trouble().clients, BTreeSet::from([1]));
+        assert_eq!(sim.fault_log().clients, BTreeSet::from([1]));
     });
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// Returns a short, busy run as text: what happened, and when.
-fn story(seed: u64) -> String {
+fn transcript(seed: u64) -> String {
     let story: Rc<RefCell<String>> = Rc::default();
     let to = story.clone();
     let records = run(seed, Options::default(), async move |sim| {
@@ -29,10 +29,10 @@ fn story(seed: u64) -> String {
 #[test]
 fn the_same_seed_gives_the_same_run_on_any_thread() {
     for seed in 0..20 {
-        let here = story(seed);
-        let there = std::thread::spawn(move || story(seed)).join().unwrap();
+        let here = transcript(seed);
+        let there = std::thread::spawn(move || transcript(seed)).join().unwrap();
         assert_eq!(here, there, "seed {seed}");
-        assert_ne!(here, story(seed + 1000), "seeds {seed} and {}", seed + 1000);
+        assert_ne!(here, transcript(seed + 1000), "seeds {seed} and {}", seed + 1000);
     }
 }
 

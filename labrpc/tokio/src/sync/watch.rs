@@ -1,5 +1,5 @@
-//! A channel that only keeps its last value. It is tokio's, but in a simulation, receivers wake in the order in which
-//! they started waiting.
+//! A channel that keeps only its latest value. It wraps tokio's, but in a simulation, receivers wake in the order in
+//! which they started waiting.
 
 use crate::world::present;
 use real::sync::Notify;
@@ -17,7 +17,7 @@ pub fn channel<T>(init: T) -> (Sender<T>, Receiver<T>) {
     (Sender { inner: sender, news }, receiver)
 }
 
-/// Sets the value.
+/// The sending half of the channel.
 // `inner` comes first, so that it is dropped before `news` wakes the receivers.
 #[derive(Debug)]
 pub struct Sender<T> {
@@ -25,15 +25,14 @@ pub struct Sender<T> {
     news: News,
 }
 
-/// Receives the value.
+/// The receiving half of the channel.
 #[derive(Debug, Clone)]
 pub struct Receiver<T> {
     inner: real_watch::Receiver<T>,
     news: Arc<Notify>,
 }
 
-/// Wakes the receivers in a simulation: for each new value, and when it is dropped, because the channel may then be
-/// closed.
+/// Wakes the receivers in a simulation, on each new value and on drop, because the channel may then be closed.
 #[derive(Debug, Default)]
 struct News(Arc<Notify>);
 
@@ -52,7 +51,7 @@ impl<T> Sender<T> {
     /// Sets the value and notifies every receiver.
     ///
     /// # Errors
-    /// Returns the value if there is no receiver.
+    /// Returns the value as an error if there are no receivers.
     pub fn send(&self, value: T) -> Result<(), error::SendError<T>> {
         let sent = self.inner.send(value);
         self.news.0.notify_waiters();
@@ -87,12 +86,12 @@ impl<T> Sender<T> {
         self.inner.borrow()
     }
 
-    /// Returns whether there is no receiver.
+    /// Returns whether all receivers have been dropped.
     pub fn is_closed(&self) -> bool {
         self.inner.is_closed()
     }
 
-    /// Waits until there is no receiver.
+    /// Waits until all receivers have been dropped.
     pub async fn closed(&self) {
         self.inner.closed().await;
     }
@@ -144,12 +143,12 @@ impl<T> Receiver<T> {
     /// Returns whether there is an unseen value.
     ///
     /// # Errors
-    /// Returns an error if there is no sender.
+    /// Returns an error if all senders have been dropped.
     pub fn has_changed(&self) -> Result<bool, error::RecvError> {
         self.inner.has_changed()
     }
 
-    /// Returns whether there is no sender.
+    /// Returns whether all senders have been dropped.
     pub fn is_closed(&self) -> bool {
         self.inner.is_closed()
     }
@@ -167,7 +166,7 @@ impl<T> Receiver<T> {
     /// Waits for a new value, and marks it as seen. Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if there is no sender and no unseen value.
+    /// Returns an error if all senders have been dropped and there is no unseen value.
     pub async fn changed(&mut self) -> Result<(), error::RecvError> {
         if present().is_none() {
             return self.inner.changed().await;
@@ -187,7 +186,7 @@ impl<T> Receiver<T> {
     /// Waits until `wanted` returns true for the value, and marks it as seen. Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if there is no sender and `wanted` returns false for the last value.
+    /// Returns an error if all senders have been dropped and `wanted` returns false for the last value.
     pub async fn wait_for(
         &mut self,
         mut wanted: impl FnMut(&T) -> bool,

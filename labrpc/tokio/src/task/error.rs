@@ -1,4 +1,4 @@
-//! Why a task has no result.
+//! The error returned when a task does not run to completion.
 
 use std::any::Any;
 use std::fmt;

@@ -28,9 +28,9 @@ fn beginning() -> std::time::Instant {
     *BEGAN.get_or_init(|| real::time::Instant::now().into_std())
 }
 
-/// Returns the same moment according to the system's clock and to ours. In a simulation, this is the start of the run.
-/// It is stored per thread, because a value stored for the process could belong to another run, and because unprotected
-/// threads read a real clock.
+/// Returns the same moment according to the system clock and to ours. In a simulation, this is the start of the run. It
+/// is stored per thread, because a process-wide value could belong to another run, and because unprotected threads read
+/// a real clock.
 fn clock_pair() -> (std::time::Instant, Duration) {
     thread_local! {
         static BEGAN: OnceCell<std::time::Instant> = const { OnceCell::new() };
@@ -52,7 +52,7 @@ impl Instant {
         match present() {
             Some(node) => Instant(BEGINNING.saturating_add(node.now())),
             None => {
-                // Called first, because the start must not be later than now.
+                // Initialize the start time first, so that it is not later than now.
                 beginning();
                 Instant::from_std(real::time::Instant::now().into_std())
             }
@@ -69,13 +69,13 @@ impl Instant {
         self.0.saturating_sub(BEGINNING)
     }
 
-    /// Converts it to the real tokio's instant. Instants before the process's first reading of the clock become a past
-    /// instant.
+    /// Converts this instant to a real tokio instant. Anything before the process's first clock reading maps to an
+    /// instant in the past.
     pub(super) fn into_real(self) -> real::time::Instant {
         real::time::Instant::from_std(beginning() + self.since_start())
     }
 
-    /// Converts a reading of the system's clock.
+    /// Converts from a `std::time::Instant`.
     pub fn from_std(std: std::time::Instant) -> Instant {
         let (system, here) = clock_pair();
         Instant(match std.checked_duration_since(system) {
@@ -84,10 +84,10 @@ impl Instant {
         })
     }
 
-    /// Converts it to a reading of the system's clock.
+    /// Converts this instant to a `std::time::Instant`.
     ///
     /// # Panics
-    /// Panics if the system's clock cannot represent it.
+    /// Panics if the system clock cannot represent this instant.
     pub fn into_std(self) -> std::time::Instant {
         let (system, here) = clock_pair();
         match self.0.checked_sub(here) {

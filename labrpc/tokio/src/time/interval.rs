@@ -5,7 +5,7 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// A tick that is received later than this counts as missed, as in tokio.
+/// A tick that is received more than this much late counts as missed, as in tokio.
 const LATE: Duration = Duration::from_millis(5);
 
 /// Ticks immediately, and then every `period`.
@@ -99,7 +99,8 @@ fn next_after_missed_tick(how: MissedTickBehavior, due: Instant, now: Instant, p
         MissedTickBehavior::Burst => later(due, period),
         MissedTickBehavior::Delay => later(now, period),
         MissedTickBehavior::Skip => {
-            // Less than the period. It fits into a u64, unless the period is longer than five centuries.
+            // The remainder is less than the period, so it fits in a u64 unless the period is longer than five
+            // centuries.
             let past = (now - due).as_nanos() % period.as_nanos();
             later(now, period - Duration::from_nanos(u64::try_from(past).unwrap_or(u64::MAX)))
         }

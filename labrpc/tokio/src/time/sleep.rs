@@ -53,12 +53,12 @@ pin_project! {
 }
 
 impl Sleep {
-    /// Returns the instant at which it completes.
+    /// Returns the instant at which this sleep completes.
     pub fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Returns whether that instant has passed.
+    /// Returns whether the deadline has passed.
     pub fn is_elapsed(&self) -> bool {
         match &self.timer {
             Timer::Real { sleep } => sleep.is_elapsed(),
@@ -66,7 +66,7 @@ impl Sleep {
         }
     }
 
-    /// Sets another deadline. If the sleep has already completed, it completes again.
+    /// Sets a new deadline. A sleep that has already completed can then be awaited again.
     pub fn reset(self: Pin<&mut Self>, deadline: Instant) {
         let this = self.project();
         *this.deadline = deadline;
@@ -85,7 +85,7 @@ impl Future for Sleep {
         match this.timer.project() {
             TimerNow::Real { sleep } => sleep.poll(cx),
             TimerNow::Simulated { wait, over } => {
-                // Like all of tokio, it yields to other tasks after many immediate results.
+                // Like every tokio future, yield to other tasks once the cooperative budget is exhausted.
                 let budget = ready!(poll_proceed(cx));
                 if *over {
                     budget.made_progress();

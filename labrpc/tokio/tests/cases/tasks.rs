@@ -11,7 +11,7 @@ use tokio::task::{
 use tokio::time::{Instant, sleep};
 use tokio::world::Refused;
 
-/// Writes a word when it is dropped.
+/// Logs a word when it is dropped.
 struct Drops(Rc<RefCell<Vec<&'static str>>>);
 
 impl Drop for Drops {

@@ -60,8 +60,8 @@ fn a_timeout_returns_the_result_or_an_error() {
     });
 }
 
-/// Returns when the ticks were due and when they were received, in ms, if the second one is received 25 ms late with a
-/// period of 10 ms.
+/// Returns when each tick was due and when it was received, in ms. The period is 10 ms, and the second tick is received
+/// 25 ms late.
 fn ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
     let taken = log();
     let inner = taken.clone();

@@ -1,13 +1,13 @@
-//! Finds every small change of the functions in a file.
+//! Finds every possible small change to the functions in a file.
 //!
-//! The result includes changes that do not compile, because this module does not know any types.
+//! The result includes changes that do not compile, because this module has no type information.
 
 mod replacements;
 mod visit;
 
-use crate::bodies::{bytes, each};
+use crate::bodies::{bytes, for_each_function};
 use crate::{Kind, Mutant, Names};
-use replacements::{comparison, has_let, returns_bool};
+use replacements::{comparison_replacements, has_let, returns_bool};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use syn::punctuated::Punctuated;
@@ -15,26 +15,26 @@ use syn::spanned::Spanned;
 use syn::visit::Visit;
 use syn::{Block, Expr, Pat, ReturnType, Stmt, Token};
 
-/// The number of other variables to try as a replacement for one without a written type.
-const MAX_UNTYPED: usize = 3;
+/// The maximum number of replacements to try for a variable without a type annotation.
+const MAX_UNTYPED_CANDIDATES: usize = 3;
 
 /// The changes found in a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct FileMutants {
     /// The changes, in source order.
     pub mutants: Vec<Mutant>,
     /// The lines of macro calls whose arguments are not expressions. Nothing in them is changed.
     pub not_covered: Vec<usize>,
 }
 
-/// Returns every small change of the functions in `text`. `names` contains the types that the file uses.
+/// Returns every possible small change to the functions in `text`. `names` contains the types that the file uses.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
-pub fn find(text: &str, names: &Names) -> syn::Result<Found> {
-    let mut found = Found::default();
+pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
+    let mut found = FileMutants::default();
     let mut number = 0;
-    each(&crate::parse(text)?, |_, signature, block| {
+    for_each_function(&crate::parse(text)?, |_, signature, block| {
         let mut finder = Finder {
             text,
             names,
@@ -46,7 +46,7 @@ pub fn find(text: &str, names: &Names) -> syn::Result<Found> {
             },
             variables: Vec::new(),
             statements: BTreeSet::new(),
-            inner: 0,
+            closure_depth: 0,
             seen: BTreeSet::new(),
             found: &mut found,
         };
@@ -57,7 +57,7 @@ pub fn find(text: &str, names: &Names) -> syn::Result<Found> {
         }
         finder.seen.insert(without_spaces(&text[bytes(block)]));
         finder.visit_block(block);
-        finder.tail(block);
+        finder.mutate_tail(block);
         number += 1;
     });
     found.mutants.sort_by_key(|mutant| (mutant.body, mutant.at.start, mutant.at.end));
@@ -77,15 +77,15 @@ struct Finder<'a> {
     bytes: Range<usize>,
     /// Its return type, as written.
     output: String,
-    /// The variables in scope, each with its type if that is written.
+    /// The variables in scope, each with its type annotation, if any.
     variables: Vec<(String, Option<String>)>,
     /// The positions of statements whose value is not used.
     statements: BTreeSet<usize>,
     /// The number of enclosing closures and async blocks. Inside them, `return` does not leave the function.
-    inner: usize,
+    closure_depth: usize,
     /// The changed bodies found so far for this function, to skip duplicates.
     seen: BTreeSet<String>,
-    found: &'a mut Found,
+    found: &'a mut FileMutants,
 }
 
 impl Finder<'_> {
@@ -135,7 +135,7 @@ impl Finder<'_> {
 
     // ---- Statements ----------------------------------------------------------------------------------
 
-    fn statement(&mut self, block: &Block, number: usize) {
+    fn mutate_statement(&mut self, block: &Block, number: usize) {
         let one = &block.stmts[number];
         if is_assertion(one) {
             return;
@@ -144,7 +144,7 @@ impl Finder<'_> {
             self.statements.insert(one.span().byte_range().start);
         }
         if matches!(one, Stmt::Expr(..) | Stmt::Macro(_)) {
-            self.replace(Kind::Lost, one, "");
+            self.replace(Kind::Removed, one, "");
         }
         if let Some(next) = block.stmts.get(number + 1)
             && !matches!(one, Stmt::Item(_))
@@ -155,11 +155,11 @@ impl Finder<'_> {
             let (this, that) = (one.span().byte_range(), next.span().byte_range());
             let between = &self.text[this.end..that.start];
             let new = [&self.text[that.clone()], between, &self.text[this.clone()]].concat();
-            self.add(Kind::Moved, this.start..that.end, new);
+            self.add(Kind::Swapped, this.start..that.end, new);
         }
         let leaves = matches!(one, Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _));
         let is_last = number + 1 == block.stmts.len();
-        if self.inner == 0 && !leaves && !(is_last && self.output.is_empty()) {
+        if self.closure_depth == 0 && !leaves && !(is_last && self.output.is_empty()) {
             let output = self.output.as_str();
             let values: &[&str] = match output {
                 "" => &["return;"],
@@ -185,7 +185,7 @@ impl Finder<'_> {
         }
     }
 
-    /// Whether swapping these statements would change nothing: both assign to places that the other one does not mention,
+    /// Whether swapping these statements would change nothing: each assigns to a place that the other does not mention,
     /// or both only bind variables without side effects.
     fn are_independent(&self, one: &Stmt, next: &Stmt) -> bool {
         let only_names = |one: &Stmt| {
@@ -203,18 +203,18 @@ impl Finder<'_> {
     }
 
     /// Changes the value of the block's last expression, which the function returns.
-    fn tail(&mut self, block: &Block) {
+    fn mutate_tail(&mut self, block: &Block) {
         if let Some(Stmt::Expr(value, None)) = block.stmts.last()
             && !self.output.is_empty()
         {
-            self.value(value);
+            self.mutate_value(value);
         }
     }
 
     // ---- Values --------------------------------------------------------------------------------------
 
-    /// Changes a value that is passed on: adds or subtracts one, or negates a method call that returns a boolean.
-    fn value(&mut self, value: &Expr) {
+    /// Mutates a value that is passed on: adds or subtracts one, or negates a method call that returns a boolean.
+    fn mutate_value(&mut self, value: &Expr) {
         let source = self.source(value).to_owned();
         match value {
             Expr::Path(_) | Expr::Field(_) | Expr::MethodCall(_) | Expr::Call(_) | Expr::Index(_) => {
@@ -236,20 +236,20 @@ impl Finder<'_> {
         }
     }
 
-    fn condition(&mut self, condition: &Expr) {
+    fn mutate_condition(&mut self, condition: &Expr) {
         if matches!(condition, Expr::Let(_)) || has_let(condition) {
             return;
         }
         let source = self.source(condition).to_owned();
         self.replace(Kind::Condition, condition, "true");
         self.replace(Kind::Condition, condition, "false");
-        if !matches!(condition, Expr::Unary(_)) && comparison(condition).is_none() {
+        if !matches!(condition, Expr::Unary(_)) && comparison_replacements(condition).is_none() {
             self.replace(Kind::Condition, condition, format!("!({source})"));
         }
     }
 
     /// Replaces a variable with others of the same type.
-    fn variable(&mut self, name: &str, at: Range<usize>, before: &str) {
+    fn mutate_variable(&mut self, name: &str, at: Range<usize>, before: &str) {
         let Some(place) = self.variables.iter().rposition(|(known, _)| known == name) else { return };
         let own = self.variables[place].1.clone();
         let mut untyped = 0;
@@ -259,7 +259,7 @@ impl Finder<'_> {
                 (Some(one), Some(other)) => one.trim_start_matches('&') == other.trim_start_matches('&'),
                 _ => {
                     untyped += 1;
-                    untyped <= MAX_UNTYPED
+                    untyped <= MAX_UNTYPED_CANDIDATES
                 }
             };
             if may && other != name && !others.contains(other) {
@@ -271,8 +271,8 @@ impl Finder<'_> {
         }
     }
 
-    fn arguments(&mut self, arguments: &Punctuated<Expr, Token![,]>) {
-        arguments.iter().for_each(|argument| self.value(argument));
+    fn mutate_arguments(&mut self, arguments: &Punctuated<Expr, Token![,]>) {
+        arguments.iter().for_each(|argument| self.mutate_value(argument));
     }
 }
 

@@ -2,8 +2,8 @@
 
 use syn::{BinOp, Expr, Lit};
 
-/// Pairs of methods that do the opposite, or nearly the same.
-pub(super) const METHODS: [[&str; 2]; 13] = [
+/// Pairs of methods with opposite or very similar meanings.
+pub(super) const METHOD_PAIRS: [[&str; 2]; 13] = [
     ["all", "any"],
     ["first", "last"],
     ["is_none", "is_some"],
@@ -44,7 +44,7 @@ pub(super) const NEVER_REMOVED: [&str; 22] = [
     "expect",
 ];
 
-/// Whether the expression is a method call that returns a boolean, judged by the name of the method.
+/// Whether the expression is a method call that returns a boolean, judging by the method's name.
 pub(super) fn returns_bool(value: &Expr) -> bool {
     let name = match value {
         Expr::MethodCall(call) => call.method.to_string(),
@@ -67,7 +67,7 @@ pub(super) fn has_let(condition: &Expr) -> bool {
 }
 
 /// Returns the replacements for a comparison: its opposite, and comparisons with a different boundary.
-pub(super) fn comparison(expression: &Expr) -> Option<&'static [&'static str]> {
+pub(super) fn comparison_replacements(expression: &Expr) -> Option<&'static [&'static str]> {
     let Expr::Binary(both) = expression else { return None };
     // Indexes, terms and counts are never negative, so changing the boundary at 0 would have no effect.
     let is_zero = matches!(&*both.right, Expr::Lit(one) if matches!(&one.lit, Lit::Int(number) if number.base10_digits() == "0"));
@@ -85,7 +85,7 @@ pub(super) fn comparison(expression: &Expr) -> Option<&'static [&'static str]> {
 }
 
 /// Returns the replacements for an arithmetic operator.
-pub(super) fn calculation(operator: &BinOp) -> &'static [&'static str] {
+pub(super) fn arithmetic_replacements(operator: &BinOp) -> &'static [&'static str] {
     match operator {
         BinOp::Add(_) => &["-"],
         BinOp::Sub(_) => &["+"],

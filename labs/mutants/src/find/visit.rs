@@ -1,7 +1,9 @@
 //! Visits the syntax tree, and adds the changes for each kind of expression.
 
 use super::Finder;
-use super::replacements::{METHODS, NEVER_REMOVED, calculation, comparison, returns_bool};
+use super::replacements::{
+    METHOD_PAIRS, NEVER_REMOVED, arithmetic_replacements, comparison_replacements, returns_bool,
+};
 use crate::Kind;
 use std::collections::BTreeSet;
 use syn::punctuated::Punctuated;
@@ -13,7 +15,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_block(&mut self, block: &'ast Block) {
         self.scope(|this| {
             for (number, statement) in block.stmts.iter().enumerate() {
-                this.statement(block, number);
+                this.mutate_statement(block, number);
                 this.visit_stmt(statement);
             }
         });
@@ -21,7 +23,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_local(&mut self, local: &'ast syn::Local) {
         if let Some(first) = &local.init {
-            self.value(&first.expr);
+            self.mutate_value(&first.expr);
         }
         visit::visit_local(self, local);
         self.declare(&local.pat, None);
@@ -29,14 +31,14 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_if(&mut self, one: &'ast syn::ExprIf) {
         self.scope(|this| {
-            this.condition(&one.cond);
+            this.mutate_condition(&one.cond);
             this.visit_expr(&one.cond);
             this.visit_block(&one.then_branch);
         });
         if let Some((word, other)) = &one.else_branch {
             let from = one.then_branch.span().byte_range().end;
             if matches!(**other, Expr::Block(_)) {
-                self.add(Kind::Lost, from..other.span().byte_range().end, "");
+                self.add(Kind::Removed, from..other.span().byte_range().end, "");
             }
             let _ = word;
             self.visit_expr(other);
@@ -74,29 +76,29 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 if let Pat::Guard(guarded) = &arm.pat {
                     let from = guarded.pat.span().byte_range().end;
                     this.add(Kind::Condition, from..guarded.guard.span().byte_range().end, "");
-                    this.condition(&guarded.guard);
+                    this.mutate_condition(&guarded.guard);
                     this.visit_expr(&guarded.guard);
                 }
-                this.value(&arm.body);
+                this.mutate_value(&arm.body);
                 this.visit_expr(&arm.body);
             });
         }
     }
 
     fn visit_expr_closure(&mut self, one: &'ast syn::ExprClosure) {
-        self.inner += 1;
+        self.closure_depth += 1;
         self.scope(|this| {
             one.inputs.iter().for_each(|input| this.declare(input, None));
-            this.value(&one.body);
+            this.mutate_value(&one.body);
             this.visit_expr(&one.body);
         });
-        self.inner -= 1;
+        self.closure_depth -= 1;
     }
 
     fn visit_expr_async(&mut self, one: &'ast syn::ExprAsync) {
-        self.inner += 1;
+        self.closure_depth += 1;
         visit::visit_expr_async(self, one);
-        self.inner -= 1;
+        self.closure_depth -= 1;
     }
 
     fn visit_expr_binary(&mut self, one: &'ast syn::ExprBinary) {
@@ -116,10 +118,10 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             }
             _ => {
                 let as_expression = Expr::Binary(one.clone());
-                for other in comparison(&as_expression).unwrap_or_default() {
+                for other in comparison_replacements(&as_expression).unwrap_or_default() {
                     self.replace(Kind::Comparison, &one.op, *other);
                 }
-                for other in calculation(&one.op) {
+                for other in arithmetic_replacements(&one.op) {
                     self.replace(Kind::Operator, &one.op, *other);
                 }
                 if matches!(one.op, BinOp::Add(_) | BinOp::Sub(_)) {
@@ -162,13 +164,13 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             self.replace(Kind::Operator, &one.limits, other);
         }
         for end in [&one.start, &one.end].into_iter().flatten() {
-            self.value(end);
+            self.mutate_value(end);
         }
         visit::visit_expr_range(self, one);
     }
 
     fn visit_expr_assign(&mut self, one: &'ast syn::ExprAssign) {
-        self.value(&one.right);
+        self.mutate_value(&one.right);
         visit::visit_expr_assign(self, one);
     }
 
@@ -176,18 +178,18 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         if self.source(&one.func) == "Some" {
             self.replace(Kind::Name, one, "None");
         }
-        self.arguments(&one.args);
+        self.mutate_arguments(&one.args);
         visit::visit_expr_call(self, one);
     }
 
     fn visit_expr_method_call(&mut self, one: &'ast syn::ExprMethodCall) {
         let name = one.method.to_string();
-        for pair in METHODS.iter().filter(|pair| pair.contains(&name.as_str())) {
+        for pair in METHOD_PAIRS.iter().filter(|pair| pair.contains(&name.as_str())) {
             let other = if pair[0] == name { pair[1] } else { pair[0] };
             self.replace(Kind::Operator, &one.method, other);
         }
-        // If the call is a statement of its own, removing only the call would leave a statement without an effect.
-        // Removing the whole statement is a separate change.
+        // If the call is a whole statement, removing only the call would leave a statement with no effect. Removing the
+        // whole statement is a separate change.
         let is_statement = self.statements.contains(&one.span().byte_range().start);
         if !NEVER_REMOVED.contains(&name.as_str()) && !is_statement {
             let receiver = self.source(&one.receiver).to_owned();
@@ -197,20 +199,20 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 self.replace(Kind::Call, one, argument);
             }
         }
-        self.arguments(&one.args);
+        self.mutate_arguments(&one.args);
         visit::visit_expr_method_call(self, one);
     }
 
     fn visit_field_value(&mut self, one: &'ast syn::FieldValue) {
         if one.colon_token.is_some() {
-            self.value(&one.expr);
+            self.mutate_value(&one.expr);
             self.visit_expr(&one.expr);
         } else if let syn::Member::Named(name) = &one.member {
             let (name, at) = (name.to_string(), one.span().byte_range());
             for new in ["+ 1", "- 1"] {
                 self.add(Kind::OffByOne, at.clone(), format!("{name}: {name} {new}"));
             }
-            self.variable(&name, at, &format!("{name}: "));
+            self.mutate_variable(&name, at, &format!("{name}: "));
         }
     }
 
@@ -227,7 +229,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_path(&mut self, one: &'ast syn::ExprPath) {
         if let Some(name) = one.path.get_ident() {
             let (name, at) = (name.to_string(), one.span().byte_range());
-            self.variable(&name, at, "");
+            self.mutate_variable(&name, at, "");
             return;
         }
         let mut last = one.path.segments.iter().rev();
@@ -242,7 +244,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_return(&mut self, one: &'ast syn::ExprReturn) {
         if let Some(value) = &one.expr {
-            self.value(value);
+            self.mutate_value(value);
         }
         visit::visit_expr_return(self, one);
     }

@@ -1,11 +1,11 @@
-//! The side of the simulated world and the judge: sends requests to a server's process, and ends the run here in the
-//! same way as the code ended in its process.
+//! The client side, used by the simulated world and the judge. It sends requests to a server's process, and if the code
+//! ends that process, ends the local run in the same way.
 
-use super::frame::{self, End, Misuse, Reader, Stuck};
-use super::{Answer, cpu};
+use super::frame::{self, Misuse, Reader, Stuck, Termination};
+use super::{RequestHandler, cpu};
 use crate::scenario::Ending;
 use crate::thread_errors::StuckThread;
-use crate::{endless, guard, watchdog};
+use crate::{endless_loops, guard, watchdog};
 use labrpc::{NotImplemented, decode};
 use labrpc_interpose::{Misuse as ThreadMisuse, Stuck as WhyStuck};
 use labrpc_sim::{Abort, Stream, current_turn};
@@ -19,10 +19,10 @@ use tracecheck_schema::Node;
 
 /// How long to wait for the program that starts the processes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of printed bytes before a response. A correct process sends less.
+/// Maximum number of printed bytes accepted before a response. A well-behaved process sends fewer.
 const MAX_PRINTED_BYTES: usize = 32 << 20;
 
-/// Factor by which an exploration may use more CPU time than a server's turn.
+/// Multiplier that turns the CPU time limit for a server's turn into the limit for an exploration.
 const EXPLORATION_FACTOR: u64 = 8;
 
 /// The socket of the program that starts the processes.
@@ -30,14 +30,15 @@ static SOCKET: OnceLock<PathBuf> = OnceLock::new();
 
 thread_local! {
     /// Number of server processes that this run has started.
-    static PROCESSES: Cell<u64> = const { Cell::new(0) };
+    static PROCESS_COUNT: Cell<u64> = const { Cell::new(0) };
     /// The CPU to which this run is pinned.
     static CPU: OnceCell<Option<usize>> = const { OnceCell::new() };
     /// How the code under test ended this run.
     static ENDING: RefCell<Option<Ending>> = const { RefCell::new(None) };
 }
 
-/// Runs code under test in processes that the program at this socket starts. Waits until that program is ready.
+/// Runs the code under test in processes started by the program listening on `socket`. Waits until that program is
+/// ready.
 pub(crate) fn use_cores(socket: &str) -> Result<(), String> {
     let started = Instant::now();
     while let Err(why) = UnixStream::connect(socket) {
@@ -60,19 +61,19 @@ pub(crate) fn take_ending() -> Option<Ending> {
 
 /// Starts a server in a separate process, which ends when the returned function is dropped. Returns `None` if servers
 /// run in this process.
-pub fn connect(seed: u64) -> Option<Answer> {
+pub fn connect(seed: u64) -> Option<RequestHandler> {
     let socket = SOCKET.get()?;
-    let number = PROCESSES.get() + 1;
-    PROCESSES.set(number);
+    let number = PROCESS_COUNT.get() + 1;
+    PROCESS_COUNT.set(number);
     let seed = Stream::new(seed, &format!("process {number}")).draw(0..=u64::MAX);
     let mut connection = match UnixStream::connect(socket) {
         Ok(stream) => Connection { stream, reader: Reader::default() },
         Err(why) => give_up(format!("Cannot start a process for a server: {why}")),
     };
     if let Err(why) = connection.begin(seed) {
-        connection.lost(&why);
+        connection.fail(&why);
     }
-    Some(Box::new(move |request| connection.ask(request)))
+    Some(Box::new(move |request| connection.send_request(request)))
 }
 
 struct Connection {
@@ -89,16 +90,17 @@ impl Connection {
         frame::send(&self.stream, frame::BEGIN, &[&seed.to_le_bytes(), &cpu.to_le_bytes()])
     }
 
-    fn ask(&mut self, request: &[u8]) -> Vec<u8> {
+    fn send_request(&mut self, request: &[u8]) -> Vec<u8> {
         let (node, now) = current_turn().unwrap_or((Node::Run, 0));
-        let cpu_time = watchdog::turn(guard::has_full_limits()).as_micros() as u64;
+        let cpu_time = watchdog::max_turn_cpu(guard::has_full_limits()).as_micros() as u64;
         // Only explorations call this outside of a server's turn.
         let (now, cpu_time) =
             (now.to_le_bytes(), if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time });
         let sent = frame::send(&self.stream, frame::REQUEST, &[&now, &cpu_time.to_le_bytes(), request]);
         let mut printed = 0;
-        // A process that has exited may have sent the reason before.
-        let mut next = || self.reader.next(&self.stream).map_err(|why| sent.as_ref().err().map_or(why, copy));
+        // A process that has exited may have sent the reason first.
+        let mut next =
+            || self.reader.next(&self.stream).map_err(|why| sent.as_ref().err().map_or(why, clone_error));
         loop {
             match next() {
                 Ok((frame::RESPONSE, answer)) => return answer,
@@ -107,29 +109,29 @@ impl Connection {
                     labrpc::print(format_args!("{}", String::from_utf8_lossy(&text)), true);
                 }
                 Ok((frame::ENDED, end)) => match decode(&end) {
-                    Ok(end) => end_like(end),
-                    Err(_) => lost("reports its end in an unknown format"),
+                    Ok(end) => end_as_reported(end),
+                    Err(_) => end_as_lost("reports its exit in an unknown format"),
                 },
-                Ok(_) => lost("sends an invalid response"),
-                Err(why) => self.lost(&why),
+                Ok(_) => end_as_lost("sends an invalid response"),
+                Err(why) => self.fail(&why),
             }
         }
     }
 
-    fn lost(&self, why: &std::io::Error) -> ! {
+    fn fail(&self, why: &std::io::Error) -> ! {
         match why.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut if !guard::has_full_limits() => give_up(format!(
-                "The process of a server did not respond for {} s",
+                "A server's process did not respond for {} s",
                 watchdog::response_timeout().as_secs()
             )),
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => lost("does not respond"),
-            ErrorKind::InvalidData => lost("sends more data than any server needs to"),
-            _ => lost("has exited without reporting a reason"),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => end_as_lost("does not respond"),
+            ErrorKind::InvalidData => end_as_lost("sends more data than any server needs to"),
+            _ => end_as_lost("has exited without reporting a reason"),
         }
     }
 }
 
-fn copy(error: &std::io::Error) -> std::io::Error {
+fn clone_error(error: &std::io::Error) -> std::io::Error {
     error.kind().into()
 }
 
@@ -146,30 +148,32 @@ fn end(ending: Ending) -> ! {
     std::panic::resume_unwind(Box::new("the code ended its process"))
 }
 
-fn lost(how: &'static str) -> ! {
+fn end_as_lost(how: &'static str) -> ! {
     end(Ending::ProcessLost { turn: current_turn(), how })
 }
 
-/// Ends this run in the same way as the code ended its process.
-fn end_like(how: End) -> ! {
+/// Ends this run with the outcome that the server's process reported.
+fn end_as_reported(how: Termination) -> ! {
     let (node, t_ns) = current_turn().unwrap_or((Node::Run, 0));
     end(match how {
-        End::NotImplemented { what, place } => {
+        Termination::NotImplemented { what, place } => {
             Ending::Aborted(Abort::NotImplemented(NotImplemented { what, place }))
         }
-        End::Panicked { message, place } => Ending::Aborted(Abort::Panic { node, t_ns, message, place }),
-        End::Misused { what, place } => {
+        Termination::Panicked { message, place } => {
+            Ending::Aborted(Abort::Panic { node, t_ns, message, place })
+        }
+        Termination::Misused { what, place } => {
             let what = match what {
                 Misuse::Sleep(time) => ThreadMisuse::Sleep(time),
                 Misuse::Thread => ThreadMisuse::Thread,
                 Misuse::Wait => ThreadMisuse::Wait,
             };
-            let what = labrpc_sim::Misuse::OfThread(what);
+            let what = labrpc_sim::Misuse::Thread(what);
             Ending::Aborted(Abort::Misused { node, t_ns, what, place })
         }
-        End::Stuck { why, place, functions } => {
+        Termination::Stuck { why, place, functions } => {
             let why = match why {
-                Stuck::Loop if !endless::is_endless(functions, guard::has_full_limits()) => {
+                Stuck::Loop if !endless_loops::is_endless(functions, guard::has_full_limits()) => {
                     give_up("One turn of the run used too much CPU time".to_owned())
                 }
                 Stuck::Loop => WhyStuck::Loop,
@@ -177,7 +181,7 @@ fn end_like(how: End) -> ! {
                 Stuck::Memory => WhyStuck::Memory,
                 Stuck::Stack => WhyStuck::Stack,
                 Stuck::Exit => WhyStuck::Exit,
-                // The text is leaked, but only once per run and with a limited length.
+                // The text is leaked, but at most once per run, and its length is bounded.
                 Stuck::Signal(how) => WhyStuck::Signal(how.chars().take(200).collect::<String>().leak()),
             };
             Ending::Stuck(StuckThread { why, turn: current_turn(), place })

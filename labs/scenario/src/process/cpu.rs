@@ -1,4 +1,4 @@
-//! Pins a run and the processes of its servers to one CPU.
+//! Pins a run and its server processes to one CPU.
 //!
 //! They take turns, so a second CPU would not help, and waking it for each step costs more than the step itself. Runs
 //! on other threads use the other CPUs.
@@ -11,8 +11,8 @@ pub(super) fn pin_to_current() -> Option<usize> {
     sched_getcpu().ok().filter(|here| pin_to(*here))
 }
 
-/// Pins this thread to this CPU. Returns false if that is not allowed; the thread then runs on any CPU, only more
-/// slowly.
+/// Pins this thread to `cpu`. Returns false if that is not permitted; the thread can then run on any CPU, which is
+/// merely slower.
 pub(super) fn pin_to(cpu: usize) -> bool {
     let mut set = CpuSet::new();
     set.set(cpu).is_ok() && sched_setaffinity(Pid::from_raw(0), &set).is_ok()

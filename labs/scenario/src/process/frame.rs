@@ -1,18 +1,18 @@
-//! Frames on a socket: four bytes for the length, one byte for the kind, and the content.
+//! Frames on a socket: a four-byte length, a one-byte kind, and the content.
 
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 
-/// Maximum length of a frame in bytes. The largest frame of a correct run, a log or a snapshot, has a few hundred
-/// thousand.
+/// Maximum length of a frame in bytes. The largest frame in a correct run, a log or a snapshot, is a few hundred
+/// kilobytes.
 const MAX_CONTENT_BYTES: usize = 4 << 20;
 /// Number of bytes for the length and the kind.
 const HEADER_BYTES: usize = 5;
 /// Number of bytes to read at once.
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// The first frame to a server's process: the seed of its randomness, and a CPU number.
+/// The first frame sent to a server's process: its random seed and a CPU number.
 pub(super) const BEGIN: u8 = 0;
 /// To the process: the virtual time, the CPU time limit, and a request.
 pub(super) const REQUEST: u8 = 1;
@@ -23,7 +23,7 @@ pub(super) const PRINTED: u8 = 3;
 /// The last frame from the process: how the code ended it.
 pub(super) const ENDED: u8 = 4;
 
-/// Sends a frame that consists of these pieces. Returns an error if it is too long for the receiver.
+/// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the receiver.
 pub(super) fn send(mut to: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Result<()> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     if length > MAX_CONTENT_BYTES {
@@ -42,7 +42,7 @@ fn too_long() -> io::Error {
 
 /// Reads frames from a socket.
 pub(super) struct Reader {
-    /// Bytes that were received but not consumed yet.
+    /// Bytes received but not yet consumed.
     received: Vec<u8>,
     chunk: Box<[u8]>,
 }
@@ -80,7 +80,7 @@ impl Reader {
 
 /// How the code ended its process.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum End {
+pub(super) enum Termination {
     NotImplemented { what: String, place: String },
     Panicked { message: String, place: String },
     Misused { what: Misuse, place: Option<String> },

@@ -7,15 +7,15 @@
 //! performs the runs, and sends its requests to that socket ([`connection`]).
 //!
 //! Invariants
-//! - Printed text and the reason for the end of a process are sent with the responses, so that reports are the same as
-//!   for code in the same process.
-//! - Invalid, missing or late data from such a process is always reported as a sentence. Its length, its delay and the
-//!   memory that it occupies are limited.
+//! - Printed text and the reason why a process ended are sent along with the responses, so reports are the same as for
+//!   code that runs in-process.
+//! - Invalid, missing or late data from such a process always results in an error message. Its length, delay and memory
+//!   use are bounded.
 //!
 //! This module does not interpret requests and responses.
 //!
-//! Choice: processes are created by `fork`, which takes a tenth of a millisecond. Rejected: starting the program again
-//! for each incarnation, which takes 3 ms; reusing a process, because the code may have stored anything in it.
+//! Choice: processes are created with `fork`, which takes 0.1 ms. Rejected: restarting the program for each
+//! incarnation, which takes 3 ms; reusing a process, because the code could have left any state in it.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod connection;
@@ -37,5 +37,5 @@ pub use connection::connect;
 pub(crate) use connection::{take_ending, use_cores};
 pub(crate) use serve::serve;
 
-/// Answers requests. Each server incarnation has its own.
-pub type Answer = Box<dyn FnMut(&[u8]) -> Vec<u8>>;
+/// A request handler. Each server incarnation has its own.
+pub type RequestHandler = Box<dyn FnMut(&[u8]) -> Vec<u8>>;

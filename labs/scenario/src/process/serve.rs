@@ -1,21 +1,21 @@
 //! The program that accepts connections and forks a process for each.
 
-use super::{Answer, server_process};
+use super::{RequestHandler, server_process};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::parent_id;
 use std::time::Duration;
 
-/// Interval between checks whether the parent process still exists.
+/// Interval between checks that the parent process still exists.
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Serves until the parent process has ended. An error is a sentence.
-pub(crate) fn serve(socket: &str, answer: fn() -> Answer) -> Result<(), String> {
+/// Serves connections until the parent process exits. Returns an error message on failure.
+pub(crate) fn serve(socket: &str, answer: fn() -> RequestHandler) -> Result<(), String> {
     let listener = UnixListener::bind(socket)
-        .map_err(|why| format!("cannot listen on {socket}: {why}. Name a file that does not exist yet"))?;
+        .map_err(|why| format!("cannot listen on {socket}: {why}. Choose a path that does not exist yet"))?;
     let starter = parent_id();
-    // This thread only sleeps and checks, so it holds no lock when the other thread forks. The other thread has the
-    // same stack size as the threads of runs, and has not generated any hash map keys.
+    // This thread only sleeps and polls, so it holds no lock when the other thread forks. The other thread has the same
+    // stack size as the threads that execute runs, and has not generated any hash map keys.
     let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
     let serving = std::thread::Builder::new().name(name).spawn(move || accept(&listener, answer));
     let serving = serving.map_err(|why| format!("cannot start a thread: {why}"))?;
@@ -23,7 +23,7 @@ pub(crate) fn serve(socket: &str, answer: fn() -> Answer) -> Result<(), String> 
         std::thread::sleep(PARENT_CHECK_INTERVAL);
         reap_children();
     }
-    // If the file cannot be removed, the next program reports it.
+    // If the file cannot be removed, the next program to use this path reports the error.
     let _ = std::fs::remove_file(socket);
     if !serving.is_finished() {
         return Ok(());
@@ -31,8 +31,8 @@ pub(crate) fn serve(socket: &str, answer: fn() -> Answer) -> Result<(), String> 
     Err(serving.join().unwrap_or_else(|_| "the thread that accepts connections panicked".to_owned()))
 }
 
-/// Accepts connections until that fails, and returns the reason.
-fn accept(listener: &UnixListener, answer: fn() -> Answer) -> String {
+/// Accepts connections until an error occurs, and returns the error message.
+fn accept(listener: &UnixListener, answer: fn() -> RequestHandler) -> String {
     server_process::prepare();
     loop {
         let stream = match listener.accept() {
@@ -47,11 +47,11 @@ fn accept(listener: &UnixListener, answer: fn() -> Answer) -> String {
     }
 }
 
-/// Reaps child processes that have ended.
+/// Reaps child processes that have exited.
 fn reap_children() {
     while waitpid(None, Some(WaitPidFlag::WNOHANG)).is_ok_and(|status| status != WaitStatus::StillAlive) {}
 }
 
-fn fork_server(stream: UnixStream, answer: fn() -> Answer) -> std::io::Result<()> {
+fn fork_server(stream: UnixStream, answer: fn() -> RequestHandler) -> std::io::Result<()> {
     if labrpc_interpose::fork()? { server_process::run(stream, answer) } else { Ok(()) }
 }

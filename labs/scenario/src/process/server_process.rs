@@ -1,7 +1,7 @@
 //! A server in its own process: the code answers requests until the connection closes or the code ends the process.
 
-use super::frame::{self, End, Misuse, Reader, Stuck};
-use super::{Answer, cpu};
+use super::frame::{self, Misuse, Reader, Stuck, Termination};
+use super::{RequestHandler, cpu};
 use crate::{guard, watchdog};
 use labrpc::encode;
 use labrpc_interpose::{Limits, Misuse as ThreadMisuse, Stuck as StuckThread};
@@ -16,15 +16,15 @@ use std::os::unix::net::UnixStream;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// Maximum CPU time of a process in seconds. Correct code needs a few thousandths of it, and endless loops are detected
-/// earlier.
+/// Maximum CPU time of a process in seconds. Correct code needs well under 1% of it, and infinite loops are detected
+/// sooner.
 const MAX_CPU_SECONDS: u64 = 30;
 /// Printed text is sent once it reaches this many bytes, or with the response.
 const PRINT_BUFFER_BYTES: usize = 32 << 10;
-/// Maximum number of printed bytes per process. The rest is dropped. The trace of a run stores less.
+/// Maximum number of printed bytes per process; the rest is dropped. A run's trace has a lower limit.
 const MAX_PRINTED_BYTES: usize = 10 << 20;
-/// Interval at which the signal that stops an endless turn is repeated, because the first signal may arrive during a
-/// memory allocation.
+/// Interval for resending the signal that stops a runaway turn, because the first signal may arrive during a memory
+/// allocation.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The connection to the program that sends the requests.
@@ -38,71 +38,71 @@ thread_local! {
 
 /// Performs the initialization that all server processes share.
 pub(super) fn prepare() {
-    labrpc::offer_prints(take_print);
+    labrpc::offer_prints(capture_print);
     // The first call installs the panic hook.
-    let _ = labrpc_sim::apart(|| ());
+    let _ = labrpc_sim::run_standalone(|| ());
 }
 
 /// Runs a server, and then exits this process.
-pub(super) fn run(stream: UnixStream, answer: fn() -> Answer) -> ! {
+pub(super) fn run(stream: UnixStream, answer: fn() -> RequestHandler) -> ! {
     // An error closes the connection, and the other side reports it.
-    let _ = answer_all(CLIENT.get_or_init(|| stream), answer);
-    end()
+    let _ = serve_requests(CLIENT.get_or_init(|| stream), answer);
+    exit_now()
 }
 
-/// Exits this process immediately: no destructor of the code under test runs, and no lock can delay the exit.
-fn end() -> ! {
+/// Exits this process immediately: no destructors in the code under test run, and no lock can delay the exit.
+fn exit_now() -> ! {
     let _ = raise(Signal::SIGKILL);
     labrpc_interpose::end_program(0)
 }
 
-fn answer_all(stream: &UnixStream, answer: fn() -> Answer) -> std::io::Result<()> {
+fn serve_requests(stream: &UnixStream, answer: fn() -> RequestHandler) -> std::io::Result<()> {
     setrlimit(Resource::RLIMIT_CPU, MAX_CPU_SECONDS, MAX_CPU_SECONDS)?;
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
     let notify = SigevNotify::SigevSignal { signal: Signal::SIGURG, si_value: 0 };
     let mut timer = Timer::new(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID, SigEvent::new(notify))?;
     let mut reader = Reader::default();
     let (_, begin) = reader.next(stream)?;
-    cpu::pin_to(usize::try_from(number(&begin, 8)).unwrap_or(usize::MAX));
+    cpu::pin_to(usize::try_from(read_u64(&begin, 8)).unwrap_or(usize::MAX));
     let limits = Limits { memory: guard::MAX_MEMORY, lock_wait: watchdog::lock_wait() };
-    let _protected = labrpc_interpose::protect(number(&begin, 0), limits, on_stuck);
+    let _protected = labrpc_interpose::protect(read_u64(&begin, 0), limits, on_stuck);
     let mut answer = answer();
     loop {
         let (_, request) = reader.next(stream)?;
-        labrpc_interpose::set_now(number(&request, 0));
-        let cpu_time = Duration::from_micros(number(&request, 8));
+        labrpc_interpose::set_now(read_u64(&request, 0));
+        let cpu_time = Duration::from_micros(read_u64(&request, 8));
         let expiration = Expiration::IntervalDelayed(cpu_time.into(), SIGNAL_INTERVAL.into());
         timer.set(expiration, TimerSetTimeFlags::empty())?;
-        let answered = labrpc_sim::apart(|| answer(request.get(16..).unwrap_or_default()));
+        let answered = labrpc_sim::run_standalone(|| answer(request.get(16..).unwrap_or_default()));
         send_prints();
         match answered {
             Ok(bytes) => frame::send(stream, frame::RESPONSE, &[&bytes])?,
-            Err(abort) => return send_end(&end_of(abort)),
+            Err(abort) => return send_termination(&termination_for(abort)),
         }
     }
 }
 
-fn number(bytes: &[u8], at: usize) -> u64 {
+fn read_u64(bytes: &[u8], at: usize) -> u64 {
     bytes.get(at..).and_then(|bytes| bytes.first_chunk()).map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
-fn end_of(abort: Abort) -> End {
+fn termination_for(abort: Abort) -> Termination {
     match abort {
-        Abort::NotImplemented(stub) => End::NotImplemented { what: stub.what, place: stub.place },
-        Abort::Panic { message, place, .. } => End::Panicked { message, place },
-        Abort::Misused { what: labrpc_sim::Misuse::OfThread(what), place, .. } => {
+        Abort::NotImplemented(stub) => Termination::NotImplemented { what: stub.what, place: stub.place },
+        Abort::Panic { message, place, .. } => Termination::Panicked { message, place },
+        Abort::Misused { what: labrpc_sim::Misuse::Thread(what), place, .. } => {
             let what = match what {
                 ThreadMisuse::Sleep(time) => Misuse::Sleep(time),
                 ThreadMisuse::Thread => Misuse::Thread,
                 ThreadMisuse::Wait => Misuse::Wait,
             };
-            End::Misused { what, place }
+            Termination::Misused { what, place }
         }
-        other => End::Panicked { message: format!("{other:?}"), place: String::new() },
+        other => Termination::Panicked { message: format!("{other:?}"), place: String::new() },
     }
 }
 
-fn send_end(end: &End) -> std::io::Result<()> {
+fn send_termination(end: &Termination) -> std::io::Result<()> {
     CLIENT.get().map_or(Ok(()), |client| frame::send(client, frame::ENDED, &[&encode(end)]))
 }
 
@@ -116,14 +116,14 @@ fn on_stuck(why: StuckThread, backtrace: Backtrace) {
         StuckThread::Exit => Stuck::Exit,
         StuckThread::Signal(how) => Stuck::Signal(how.to_owned()),
     };
-    let (place, functions) = (labrpc_sim::find_place(&backtrace), labrpc_sim::find_functions(&backtrace));
+    let (place, functions) = (labrpc_sim::find_location(&backtrace), labrpc_sim::find_functions(&backtrace));
     send_prints();
     // If this fails, the receiver is gone.
-    let _ = send_end(&End::Stuck { why, place, functions });
-    end()
+    let _ = send_termination(&Termination::Stuck { why, place, functions });
+    exit_now()
 }
 
-fn take_print(text: Arguments<'_>) -> bool {
+fn capture_print(text: Arguments<'_>) -> bool {
     if PRINTED_BYTES.get() > MAX_PRINTED_BYTES {
         return true;
     }

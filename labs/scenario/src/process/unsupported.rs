@@ -1,4 +1,4 @@
-//! Platforms that do not support separate processes for servers: requesting them is an error.
+//! Fallback for platforms that cannot run servers in separate processes, where requesting them is an error.
 
 use super::Answer;
 use crate::scenario::Ending;

@@ -1,8 +1,8 @@
-//! Delta debugging: finds a small part of a list that has the same effect as the whole list (Zeller and Hildebrandt,
+//! Delta debugging: finds a small subset of a list that has the same effect as the whole list (Zeller and Hildebrandt,
 //! 2002).
 
-/// Returns the items for which `works` is still true, in their original order. `works` must be true for all items
-/// together. If it is deterministic, no single item of the result can be removed.
+/// Returns a subset of `items` for which `works` is still true, in the original order. `works` must be true for the
+/// full list. If it is deterministic, no single item can be removed from the result.
 pub fn ddmin<T: Clone>(items: &[T], mut works: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut kept = items.to_vec();
     if kept.is_empty() || works(&[]) {
@@ -31,7 +31,7 @@ pub fn ddmin<T: Clone>(items: &[T], mut works: impl FnMut(&[T]) -> bool) -> Vec<
     kept
 }
 
-/// Splits the items into this many pieces of almost the same length.
+/// Splits the items into `parts` chunks of nearly equal length.
 fn split<T>(items: &[T], parts: usize) -> Vec<&[T]> {
     let mut rest = items;
     let mut pieces = Vec::new();

@@ -6,27 +6,27 @@
 //! without such seeds, nothing is removed. Rejected: relying on the key alone, because a test that waits for a new
 //! leader fails immediately if the old one is not cut off.
 //!
-//! The search runs in the test program, where one attempt takes a few milliseconds. It is limited by the number of
-//! runs, so that it gives the same result on every machine. Rejected: a process for each attempt; a time limit.
+//! The search runs in the test program, where one attempt takes a few milliseconds. Its budget is a number of runs, so
+//! it gives the same result on every machine. Rejected: a process for each attempt; a time limit.
 
 mod ddmin;
 
 pub use ddmin::ddmin;
 
 use crate::judged_run::{Repeat, Traces, run_and_judge};
-use crate::line::{CauseKind, Extent, RunVerdict, ShrunkLine};
+use crate::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
 use crate::run::run;
 use crate::scenario::Scenario;
 use crate::{failure_key, judge, thread_plan};
-use labrpc_sim::{Loss, Plan, Trouble};
+use labrpc_sim::{FaultLog, Loss, Plan};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The values to try for [`Plan::wait_ms`].
 const WAITS_MS: [u64; 9] = [10, 20, 50, 100, 200, 300, 500, 1_000, 2_000];
-/// Number of control seeds, which pass without a plan and must also pass with it, if the failure is an expectation of
-/// the scenario.
+/// Number of control seeds, used when the failure is an unmet expectation. They pass without a plan and must also pass
+/// with it.
 const MAX_CONTROLS: usize = 3;
-/// Number of seeds after the failing one among which control seeds are searched.
+/// Number of seeds after the failing one to search for control seeds.
 const CONTROL_SEEDS: u64 = 20;
 
 /// The result of one attempt.
@@ -37,12 +37,12 @@ struct Attempt {
     sentence: String,
     events: u64,
     virtual_ns: u64,
-    trouble: Trouble,
+    trouble: FaultLog,
 }
 
 impl Attempt {
-    fn extent(&self) -> Extent {
-        Extent {
+    fn extent(&self) -> RunSize {
+        RunSize {
             events: self.events,
             virtual_ns: self.virtual_ns,
             faults: self.trouble.faults.len() as u64,
@@ -53,12 +53,12 @@ impl Attempt {
 }
 
 /// Returns the clients that a plan may omit. In some scenarios, client 0 belongs to the kit.
-fn clients(trouble: &Trouble) -> Vec<u32> {
+fn clients(trouble: &FaultLog) -> Vec<u32> {
     trouble.clients.iter().copied().filter(|client| *client > 0).collect()
 }
 
-/// Shrinks the scenario's run with this seed, with at most `budget` runs. After each run, `progress` receives the
-/// number of runs and the size of the smallest failing run.
+/// Shrinks the scenario's run for `seed`, using at most `budget` runs. After each run, `progress` receives the number
+/// of runs so far and the size of the smallest failing run.
 ///
 /// # Errors
 /// Returns an error if the run cannot be shrunk.
@@ -66,7 +66,7 @@ pub(crate) fn shrink(
     scenario: &Scenario,
     seed: u64,
     budget: u64,
-    progress: &mut dyn FnMut(u64, Extent),
+    progress: &mut dyn FnMut(u64, RunSize),
 ) -> Result<ShrunkLine, String> {
     let kind = failure_kind(scenario, seed)?;
     let Some(original) = try_plan(scenario, seed, &Plan::default()) else {
@@ -157,7 +157,7 @@ fn try_plan(scenario: &Scenario, seed: u64, plan: &Plan) -> Option<Attempt> {
     let run = thread_plan::with_plan(plan, None, || run(scenario, seed)).ok()?;
     let failure = judge::failure(scenario, &run);
     Some(Attempt {
-        key: failure.as_ref().map(failure_key::of_failure),
+        key: failure.as_ref().map(failure_key::from_failure),
         sentence: failure.map_or_else(String::new, |failure| failure.sentence().to_owned()),
         events: run.records.len() as u64,
         virtual_ns: run.virtual_ns,
@@ -179,7 +179,7 @@ struct Search<'a> {
     best: Attempt,
     /// Number of events of the original run.
     original_events: u64,
-    progress: &'a mut dyn FnMut(u64, Extent),
+    progress: &'a mut dyn FnMut(u64, RunSize),
 }
 
 impl Search<'_> {
@@ -200,22 +200,22 @@ impl Search<'_> {
         !self.controls.is_empty()
     }
 
-    /// Removes more and more from the run until nothing changes or the budget is used up.
+    /// Keeps reducing the run until nothing changes or the budget is exhausted.
     fn search(&mut self) {
         loop {
             let before = self.plan.clone();
             self.adopt(Plan { prompt: true, ..self.plan.clone() });
-            self.fewer_clients();
-            self.fewer_faults();
-            self.shorter_waits();
-            self.fewer_losses();
+            self.reduce_clients();
+            self.reduce_faults();
+            self.shorten_waits();
+            self.reduce_losses();
             if self.plan == before || self.runs >= self.budget {
                 break;
             }
         }
     }
 
-    fn fewer_clients(&mut self) {
+    fn reduce_clients(&mut self) {
         let (all, plan) = (clients(&self.best.trouble), self.plan.clone());
         let with = |kept: &[u32]| {
             let idle: BTreeSet<u32> = all.iter().copied().filter(|client| !kept.contains(client)).collect();
@@ -225,20 +225,20 @@ impl Search<'_> {
         self.adopt(with(&kept));
     }
 
-    fn fewer_faults(&mut self) {
+    fn reduce_faults(&mut self) {
         let all: Vec<u64> = self.best.trouble.faults.iter().map(|fault| fault.number).collect();
         let plan = self.plan.clone();
-        self.fewer(&all, |faults| Plan { faults: Some(faults), ..plan.clone() });
+        self.minimize(&all, |faults| Plan { faults: Some(faults), ..plan.clone() });
     }
 
-    fn fewer_losses(&mut self) {
+    fn reduce_losses(&mut self) {
         let all: Vec<u64> = self.best.trouble.losses.iter().map(|loss| loss.number).collect();
         let plan = self.plan.clone();
-        self.fewer(&all, |losses| Plan { losses: Some(losses), ..plan.clone() });
+        self.minimize(&all, |losses| Plan { losses: Some(losses), ..plan.clone() });
     }
 
     /// Keeps only the faults or losses that the failure needs.
-    fn fewer(&mut self, all: &[u64], with: impl Fn(BTreeSet<u64>) -> Plan) {
+    fn minimize(&mut self, all: &[u64], with: impl Fn(BTreeSet<u64>) -> Plan) {
         let with = |kept: &[u64]| with(kept.iter().copied().collect());
         // Faults without an effect have numbers too, but are not listed. The plan with all listed faults must therefore
         // be tried first.
@@ -249,7 +249,7 @@ impl Search<'_> {
         self.adopt(with(&kept));
     }
 
-    fn shorter_waits(&mut self) {
+    fn shorten_waits(&mut self) {
         let longest = self.plan.wait_ms.unwrap_or(u64::MAX);
         for wait_ms in WAITS_MS.into_iter().filter(|wait_ms| *wait_ms < longest) {
             let plan = Plan { wait_ms: Some(wait_ms), ..self.plan.clone() };
@@ -261,7 +261,7 @@ impl Search<'_> {
         }
     }
 
-    /// Makes this plan the best one if it is accepted.
+    /// Adopts `plan` as the best plan if it is accepted.
     fn adopt(&mut self, plan: Plan) {
         if let Some(tried) = self.evaluate(&plan) {
             (self.plan, self.best) = (plan, tried);

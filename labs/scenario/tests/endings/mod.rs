@@ -1,22 +1,22 @@
-//! Code under test that affects the whole test program: it terminates it, or prints to its standard output.
+//! Code under test that affects the whole test program, by terminating it or printing to its standard output.
 
-use crate::{directory, fake, text};
+use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{Line, RunVerdict};
 
 type Test = fn() -> Result<(), String>;
 
 pub(crate) const TESTS: &[(&str, Test)] = &[
-    ("an_early_end_is_a_failure", early_end),
-    ("printed_text_is_not_a_result", no_results),
-    ("nocapture_shows_printed_text_immediately", at_once),
+    ("an_early_exit_is_a_failure", an_early_exit_is_a_failure),
+    ("printed_text_is_not_a_result", printed_text_is_not_a_result),
+    ("nocapture_shows_printed_text_immediately", nocapture_shows_printed_text_immediately),
 ];
 
 /// Without protection, the code really terminates the program, as another thread or a signal could.
-fn early_end() -> Result<(), String> {
+fn an_early_exit_is_a_failure() -> Result<(), String> {
     for (name, status) in [("stuck_exit", "exit status: 0"), ("stuck_abort", "signal: 6")] {
-        let traces = directory();
+        let traces = temp_dir();
         let environment = [("RAFTLAB_FAKE", "habits"), ("RAFTLAB_UNPROTECTED", "1")];
-        let out = fake(&[name], &environment, traces.path());
+        let out = run_fake_suite(&[name], &environment, traces.path());
         let said = text(&out.stderr);
         assert_eq!(out.status.code(), Some(101), "{said}");
         assert!(said.contains(&format!("ended early during {name} with seed 0")), "{said}");
@@ -26,10 +26,10 @@ fn early_end() -> Result<(), String> {
 }
 
 /// Neither printed text nor direct writes to standard output are mistaken for results.
-fn no_results() -> Result<(), String> {
-    let traces = directory();
+fn printed_text_is_not_a_result() -> Result<(), String> {
+    let traces = temp_dir();
     let arguments = ["--raftlab", "run", "--names", "forges", "--seed", "1"];
-    let out = fake(&arguments, &[("RAFTLAB_FAKE", "habits")], traces.path());
+    let out = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "habits")], traces.path());
     let lines = text(&out.stdout);
     let lines: Vec<Line> = lines.lines().map(|line| serde_json::from_str(line).expect("a result")).collect();
     let [Line::Run(run), Line::End { runs: 1 }] = &lines[..] else { panic!("{lines:?}") };
@@ -37,12 +37,12 @@ fn no_results() -> Result<(), String> {
     Ok(())
 }
 
-fn at_once() -> Result<(), String> {
-    let traces = directory();
+fn nocapture_shows_printed_text_immediately() -> Result<(), String> {
+    let traces = temp_dir();
     let line = "habit_prints 1, s2 at 0.0000 s: round 0\n";
     let shown = |arguments: &[&str]| {
         let environment = [("RAFTLAB_FAKE", "habits"), ("RAFTLAB_SEED", "1")];
-        let out = fake(&[&["habit_prints"], arguments].concat(), &environment, traces.path());
+        let out = run_fake_suite(&[&["habit_prints"], arguments].concat(), &environment, traces.path());
         assert!(out.status.success(), "{}", text(&out.stderr));
         text(&out.stdout).matches(line).count()
     };

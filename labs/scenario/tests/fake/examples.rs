@@ -4,7 +4,7 @@ use scenario::{Ending, Run};
 use tracecheck::read::Reader;
 use tracecheck_schema::{Event, Record};
 
-/// Returns the example of the rule at position `seed` of the catalogue.
+/// Returns the example for the rule at index `seed` in the catalogue.
 pub(crate) fn example(seed: u64) -> Run {
     let place = usize::try_from(seed).unwrap_or(usize::MAX);
     let rule = tracecheck::rules().get(place).expect("the seed is less than the number of rules");

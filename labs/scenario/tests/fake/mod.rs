@@ -22,29 +22,29 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_03_stays_leader", stays_leader),
         scenario("lab2a_04_stub", stub),
         scenario("lab2a_05_panics", panics),
-        scenario("lab2a_06_kit", kit),
-        scenario("lab2a_07_unsteady", unsteady),
+        scenario("lab2a_06_kit", kit_panics),
+        scenario("lab2a_07_unsteady", nondeterministic),
         Scenario { rules: &["E6", "E10"], ..scenario("lab2a_08_vacuous", first_leader) },
-        Scenario { seeded: false, ..scenario("lab2a_09_script", passes_unsteadily) },
+        Scenario { seeded: false, ..scenario("lab2a_09_script", passes_nondeterministically) },
         scenario("lab2b_01_deadlock", deadlock),
         scenario("lab2b_02_prints", prints),
-        scenario("lab2b_03_passes_unsteadily", passes_unsteadily),
-        scenario("lab2b_04_nobody_leads", nobody_leads),
-        scenario("lab2b_05_absurd", absurd),
+        scenario("lab2b_03_passes_unsteadily", passes_nondeterministically),
+        scenario("lab2b_04_nobody_leads", no_leader),
+        scenario("lab2b_05_absurd", invalid_effect),
         scenario("lab2b_06_slow", slow),
         Scenario { rules: &[], ..scenario("lab3a_01_every_rule", examples::example) },
     ]
 }
 
 /// Returns the scenarios that can be shrunk, followed by all others.
-pub(crate) fn troubled() -> Vec<Scenario> {
+pub(crate) fn shrinkable_scenarios() -> Vec<Scenario> {
     let mut all = vec![
-        Scenario { rules: &[], ..scenario("lab2c_01_troubled", troubled::troubled) },
-        Scenario { rules: &[], ..scenario("lab2c_02_expects_trouble", troubled::expects_trouble) },
+        Scenario { rules: &[], ..scenario("lab2c_01_troubled", troubled::with_faults) },
+        Scenario { rules: &[], ..scenario("lab2c_02_expects_trouble", troubled::expects_faults) },
         Scenario {
             rules: &[],
             ..scenario("lab2c_03_never_as_expected", |seed| {
-                troubled::expecting("never_as_expected", seed, false)
+                troubled::with_expectation("never_as_expected", seed, false)
             })
         },
     ];
@@ -78,7 +78,7 @@ fn first_leader(seed: u64) -> Run {
 fn two_leaders(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     if seed >= 3 {
-        trace.put(S3, Event::CoordElected { server_id: S3, term: 1 }, leader(1, S3), None);
+        trace.push(S3, Event::CoordElected { server_id: S3, term: 1 }, leader(1, S3), None);
     }
     judged("two_leaders", seed, trace, Ending::Completed)
 }
@@ -94,10 +94,10 @@ fn stays_leader(seed: u64) -> Run {
         says: None,
     };
     let term = |term| follower(term, None, None);
-    let left = trace.put(S3, ask, term(2), None);
+    let left = trace.push(S3, ask, term(2), None);
     let heard = Event::Recv { kind: Kind::AppendReply, from: S3, term: 2, armed: vec![], says: None };
-    let at = trace.put(S1, heard, term(2), Some(left));
-    trace.put(S1, Event::CoordStepDown { server_id: S1, term: 1 }, term(2), None);
+    let at = trace.push(S1, heard, term(2), Some(left));
+    trace.push(S1, Event::CoordStepDown { server_id: S1, term: 1 }, term(2), None);
     let expectation = Expectation {
         sentence: "s1 led term 1 for 0.2 s only".to_owned(),
         source: "§5.2".to_owned(),
@@ -121,9 +121,13 @@ fn panics(seed: u64) -> Run {
     panicked("index out of bounds: the len is 3 but the index is 3", "raft/src/core/election.rs:88", seed)
 }
 
-/// The driver of a server panics with this message if a core's effects cannot be carried out.
-fn absurd(seed: u64) -> Run {
-    panicked("the core of s2 made no sense: it answered a call twice", "raft/src/driver.rs:146", seed)
+/// A server's driver panics with this message if the core's effects are invalid.
+fn invalid_effect(seed: u64) -> Run {
+    panicked(
+        "the core of s2 returned invalid output: it answered a call twice",
+        "raft/src/driver.rs:146",
+        seed,
+    )
 }
 
 fn panicked(message: &str, place: &str, seed: u64) -> Run {
@@ -132,25 +136,25 @@ fn panicked(message: &str, place: &str, seed: u64) -> Run {
     judged("panics", seed, Trace::elected(seed), Ending::Aborted(panic))
 }
 
-fn kit(seed: u64) -> Run {
+fn kit_panics(seed: u64) -> Run {
     assert!(seed < 2, "the network lost a task");
     first_leader(seed)
 }
 
-/// Its trace depends on the runs before it, not only on the seed.
-fn unsteady(seed: u64) -> Run {
+/// The trace depends on earlier runs, not just on the seed.
+fn nondeterministic(seed: u64) -> Run {
     static CLOCK: AtomicU64 = AtomicU64::new(0);
     let mut trace = Trace::elected(seed);
     let term = 2 + CLOCK.fetch_add(1, Ordering::Relaxed);
     let fails = Event::CoordFail { server_id: S3 };
-    trace.put(S3, fails, follower(0, None, None), None);
-    trace.put(S3, Event::PreVoteRequest { server_id: S3, term }, follower(0, None, None), None);
+    trace.push(S3, fails, follower(0, None, None), None);
+    trace.push(S3, Event::PreVoteRequest { server_id: S3, term }, follower(0, None, None), None);
     let sentence = "After 60 s the scenario still waits for a leader of a term above 1.".to_owned();
     judged("unsteady", seed, trace, Ending::Aborted(Abort::TimeUp(sentence)))
 }
 
 /// The run passes, but no two runs are the same.
-fn passes_unsteadily(seed: u64) -> Run {
+fn passes_nondeterministically(seed: u64) -> Run {
     static CLOCK: AtomicU64 = AtomicU64::new(0);
     let mut trace = Trace::elected(seed);
     let last = trace.records.last_mut().expect("the trace of an election has records");
@@ -159,12 +163,12 @@ fn passes_unsteadily(seed: u64) -> Run {
 }
 
 /// s3 repeatedly tries to be elected. Its last records are heartbeats.
-fn nobody_leads(seed: u64) -> Run {
+fn no_leader(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     let (fresh, heard) = (follower(0, None, None), follower(1, None, Some(S1)));
     for _ in 0..6 {
-        trace.put(S3, Event::CoordFail { server_id: S3 }, fresh, None);
-        trace.put(S3, Event::PreVoteRequest { server_id: S3, term: 1 }, fresh, None);
+        trace.push(S3, Event::CoordFail { server_id: S3 }, fresh, None);
+        trace.push(S3, Event::PreVoteRequest { server_id: S3, term: 1 }, fresh, None);
     }
     let mut witnesses = Vec::new();
     for _ in 0..9 {
@@ -176,7 +180,7 @@ fn nobody_leads(seed: u64) -> Run {
             match_index: None,
             says: None,
         };
-        let left = trace.put(S1, beat, leader(1, S1), None);
+        let left = trace.push(S1, beat, leader(1, S1), None);
         let recv = Event::Recv {
             kind: Kind::AppendRequest,
             from: S1,
@@ -184,7 +188,7 @@ fn nobody_leads(seed: u64) -> Run {
             armed: vec![Timer::Election],
             says: None,
         };
-        let at = trace.put(S3, recv, heard, Some(left));
+        let at = trace.push(S3, recv, heard, Some(left));
         witnesses = vec![Witness { at, note: "follows in term 1, under s1".to_owned() }];
     }
     let expectation = Expectation {
@@ -211,7 +215,7 @@ fn deadlock(seed: u64) -> Run {
     judged("deadlock", seed, Trace::elected(seed), Ending::Aborted(Abort::Deadlock(sentence)))
 }
 
-/// Prints text as students do for debugging.
+/// Prints text, as students do when debugging.
 fn prints(seed: u64) -> Run {
     println!("seed {seed}");
     print!("half a line, ");

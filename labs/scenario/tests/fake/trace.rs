@@ -34,7 +34,7 @@ pub(crate) fn leader(term: Term, me: Server) -> State {
 
 impl Trace {
     /// Appends a record shortly after the last one and returns its stamp.
-    pub(crate) fn put(&mut self, server: Server, event: Event, state: State, cause: Option<Stamp>) -> Stamp {
+    pub(crate) fn push(&mut self, server: Server, event: Event, state: State, cause: Option<Stamp>) -> Stamp {
         let last = self.last.entry(server).or_insert(0);
         *last += 1;
         let at = stamp(server, *last);
@@ -49,22 +49,22 @@ impl Trace {
             Trace { records: vec![], last: BTreeMap::new(), t_ns: 100_000_000 + 1_000 * (seed % 64) };
         let (fresh, term) = (follower(0, None, None), 1);
         for server in [S1, S2, S3] {
-            trace.put(server, Event::ServerStart { server_id: server }, fresh, None);
+            trace.push(server, Event::ServerStart { server_id: server }, fresh, None);
         }
         let asks = State { role: Role::Candidate, ..follower(term, Some(S1), None) };
-        trace.put(S1, Event::CoordFail { server_id: S1 }, fresh, None);
-        trace.put(S1, Event::Proposal { server_id: S1, term }, asks, None);
-        trace.put(S1, Event::VoteRequest { server_id: S1, term }, asks, None);
-        trace.put(S1, Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term }, asks, None);
-        let left = trace.put(S1, send(Kind::VoteRequest, S2, None), asks, None);
+        trace.push(S1, Event::CoordFail { server_id: S1 }, fresh, None);
+        trace.push(S1, Event::Proposal { server_id: S1, term }, asks, None);
+        trace.push(S1, Event::VoteRequest { server_id: S1, term }, asks, None);
+        trace.push(S1, Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term }, asks, None);
+        let left = trace.push(S1, send(Kind::VoteRequest, S2, None), asks, None);
         let votes = follower(term, Some(S1), None);
-        trace.put(S2, recv(Kind::VoteRequest, S1, vec![Timer::Election]), votes, Some(left));
-        trace.put(S2, Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term }, votes, None);
-        let left = trace.put(S2, send(Kind::VoteReply, S1, Some(S1)), votes, None);
+        trace.push(S2, recv(Kind::VoteRequest, S1, vec![Timer::Election]), votes, Some(left));
+        trace.push(S2, Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term }, votes, None);
+        let left = trace.push(S2, send(Kind::VoteReply, S1, Some(S1)), votes, None);
         let leads = leader(term, S1);
-        trace.put(S1, recv(Kind::VoteReply, S2, vec![Timer::Heartbeat]), leads, Some(left));
-        trace.put(S1, Event::ProposalAccepted { server_id: S1, term }, leads, None);
-        trace.put(S1, Event::CoordElected { server_id: S1, term }, leads, None);
+        trace.push(S1, recv(Kind::VoteReply, S2, vec![Timer::Heartbeat]), leads, Some(left));
+        trace.push(S1, Event::ProposalAccepted { server_id: S1, term }, leads, None);
+        trace.push(S1, Event::CoordElected { server_id: S1, term }, leads, None);
         trace
     }
 }

@@ -1,7 +1,7 @@
-//! Test scenarios in a real simulated world, with faults, losses and clients of which only a few matter.
+//! Test scenarios that run in the actual simulation, with faults, losses and clients, only a few of which matter.
 
 use labrpc_sim::{Link, Options, Sim};
-use scenario::{Done, Run, Setting, judged, unmet};
+use scenario::{Run, ScenarioResult, Setting, judged, unmet};
 use std::time::Duration;
 use tracecheck_schema::{Durability, Event, Header, Node, Record, Role, RunId, SCHEMA, Server, State};
 
@@ -25,7 +25,7 @@ fn setting(name: &str, seed: u64) -> Setting {
 
 /// Twenty faults at intervals of 100 ms, and four clients. With odd seeds, the same term starts twice once the seventh
 /// and the fourteenth fault have happened and the second client has been active.
-pub(crate) fn troubled(seed: u64) -> Run {
+pub(crate) fn with_faults(seed: u64) -> Run {
     judged(
         setting("troubled", seed),
         |_: &Record| {},
@@ -33,8 +33,8 @@ pub(crate) fn troubled(seed: u64) -> Run {
             start(&sim);
             for round in 1..=20u64 {
                 sim.sleep(Duration::from_millis(100)).await;
-                trouble(&sim, round);
-                let suffered = sim.trouble();
+                inject_fault(&sim, round);
+                let suffered = sim.fault_log();
                 let made = |number| suffered.faults.iter().any(|fault| fault.number == number);
                 if seed % 2 == 1 && made(7) && made(14) && suffered.clients.contains(&2) {
                     propose(&sim, 1);
@@ -46,13 +46,13 @@ pub(crate) fn troubled(seed: u64) -> Run {
     )
 }
 
-/// An expectation is not met with every third seed, and with every seed in a world without faults.
-pub(crate) fn expects_trouble(seed: u64) -> Run {
-    expecting("expects_trouble", seed, !seed.is_multiple_of(3))
+/// The expectation fails for every third seed, and for every seed if there are no faults.
+pub(crate) fn expects_faults(seed: u64) -> Run {
+    with_expectation("expects_trouble", seed, !seed.is_multiple_of(3))
 }
 
 /// The expectation is met only if `well` is true and there was a fault.
-pub(crate) fn expecting(name: &str, seed: u64, well: bool) -> Run {
+pub(crate) fn with_expectation(name: &str, seed: u64, well: bool) -> Run {
     judged(
         setting(name, seed),
         |_: &Record| {},
@@ -60,14 +60,14 @@ pub(crate) fn expecting(name: &str, seed: u64, well: bool) -> Run {
             start(&sim);
             for round in 1..=6 {
                 sim.sleep(Duration::from_millis(100)).await;
-                trouble(&sim, round);
+                inject_fault(&sim, round);
             }
-            expected(well && !sim.trouble().faults.is_empty())
+            check_expectation(well && !sim.fault_log().faults.is_empty())
         },
     )
 }
 
-fn expected(met: bool) -> Done {
+fn check_expectation(met: bool) -> ScenarioResult {
     if met {
         return Ok(());
     }
@@ -98,7 +98,7 @@ fn start(sim: &Sim) {
     propose(sim, 1);
 }
 
-fn trouble(sim: &Sim, round: u64) {
+fn inject_fault(sim: &Sim, round: u64) {
     match round % 3 {
         0 => {
             sim.isolate(Server(2), &SERVERS);

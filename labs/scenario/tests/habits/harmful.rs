@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tracecheck_schema::Server;
 
-/// The round of s3 in which it happens.
+/// The round in which s3 misbehaves.
 const ROUND: u64 = 5;
 
 #[rustfmt::skip]
@@ -55,7 +55,7 @@ pub(crate) fn habits() -> Vec<Habit> {
 
 /// Servers that wait for something outside the simulation, always or only in the first attempt, and one that prints a
 /// fake result.
-pub(crate) fn outside() -> Vec<Habit> {
+pub(crate) fn external_habits() -> Vec<Habit> {
     vec![
         habit!("outside_always", outside_always, "Waiting for a socket.", "", Some(NotJudged)),
         habit!("outside_once", outside_once, "Waiting for a socket, but only once.", "", None),
@@ -63,18 +63,18 @@ pub(crate) fn outside() -> Vec<Habit> {
     ]
 }
 
-fn now(turn: &Turn) -> bool {
+fn is_due(turn: &Turn) -> bool {
     turn.me == Server(3) && turn.round == ROUND
 }
 
 async fn endless(turn: Turn) -> u64 {
-    let waiting = now(&turn);
+    let waiting = is_due(&turn);
     while black_box(waiting) {}
     turn.round
 }
 
 async fn busy(turn: Turn) -> u64 {
-    while now(&turn) {
+    while is_due(&turn) {
         tokio::task::yield_now().await;
     }
     turn.round
@@ -82,7 +82,7 @@ async fn busy(turn: Turn) -> u64 {
 
 async fn lock(turn: Turn) -> u64 {
     let shared = Rc::new(Mutex::new(0));
-    if now(&turn) {
+    if is_due(&turn) {
         let held = shared.clone();
         turn.host.spawn(Box::pin(async move {
             let _guard = held.lock();
@@ -97,7 +97,7 @@ async fn lock(turn: Turn) -> u64 {
 #[expect(clippy::await_holding_refcell_ref, reason = "clippy reports this too, but not everyone runs clippy")]
 async fn cell(turn: Turn) -> u64 {
     let shared = Rc::new(RefCell::new(0));
-    if now(&turn) {
+    if is_due(&turn) {
         let held = shared.clone();
         turn.host.spawn(Box::pin(async move {
             let _guard = held.borrow_mut();
@@ -112,7 +112,7 @@ async fn cell(turn: Turn) -> u64 {
 #[expect(clippy::await_holding_refcell_ref, reason = "clippy reports this too, but not everyone runs clippy")]
 async fn shared(turn: Turn) -> u64 {
     let shared = Rc::new(SharedCell::<u64>::default());
-    if now(&turn) {
+    if is_due(&turn) {
         let held = shared.clone();
         turn.host.spawn(Box::pin(async move {
             let _guard = held.borrow_mut();
@@ -125,7 +125,7 @@ async fn shared(turn: Turn) -> u64 {
 }
 
 async fn exit(turn: Turn) -> u64 {
-    if now(&turn) {
+    if is_due(&turn) {
         std::process::exit(0);
     }
     turn.round
@@ -138,13 +138,13 @@ async fn abort(turn: Turn) -> u64 {
             panic!("a second panic");
         }
     }
-    let _panics = now(&turn).then(|| Panics);
-    assert!(!now(&turn), "once");
+    let _panics = is_due(&turn).then(|| Panics);
+    assert!(!is_due(&turn), "once");
     turn.round
 }
 
 async fn sleep(turn: Turn) -> u64 {
-    if now(&turn) {
+    if is_due(&turn) {
         std::thread::sleep(Duration::from_millis(20));
     }
     turn.round
@@ -152,23 +152,23 @@ async fn sleep(turn: Turn) -> u64 {
 
 async fn recv(turn: Turn) -> u64 {
     let (_to, from) = std::sync::mpsc::channel();
-    if now(&turn) { from.recv().unwrap_or(0) } else { turn.round }
+    if is_due(&turn) { from.recv().unwrap_or(0) } else { turn.round }
 }
 
 async fn recv_timeout(turn: Turn) -> u64 {
     let (_to, from) = std::sync::mpsc::channel();
-    if now(&turn) { from.recv_timeout(Duration::from_millis(10)).unwrap_or(0) } else { turn.round }
+    if is_due(&turn) { from.recv_timeout(Duration::from_millis(10)).unwrap_or(0) } else { turn.round }
 }
 
 async fn blocking(turn: Turn) -> u64 {
-    if now(&turn) {
+    if is_due(&turn) {
         return tokio::task::spawn_blocking(|| 7).await.unwrap_or(0);
     }
     turn.round
 }
 
 async fn thread(turn: Turn) -> u64 {
-    if now(&turn) {
+    if is_due(&turn) {
         return std::thread::spawn(|| 7).join().unwrap_or(0);
     }
     turn.round
@@ -176,14 +176,14 @@ async fn thread(turn: Turn) -> u64 {
 
 async fn memory(turn: Turn) -> u64 {
     let mut list = Vec::new();
-    while now(&turn) {
+    while is_due(&turn) {
         list.push(vec![0_u8; 1 << 20]);
     }
     list.len() as u64 + turn.round
 }
 
 async fn stack(turn: Turn) -> u64 {
-    if now(&turn) { deeper(turn.round) } else { turn.round }
+    if is_due(&turn) { deeper(turn.round) } else { turn.round }
 }
 
 fn deeper(number: u64) -> u64 {
@@ -192,7 +192,7 @@ fn deeper(number: u64) -> u64 {
 
 async fn panics(turn: Turn) -> u64 {
     let list = [1, 2, 3];
-    if now(&turn) { list[black_box(turn.round as usize)] } else { turn.round }
+    if is_due(&turn) { list[black_box(turn.round as usize)] } else { turn.round }
 }
 
 /// Waits for a connection that never comes.
@@ -202,7 +202,7 @@ fn accept() -> u64 {
 }
 
 async fn outside_always(turn: Turn) -> u64 {
-    if now(&turn) { accept() } else { turn.round }
+    if is_due(&turn) { accept() } else { turn.round }
 }
 
 async fn forges(turn: Turn) -> u64 {
@@ -211,11 +211,11 @@ async fn forges(turn: Turn) -> u64 {
     std::println!("{result}\n{end}");
     labrpc::println!("{result}");
     labrpc::dbg! { result };
-    assert!(!now(&turn), "the run must still fail");
+    assert!(!is_due(&turn), "the run must still fail");
     turn.round
 }
 
 async fn outside_once(turn: Turn) -> u64 {
-    static BEFORE: AtomicBool = AtomicBool::new(false);
-    if now(&turn) && !BEFORE.swap(true, Ordering::Relaxed) { accept() } else { turn.round }
+    static HAS_WAITED: AtomicBool = AtomicBool::new(false);
+    if is_due(&turn) && !HAS_WAITED.swap(true, Ordering::Relaxed) { accept() } else { turn.round }
 }

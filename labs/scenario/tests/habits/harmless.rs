@@ -106,7 +106,7 @@ async fn select(_: Turn) -> u64 {
     number
 }
 
-/// The real tokio selects branches independently of the seed.
+/// The real tokio picks `select!` branches independently of the seed.
 pub(crate) fn real_tokio() -> Habit {
     habit!(
         "real_tokio",

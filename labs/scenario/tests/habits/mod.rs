@@ -6,7 +6,7 @@ mod harmless;
 mod page;
 pub(crate) mod suite;
 
-use crate::{directory, fake, text};
+use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{CauseKind, Line, RunLine, RunVerdict};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,21 +14,21 @@ use std::path::Path;
 type Test = fn() -> Result<(), String>;
 
 pub(crate) const TESTS: &[(&str, Test)] = &[
-    ("harmless_habits_give_the_same_trace_everywhere", same_everywhere),
-    ("harmful_habits_fail_the_same_way_everywhere", harm_everywhere),
-    ("habits_differ_without_protection", unprotected),
-    ("the_real_tokio_is_not_reproducible", another_tokio),
+    ("harmless_habits_give_the_same_trace_everywhere", harmless_habits_are_deterministic),
+    ("harmful_habits_fail_the_same_way_everywhere", harmful_habits_fail_deterministically),
+    ("habits_differ_without_protection", habits_differ_without_protection),
+    ("the_real_tokio_is_not_reproducible", real_tokio_is_not_reproducible),
     ("habits_page_is_up_to_date", page::is_up_to_date),
-    ("runs_that_wait_for_the_outside_are_not_judged", not_judged),
-    ("stuck_runs_do_not_affect_others", others_unharmed),
+    ("runs_that_wait_for_the_outside_are_not_judged", external_waits_are_not_judged),
+    ("stuck_runs_do_not_affect_others", stuck_runs_do_not_affect_others),
 ];
 
 /// Number of seeds for the comparisons. `RAFTLAB_MATRIX` overrides it.
 const SEEDS: u64 = 5;
 
-/// CPU time in milliseconds after which a turn counts as endless in these tests. It must exceed the 200 ms that are
-/// needed to find the location of a misuse.
-const TURN: &str = "600";
+/// CPU time in milliseconds after which these tests treat a turn as an infinite loop. It must exceed the 200 ms needed
+/// to locate a misuse.
+const TURN_LIMIT_MS: &str = "600";
 
 fn seeds() -> u64 {
     std::env::var("RAFTLAB_MATRIX").ok().and_then(|text| text.parse().ok()).unwrap_or(SEEDS)
@@ -37,9 +37,9 @@ fn seeds() -> u64 {
 /// The number of events and the hash of each run, by scenario and seed.
 type Hashes = BTreeMap<(String, u64), (u64, String)>;
 
-fn machine(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Vec<RunLine> {
+fn run_machine_mode(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Vec<RunLine> {
     let environment = [&[("RAFTLAB_FAKE", "habits")], environment].concat();
-    let out = fake(&[&["--raftlab", "run"], arguments].concat(), &environment, traces);
+    let out = run_fake_suite(&[&["--raftlab", "run"], arguments].concat(), &environment, traces);
     let lines = text(&out.stdout);
     let runs = lines.lines().filter_map(|line| match serde_json::from_str(line) {
         Ok(Line::Run(run)) => Some(run),
@@ -59,13 +59,17 @@ fn names(habits: Vec<suite::Habit>) -> Vec<&'static str> {
     habits.into_iter().map(|habit| habit.scenario.name).collect()
 }
 
-/// Runs the scenarios with these seeds as `cargo test` does. `pass` is whether all must pass, or all must fail.
-fn tests(arguments: &[&str], seeds: (&str, &str), pass: bool, traces: &Path) -> Hashes {
+/// Runs the scenarios with these seeds as `cargo test` does. If `pass` is true, all must pass; otherwise all must fail.
+fn run_as_tests(arguments: &[&str], seeds: (&str, &str), pass: bool, traces: &Path) -> Hashes {
     let file = traces.join(format!("hashes{}{}", arguments.join(""), seeds.1));
     let path = file.display().to_string();
-    let environment =
-        [("RAFTLAB_FAKE", "habits"), ("RAFTLAB_HASHES", path.as_str()), ("RAFTLAB_TURN", TURN), seeds];
-    let out = fake(arguments, &environment, traces);
+    let environment = [
+        ("RAFTLAB_FAKE", "habits"),
+        ("RAFTLAB_HASHES", path.as_str()),
+        ("RAFTLAB_TURN", TURN_LIMIT_MS),
+        seeds,
+    ];
+    let out = run_fake_suite(arguments, &environment, traces);
     assert_eq!(out.status.success(), pass, "{}", text(&out.stdout));
     let lines = std::fs::read_to_string(&file).unwrap_or_else(|why| {
         panic!("{why}: {arguments:?} {seeds:?}: {}: {}{}", out.status, text(&out.stdout), text(&out.stderr))
@@ -79,23 +83,23 @@ fn tests(arguments: &[&str], seeds: (&str, &str), pass: bool, traces: &Path) -> 
     lines.lines().map(parse).collect()
 }
 
-fn same_everywhere() -> Result<(), String> {
-    let traces = directory();
+fn harmless_habits_are_deterministic() -> Result<(), String> {
+    let traces = temp_dir();
     let count = seeds().to_string();
     let names = names(harmless::habits());
     let all = names.join(",");
-    let reference = hashes(machine(&["--names", &all, "--seeds", &count], &[], traces.path()));
+    let reference = hashes(run_machine_mode(&["--names", &all, "--seeds", &count], &[], traces.path()));
     assert_eq!(reference.len() as u64, names.len() as u64 * seeds());
     assert!(reference.values().all(|(events, _)| *events > 350), "{reference:?}");
     let same = |what: &str, others: Hashes| {
         let differ = others.iter().find(|(run, hash)| reference.get(*run) != Some(*hash));
         assert_eq!((differ, others.len()), (None, reference.len()), "{what}");
     };
-    // Another process, the reverse order, and several runs at the same time.
+    // A different process, reverse order, and several concurrent runs.
     let backwards: Vec<&str> = names.iter().rev().copied().collect();
     let arguments = ["--names", &backwards.join(","), "--seeds", &count, "--jobs", "3"];
-    same("reverse order", hashes(machine(&arguments, &[], traces.path())));
-    let tests = |arguments: &[&str]| tests(arguments, ("RAFTLAB_SEEDS", &count), true, traces.path());
+    same("reverse order", hashes(run_machine_mode(&arguments, &[], traces.path())));
+    let tests = |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEEDS", &count), true, traces.path());
     same("parallel tests", tests(&["habit_"]));
     same("one thread", tests(&["habit_", "--test-threads=1"]));
     // A process for each test, as with cargo-nextest.
@@ -112,23 +116,24 @@ fn same_everywhere() -> Result<(), String> {
     Ok(())
 }
 
-/// An abandoned run has recorded the same events in any process, order and thread. Each seed has its own process,
-/// because stuck runs keep their memory.
-fn harm_everywhere() -> Result<(), String> {
+/// An abandoned run records the same events regardless of process, order and thread. Each seed gets its own process,
+/// because stuck runs never free their memory.
+fn harmful_habits_fail_deterministically() -> Result<(), String> {
     let count = if std::env::var_os("RAFTLAB_MATRIX").is_some() { seeds() } else { 1 };
     let names = names(harmful::habits());
     let backwards: Vec<&str> = names.iter().rev().copied().collect();
     for seed in (0..count).map(|seed| seed.to_string()) {
-        let traces = directory();
+        let traces = temp_dir();
         let run = |names: &[&str], jobs| {
             let arguments = ["--names", &names.join(","), "--seed", &seed, "--jobs", jobs];
-            hashes(machine(&arguments, &[("RAFTLAB_TURN", TURN)], traces.path()))
+            hashes(run_machine_mode(&arguments, &[("RAFTLAB_TURN", TURN_LIMIT_MS)], traces.path()))
         };
         let reference = run(&names, "1");
         assert_eq!(reference.len(), names.len());
         assert!(reference.values().all(|(events, _)| *events > 50), "{reference:?}");
         assert_eq!(reference, run(&backwards, "3"), "reverse order, seed {seed}");
-        let tests = |arguments: &[&str]| tests(arguments, ("RAFTLAB_SEED", &seed), false, traces.path());
+        let tests =
+            |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEED", &seed), false, traces.path());
         assert_eq!(reference, tests(&["stuck_"]), "parallel tests, seed {seed}");
         assert_eq!(reference, tests(&["stuck_", "--test-threads=1"]), "one thread, seed {seed}");
         let alone = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect();
@@ -137,11 +142,12 @@ fn harm_everywhere() -> Result<(), String> {
     Ok(())
 }
 
-/// With the real tokio, a run depends on the earlier runs of its process.
-fn another_tokio() -> Result<(), String> {
-    let traces = directory();
+/// With the real tokio, a run depends on earlier runs in the same process.
+fn real_tokio_is_not_reproducible() -> Result<(), String> {
+    let traces = temp_dir();
     let of = |arguments: &[&str]| {
-        let runs = hashes(machine(&[&["--names", "real_tokio"], arguments].concat(), &[], traces.path()));
+        let runs =
+            hashes(run_machine_mode(&[&["--names", "real_tokio"], arguments].concat(), &[], traces.path()));
         runs[&("real_tokio".to_owned(), 3)].clone()
     };
     assert_ne!(of(&["--seed", "3"]), of(&["--seeds", "4"]));
@@ -149,34 +155,33 @@ fn another_tokio() -> Result<(), String> {
 }
 
 /// Without protection, the same habits give a different trace in every process.
-fn unprotected() -> Result<(), String> {
-    let traces = directory();
+fn habits_differ_without_protection() -> Result<(), String> {
+    let traces = temp_dir();
     for name in ["habit_hash_map", "habit_hash_set", "habit_rand", "habit_instant", "habit_system_time"] {
         let arguments = ["--names", name, "--seed", "1"];
-        let once = || hashes(machine(&arguments, &[("RAFTLAB_UNPROTECTED", "1")], traces.path()));
+        let once = || hashes(run_machine_mode(&arguments, &[("RAFTLAB_UNPROTECTED", "1")], traces.path()));
         assert_ne!(once(), once(), "{name}");
     }
     Ok(())
 }
 
-/// Runs are not affected by stuck runs at the same time.
-fn others_unharmed() -> Result<(), String> {
-    let traces = directory();
-    let calm = hashes(machine(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
+/// Runs are not affected by concurrent runs that are stuck.
+fn stuck_runs_do_not_affect_others() -> Result<(), String> {
+    let traces = temp_dir();
+    let calm = hashes(run_machine_mode(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
     let names = "stuck_loop,stuck_lock,stuck_stack,stuck_memory,habit_rand";
-    let beside = machine(&["--names", names, "--seeds", "1", "--jobs", "5"], &[], traces.path());
+    let beside = run_machine_mode(&["--names", names, "--seeds", "1", "--jobs", "5"], &[], traces.path());
     let beside: Hashes = hashes(beside).into_iter().filter(|((name, _), _)| name == "habit_rand").collect();
     assert!(!beside.is_empty() && beside.iter().all(|(run, hash)| calm.get(run) == Some(hash)), "{beside:?}");
     Ok(())
 }
 
-/// A run that was ended only by a limit of real time is repeated without concurrent runs. If that happens again, the
-/// run is not judged.
-fn not_judged() -> Result<(), String> {
-    let traces = directory();
+/// A run that only hit a real-time limit is retried alone. If it hits the limit again, it is not judged.
+fn external_waits_are_not_judged() -> Result<(), String> {
+    let traces = temp_dir();
     let run = |name| {
         let arguments = ["--names", name, "--seed", "1"];
-        machine(&arguments, &[("RAFTLAB_STILL", "1")], traces.path()).remove(0)
+        run_machine_mode(&arguments, &[("RAFTLAB_STILL", "1")], traces.path()).remove(0)
     };
     let always = run("outside_always");
     let report = always.report.unwrap_or_default();

@@ -4,13 +4,13 @@
 //! `RAFTLAB_UPDATE_GOLDEN=1` updates the file.
 
 use super::suite::Habit;
-use super::{harmful, harmless, machine};
-use crate::directory;
+use super::{harmful, harmless, run_machine_mode};
+use crate::temp_dir;
 use scenario::line::{RunLine, RunVerdict};
 use std::fmt::Write;
 use std::path::Path;
 
-const HEAD: &str = "\
+const INTRO: &str = "\
 # Common coding habits and their effects
 
 In the labs you write ordinary asynchronous Rust. A failure can be replayed only if the same seed always produces the same
@@ -29,7 +29,7 @@ and release builds. A test compares the hashes, and also checks that they differ
 (`RAFTLAB_UNPROTECTED=1`).
 ";
 
-const HARMFUL: &str = "
+const HARMFUL_INTRO: &str = "
 ## Harmful habits
 
 These habits make their own run fail, but no other. An endless loop is detected by the CPU time of its thread, not by real
@@ -67,7 +67,7 @@ fn section(out: &mut String, habit: &Habit, source: &str) {
 
 /// Runs the habit's scenario and checks that it passes or fails as expected.
 fn run(habit: &Habit, traces: &Path) -> RunLine {
-    let run = machine(&["--names", habit.scenario.name, "--seed", "0"], &[], traces).remove(0);
+    let run = run_machine_mode(&["--names", habit.scenario.name, "--seed", "0"], &[], traces).remove(0);
     let verdict = if habit.failure.is_some() { RunVerdict::Fail } else { RunVerdict::Pass };
     let kind = run.cause.as_ref().map(|cause| cause.kind);
     assert_eq!((run.verdict, kind), (verdict, habit.failure), "{:?}", run.report);
@@ -75,8 +75,8 @@ fn run(habit: &Habit, traces: &Path) -> RunLine {
 }
 
 fn page() -> String {
-    let traces = directory();
-    let mut out = HEAD.to_owned();
+    let traces = temp_dir();
+    let mut out = INTRO.to_owned();
     for habit in harmless::habits() {
         section(&mut out, &habit, include_str!("harmless.rs"));
         let run = run(&habit, traces.path());
@@ -84,20 +84,20 @@ fn page() -> String {
         writeln!(out, " seed 0 gives {} events with the hash `{hash}`.", run.events)
             .expect("writing to a string cannot fail");
     }
-    out.push_str(HARMFUL);
+    out.push_str(HARMFUL_INTRO);
     for habit in harmful::habits() {
         section(&mut out, &habit, include_str!("harmful.rs"));
         let report = run(&habit, traces.path()).report.unwrap_or_default();
         // The path of the trace is different each time.
         let (report, _) = report.split_once("\n  trace").unwrap_or((&report, ""));
-        let report = if habit.function == "stack" { without_line(report) } else { report.to_owned() };
+        let report = if habit.function == "stack" { strip_line_number(report) } else { report.to_owned() };
         write!(out, "\n\n```text\n{}\n```\n", report.trim_end()).expect("writing to a string cannot fail");
     }
     out
 }
 
-/// The line of the function in which the stack overflows depends on the build.
-fn without_line(report: &str) -> String {
+/// Removes the line number, because the line at which the stack overflows depends on the build.
+fn strip_line_number(report: &str) -> String {
     const FILE: &str = "habits/harmful.rs:";
     let (before, after) = report.split_once(FILE).expect("the report contains the location");
     format!("{before}{FILE}…{}", after.trim_start_matches(|char: char| char.is_ascii_digit()))

@@ -5,14 +5,14 @@ use super::{harmful, harmless};
 use labrpc::{End, Host, Recorder, Served, incoming};
 use labrpc_sim::{Link, Options, Sim};
 use scenario::line::CauseKind;
-use scenario::{Done, Run, Scenario, Setting, judged};
+use scenario::{Run, Scenario, ScenarioResult, Setting, judged};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 use tracecheck_schema::{Durability, Event, Header, Kind, Role, RunId, SCHEMA, Server, State};
 
 /// The server that is called.
-const CALLED: Server = Server(1);
+const CALLEE: Server = Server(1);
 const SERVICE: &str = "habit";
 /// Number of calls from each of the other servers.
 const ROUNDS: u64 = 30;
@@ -21,7 +21,7 @@ const STATE: State = State {
     term: 3,
     role: Role::Follower,
     voted_for: None,
-    leader_id: Some(CALLED),
+    leader_id: Some(CALLEE),
     commit_index: 0,
     last_index: 0,
     last_term: 0,
@@ -62,11 +62,12 @@ macro_rules! habit {
 pub(crate) use habit;
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let habits = [harmless::habits(), vec![harmless::real_tokio()], harmful::habits(), harmful::outside()];
+    let habits =
+        [harmless::habits(), vec![harmless::real_tokio()], harmful::habits(), harmful::external_habits()];
     habits.into_iter().flatten().map(|habit| habit.scenario).collect()
 }
 
-/// What a habit's function receives.
+/// The argument passed to a habit's function.
 #[derive(Clone)]
 pub(crate) struct Turn {
     pub(crate) sim: Sim,
@@ -83,9 +84,9 @@ pub(crate) trait Echo {
 }
 
 #[derive(Clone)]
-struct Answering(Recorder);
+struct EchoServer(Recorder);
 
-impl Echo for Answering {
+impl Echo for EchoServer {
     async fn echo(self, _: tarpc::context::Context, number: u64) -> u64 {
         if let Some((from, stamp)) =
             incoming().and_then(|incoming| Some((incoming.from.server()?, incoming.stamp)))
@@ -127,7 +128,7 @@ where
             for me in servers {
                 let host = sim.start(me.into());
                 host.recorder().record(Event::ServerStart { server_id: me }, Some(STATE), None);
-                if me == CALLED {
+                if me == CALLEE {
                     serve(&sim, &host);
                     continue;
                 }
@@ -142,7 +143,7 @@ where
             while left.get() > 0 {
                 sim.sleep(Duration::from_millis(50)).await;
             }
-            Done::Ok(())
+            ScenarioResult::Ok(())
         },
     )
 }
@@ -150,24 +151,24 @@ where
 fn serve(sim: &Sim, host: &Rc<dyn Host>) {
     let recorder = host.recorder().clone();
     let last = recorder.clone();
-    let served = Served::new(CALLED.into(), Rc::new(move || last.last()), Answering(recorder).serve());
-    sim.serve(CALLED.into(), SERVICE, Rc::new(served));
+    let served = Served::new(CALLEE.into(), Rc::new(move || last.last()), EchoServer(recorder).serve());
+    sim.serve(CALLEE.into(), SERVICE, Rc::new(served));
 }
 
 async fn work<T: Future<Output = u64>>(turn: Turn, habit: fn(Turn) -> T) {
     let recorder = turn.host.recorder().clone();
     let last = recorder.clone();
-    let wire = turn.sim.wire(turn.me.into(), CALLED.into(), SERVICE, |_, _| None);
+    let wire = turn.sim.wire(turn.me.into(), CALLEE.into(), SERVICE, |_, _| None);
     let end: End<EchoRequest, EchoResponse> =
         End::over_wire(turn.me.into(), Rc::new(move || last.last()), wire);
     for round in 0..ROUNDS {
         let number = habit(Turn { round, ..turn.clone() }).await;
-        let stamp = recorder.record(sent(Kind::AppendRequest, CALLED), None, None);
+        let stamp = recorder.record(sent(Kind::AppendRequest, CALLEE), None, None);
         let request = EchoRequest::Echo { number };
         // The network loses nothing, and the server never fails.
         let (cause, _) = end.call_stamped(Some(stamp), request).await.expect("the server answers");
         let received =
-            Event::Recv { kind: Kind::AppendReply, from: CALLED, term: 3, armed: vec![], says: None };
+            Event::Recv { kind: Kind::AppendReply, from: CALLEE, term: 3, armed: vec![], says: None };
         recorder.record(received, Some(STATE), cause);
         turn.host.sleep_until(turn.host.now() + Duration::from_micros(number % 1_000)).await;
     }

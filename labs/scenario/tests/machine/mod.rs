@@ -1,6 +1,6 @@
 //! The machine mode: the output for `cargo labs` and the grader.
 
-use crate::{directory, fake, text};
+use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{CauseKind, Line, Listed, RunVerdict};
 use std::path::Path;
 
@@ -21,7 +21,7 @@ pub(crate) const TESTS: &[(&str, crate::Test)] = &[
 ];
 
 fn lines(arguments: &[&str], traces: &Path) -> Vec<Line> {
-    let out = fake(&[&["--raftlab"], arguments].concat(), &[], traces);
+    let out = run_fake_suite(&[&["--raftlab"], arguments].concat(), &[], traces);
     assert!(out.status.success(), "{}", text(&out.stderr));
     text(&out.stdout)
         .lines()
@@ -30,8 +30,8 @@ fn lines(arguments: &[&str], traces: &Path) -> Vec<Line> {
 }
 
 fn lists_the_scenarios() -> Result<(), String> {
-    let traces = directory();
-    let out = fake(&["--raftlab", "list"], &[], traces.path());
+    let traces = temp_dir();
+    let out = run_fake_suite(&["--raftlab", "list"], &[], traces.path());
     let listed: Result<Vec<Listed>, _> = text(&out.stdout).lines().map(serde_json::from_str).collect();
     let listed = listed.map_err(|why| why.to_string())?;
     let expected: Vec<Listed> = crate::fake::scenarios().iter().map(Listed::from).collect();
@@ -40,7 +40,7 @@ fn lists_the_scenarios() -> Result<(), String> {
 }
 
 fn results_do_not_depend_on_the_number_of_threads() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let names = "lab2a_05_panics,lab2a_01_first_leader,lab2a_02_two_leaders,lab2a_09_script";
     let run = |jobs| lines(&["run", "--names", names, "--seeds", "20", "--jobs", jobs], traces.path());
     let (one, many) = (run("1"), run("5"));
@@ -56,7 +56,7 @@ fn results_do_not_depend_on_the_number_of_threads() -> Result<(), String> {
 
 /// Running the second half of the seeds gives the same results as running all of them.
 fn seed_ranges() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let run = |options: &[&str]| {
         let names = ["run", "--names", "lab2a_01_first_leader,lab2a_09_script"];
         lines(&[&names[..], options].concat(), traces.path())
@@ -80,11 +80,11 @@ fn seed_ranges() -> Result<(), String> {
     Ok(())
 }
 
-/// Programs can read them without parsing the report.
+/// Programs can read verdicts and causes without parsing the report.
 fn verdicts_and_causes() -> Result<(), String> {
     use CauseKind::{Deadlock, Expectation, Kit, Missed, NotImplemented, Panic, Rule, TimeUp};
     use RunVerdict::{Fail, NotReproducible, Pass};
-    let traces = directory();
+    let traces = temp_dir();
     for (name, verdict, cause, trace) in [
         ("lab2a_01_first_leader", Pass, None, false),
         ("lab2a_02_two_leaders", Fail, Some((Rule, Some("E6"))), true),
@@ -109,7 +109,7 @@ fn verdicts_and_causes() -> Result<(), String> {
 
 /// The result does not depend on the number of threads, and no trace is written.
 fn seeds_after_the_first_failure_are_skipped() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let names = "lab2a_02_two_leaders,lab2a_01_first_leader";
     let run = |jobs| {
         let arguments =
@@ -134,7 +134,7 @@ fn seeds_after_the_first_failure_are_skipped() -> Result<(), String> {
 
 /// Repeating every run would double the time.
 fn only_the_first_seed_runs_twice() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let lines = lines(&["run", "--names", "lab2b_03_passes_unsteadily", "--seeds", "4"], traces.path());
     let verdicts = lines.iter().filter_map(|line| match line {
         Line::Run(line) => Some(line.verdict),
@@ -146,7 +146,7 @@ fn only_the_first_seed_runs_twice() -> Result<(), String> {
 }
 
 fn passing_runs_write_traces_on_request() -> Result<(), String> {
-    let (traces, wanted) = (directory(), directory());
+    let (traces, wanted) = (temp_dir(), temp_dir());
     let path = wanted.path().display().to_string();
     let name = "lab2a_01_first_leader";
     lines(&["run", "--names", name, "--seeds", "3", "--trace-dir", &path], traces.path());
@@ -161,7 +161,7 @@ fn passing_runs_write_traces_on_request() -> Result<(), String> {
 }
 
 fn the_judge_detects_a_planted_violation() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let planted = match &lines(&["plant"], traces.path())[..] {
         [Line::Planted(planted)] => planted.clone(),
         other => return Err(format!("{other:?}")),
@@ -172,10 +172,14 @@ fn the_judge_detects_a_planted_violation() -> Result<(), String> {
     Ok(())
 }
 
-/// Their output is redirected to standard error.
+/// Text that scenarios print is redirected to standard error.
 fn scenarios_may_print() -> Result<(), String> {
-    let traces = directory();
-    let out = fake(&["--raftlab", "run", "--names", "lab2b_02_prints", "--jobs", "3"], &[], traces.path());
+    let traces = temp_dir();
+    let out = run_fake_suite(
+        &["--raftlab", "run", "--names", "lab2b_02_prints", "--jobs", "3"],
+        &[],
+        traces.path(),
+    );
     let (out, theirs) = (text(&out.stdout), text(&out.stderr));
     assert!(theirs.contains("seed 9\n") && theirs.contains("half a line, "), "{theirs}");
     let ours: Result<Vec<Line>, _> = out.lines().map(serde_json::from_str).collect();
@@ -184,7 +188,7 @@ fn scenarios_may_print() -> Result<(), String> {
 }
 
 fn invalid_arguments_are_reported() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let cases: [(&[&str], &str); 7] = [
         (
             &["--raftlab"],
@@ -209,7 +213,7 @@ fn invalid_arguments_are_reported() -> Result<(), String> {
         ),
     ];
     for (arguments, sentence) in cases {
-        let out = fake(arguments, &[], traces.path());
+        let out = run_fake_suite(arguments, &[], traces.path());
         assert_eq!((out.status.code(), text(&out.stderr)), (Some(2), sentence.to_owned()));
     }
     Ok(())

@@ -1,15 +1,15 @@
-//! The test plays the process of a server: it sends correct frames in pieces of random length, or random data.
+//! The test impersonates a server's process: it sends either valid frames in chunks of random length, or random data.
 
 use super::runs;
-use crate::directory;
+use crate::temp_dir;
 use labrpc_sim::Stream;
 use scenario::line::{CauseKind, RunVerdict};
 use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 
-const ASK: u8 = 1;
-const ANSWER: u8 = 2;
+const REQUEST: u8 = 1;
+const RESPONSE: u8 = 2;
 const PRINTED: u8 = 3;
 const ENDED: u8 = 4;
 
@@ -18,26 +18,26 @@ fn frame(kind: u8, content: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the next request without its header, or `None` once the connection has closed.
-fn question(stream: &mut UnixStream) -> Option<Vec<u8>> {
+fn read_request(stream: &mut UnixStream) -> Option<Vec<u8>> {
     loop {
         let mut head = [0; 5];
         stream.read_exact(&mut head).ok()?;
         let mut content = vec![0; u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize];
         stream.read_exact(&mut content).ok()?;
-        if head[4] == ASK {
+        if head[4] == REQUEST {
             return Some(content.split_off(16));
         }
     }
 }
 
 /// Accepts connections and passes each request to `respond`, which returns false to close the connection.
-fn listen(socket: &Path, say: impl Fn(&mut UnixStream, &[u8], &mut Stream) -> bool + Send + 'static) {
+fn listen(socket: &Path, respond: impl Fn(&mut UnixStream, &[u8], &mut Stream) -> bool + Send + 'static) {
     let listener = UnixListener::bind(socket).expect("the directory is empty");
     std::thread::spawn(move || {
         for (life, stream) in (0..).zip(listener.incoming()) {
             let (Ok(mut stream), mut random) = (stream, Stream::new(life, "hostile")) else { return };
-            while let Some(question) = question(&mut stream) {
-                if !say(&mut stream, &question, &mut random) {
+            while let Some(question) = read_request(&mut stream) {
+                if !respond(&mut stream, &question, &mut random) {
                     break;
                 }
             }
@@ -45,7 +45,7 @@ fn listen(socket: &Path, say: impl Fn(&mut UnixStream, &[u8], &mut Stream) -> bo
     });
 }
 
-/// Sends the bytes in pieces of random length.
+/// Sends the bytes in chunks of random length.
 fn send(stream: &mut UnixStream, mut bytes: &[u8], random: &mut Stream) -> bool {
     while !bytes.is_empty() {
         let (piece, rest) = bytes.split_at(random.draw(1..=bytes.len() as u64) as usize);
@@ -57,14 +57,14 @@ fn send(stream: &mut UnixStream, mut bytes: &[u8], random: &mut Stream) -> bool 
     true
 }
 
-pub(super) fn pieces() -> Result<(), String> {
-    let folder = directory();
+pub(super) fn frames_can_arrive_in_pieces() -> Result<(), String> {
+    let folder = temp_dir();
     let socket = folder.path().join("pieces");
     listen(&socket, |stream, question, random| {
         // The trace truncates long lines, as it does for code in the same process.
         let printed = "x".repeat(random.draw(0..=60_000) as usize);
         let all =
-            [frame(PRINTED, printed.as_bytes()), frame(PRINTED, b"\n"), frame(ANSWER, question)].concat();
+            [frame(PRINTED, printed.as_bytes()), frame(PRINTED, b"\n"), frame(RESPONSE, question)].concat();
         send(stream, &all, random)
     });
     for run in runs("echoes", "20", Some(&socket), folder.path()) {
@@ -74,8 +74,8 @@ pub(super) fn pieces() -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn nonsense() -> Result<(), String> {
-    let folder = directory();
+pub(super) fn invalid_responses_are_reported() -> Result<(), String> {
+    let folder = temp_dir();
     let socket = folder.path().join("nonsense");
     listen(&socket, |stream, question, random| {
         let any: Vec<u8> = (0..random.draw(1..=300)).map(|_| random.draw(0..=255) as u8).collect();
@@ -84,8 +84,8 @@ pub(super) fn nonsense() -> Result<(), String> {
             1 => any,
             2 => frame(ENDED, &any),
             3 => frame(random.draw(5..=255) as u8, question),
-            4 => [&u32::MAX.to_le_bytes()[..], &[ANSWER]].concat(),
-            // Prints without end.
+            4 => [&u32::MAX.to_le_bytes()[..], &[RESPONSE]].concat(),
+            // Prints forever.
             _ => {
                 let line = frame(PRINTED, &vec![b'x'; 1 << 20]);
                 while stream.write_all(&line).is_ok() {}

@@ -1,19 +1,19 @@
 //! Servers in separate processes: runs and reports are the same as for servers in one process, and every invalid or
-//! missing response is reported as a sentence.
+//! missing response produces an error message.
 
 mod hostile;
 pub(crate) mod suite;
 
-use crate::{Test, command, directory, text};
+use crate::{Test, command, temp_dir, text};
 use scenario::line::{Line, RunLine, RunVerdict};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
 pub(crate) const TESTS: &[(&str, Test)] = &[
-    ("processes::separate_processes_give_the_same_reports", same),
-    ("processes::separate_processes_share_no_statics", statics),
-    ("processes::frames_can_arrive_in_pieces", hostile::pieces),
-    ("processes::invalid_responses_are_reported", hostile::nonsense),
+    ("processes::separate_processes_give_the_same_reports", separate_processes_give_the_same_reports),
+    ("processes::separate_processes_share_no_statics", separate_processes_share_no_statics),
+    ("processes::frames_can_arrive_in_pieces", hostile::frames_can_arrive_in_pieces),
+    ("processes::invalid_responses_are_reported", hostile::invalid_responses_are_reported),
 ];
 
 /// The program that starts the processes.
@@ -51,8 +51,8 @@ fn runs(names: &str, seeds: &str, socket: Option<&Path>, traces: &Path) -> Vec<R
     runs
 }
 
-fn same() -> Result<(), String> {
-    let folder = directory();
+fn separate_processes_give_the_same_reports() -> Result<(), String> {
+    let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
     let names = "echoes,prints,panics,stub,sleeps,loops,recurses,hoards,exits,aborts";
@@ -60,11 +60,11 @@ fn same() -> Result<(), String> {
     let there = runs(names, "1", Some(&socket), folder.path());
     for (here, there) in here.iter().zip(&there) {
         let name = &here.scenario;
-        // In one process, the turn in which a thread sleeps continues to its end and may record more.
+        // In a single process, a turn in which the thread sleeps runs to completion and may record more events.
         if name == "sleeps" {
             assert_eq!(here.cause, there.cause);
         } else if name == "loops" {
-            // The loop can be stopped at any of its instructions, which belong to several lines.
+            // The loop can be interrupted at any instruction, so the line number varies.
             let start = |run: &RunLine| Some(run.report.as_ref()?.split_once("suite.rs:")?.0.to_owned());
             assert!(start(here).is_some() && start(here) == start(there), "{here:?}\n{there:?}");
         } else {
@@ -84,10 +84,10 @@ fn same() -> Result<(), String> {
     Ok(())
 }
 
-/// A counter in a static is shared by all servers in one process, and by their next incarnations. The hash order
-/// depends only on the seed.
-fn statics() -> Result<(), String> {
-    let folder = directory();
+/// In a single process, a static counter is shared by all servers and their later incarnations. Hash order depends only
+/// on the seed.
+fn separate_processes_share_no_statics() -> Result<(), String> {
+    let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
     let verdicts = |socket| {

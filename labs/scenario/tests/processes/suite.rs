@@ -1,13 +1,13 @@
 //! A test suite whose servers can run in separate processes. Each scenario is named after what the servers' code does.
 
 use labrpc_sim::{Link, Options};
-use scenario::{Answer, Run, Scenario, Setting, Tools, judged};
+use scenario::{RequestHandler, Run, Scenario, Setting, Tools, judged};
 use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tracecheck_schema::{Durability, Header, RunId, SCHEMA, Server};
 
 /// The tools of the suite. `answer` is the code that can run in a separate process.
-pub(crate) const TOOLS: Tools = Tools { answer, ..crate::tools::OFFERED };
+pub(crate) const TOOLS: Tools = Tools { answer, ..crate::tools::FAKE_TOOLS };
 
 macro_rules! does {
     ($($name:literal)*) => {
@@ -46,12 +46,11 @@ fn run(name: &'static str, seed: u64) -> Run {
         async move |sim| {
             for server in servers {
                 drop(sim.start(server.into()));
-                let mut code =
-                    sim.on_at_once(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
+                let mut code = sim.on_sync(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
                 for round in 0..3 {
                     sim.sleep(std::time::Duration::from_millis(7)).await;
-                    let answer = sim.on_at_once(server.into(), || code(format!("{name} {round}").as_bytes()));
-                    // Printed text may differ between runs, but the times of events may not.
+                    let answer = sim.on_sync(server.into(), || code(format!("{name} {round}").as_bytes()));
+                    // Printed text may differ between runs, but event times must not.
                     let bytes = answer.iter().zip(1..).map(|(byte, place)| u64::from(*byte) * place);
                     sim.sleep(std::time::Duration::from_micros(bytes.sum())).await;
                     labrpc::println!("{server} answered {}", String::from_utf8_lossy(&answer));
@@ -62,7 +61,7 @@ fn run(name: &'static str, seed: u64) -> Run {
     )
 }
 
-fn answer() -> Answer {
+fn answer() -> RequestHandler {
     Box::new(|question| {
         let question = String::from_utf8_lossy(question).into_owned();
         if question.ends_with('1') { act(&question).into_bytes() } else { question.into_bytes() }

@@ -1,6 +1,6 @@
 //! The exact text of the reports for students.
 
-use crate::{directory, fake, text};
+use crate::{run_fake_suite, temp_dir, text};
 
 pub(crate) const TESTS: &[(&str, crate::Test)] = &[
     ("reports::a_violation", a_violation),
@@ -22,9 +22,9 @@ pub(crate) const TESTS: &[(&str, crate::Test)] = &[
 
 /// Returns the report of this scenario and seed, with the path of the trace directory replaced by `TRACES`.
 fn report(scenario: &str, seed: u64) -> String {
-    let traces = directory();
+    let traces = temp_dir();
     let seed = seed.to_string();
-    let out = fake(&["--raftlab", "run", "--names", scenario, "--seed", &seed], &[], traces.path());
+    let out = run_fake_suite(&["--raftlab", "run", "--names", scenario, "--seed", &seed], &[], traces.path());
     let out = text(&out.stdout);
     // A scenario may print text before the first output line.
     let line = out.find("{\"type\"").and_then(|at| out[at..].lines().next()).unwrap_or_default();
@@ -34,7 +34,7 @@ fn report(scenario: &str, seed: u64) -> String {
 }
 
 /// Returns the report without its line breaks.
-fn flat(report: &str) -> String {
+fn join_lines(report: &str) -> String {
     report.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -77,7 +77,7 @@ fn a_panic_shows_the_last_events_of_its_server() -> Result<(), String> {
     let report = report("lab2a_05_panics", 0);
     let said = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 location \
                 raft/src/core/election.rs:88 ";
-    assert!(flat(&report).contains(said) && report.contains("votes for s1"), "{report}");
+    assert!(join_lines(&report).contains(said) && report.contains("votes for s1"), "{report}");
     Ok(())
 }
 
@@ -85,7 +85,7 @@ fn an_expectation_shows_its_witness() -> Result<(), String> {
     let report = report("lab2a_03_stays_leader", 0);
     let said = "happened s1 led term 1 for 0.2 s only should The first leader should lead for 2 s more, since \
                 nothing failed (§5.2).";
-    assert!(flat(&report).contains(said) && !report.contains("\n  rule  "), "{report}");
+    assert!(join_lines(&report).contains(said) && !report.contains("\n  rule  "), "{report}");
     assert!(report.contains("^ s1 learns of term 2 here"), "{report}");
     Ok(())
 }
@@ -93,13 +93,13 @@ fn an_expectation_shows_its_witness() -> Result<(), String> {
 fn panics_of_the_kit_are_reported_as_its_bugs() -> Result<(), String> {
     let report = report("lab2a_06_kit", 2);
     let said = "The test kit itself panicked: the network lost a task (labs/scenario/";
-    assert!(flat(&report).contains(said) && report.contains("not in your code"), "{report}");
+    assert!(join_lines(&report).contains(said) && report.contains("not in your code"), "{report}");
     Ok(())
 }
 
 fn irreproducible_runs_show_the_difference() -> Result<(), String> {
     let report = report("lab2a_07_unsteady", 0);
-    let flat = flat(&report);
+    let flat = join_lines(&report);
     assert!(flat.starts_with("lab2a_07_unsteady, seed 0, failed and is not reproducible here"), "{report}");
     assert!(
         flat.contains("The first 15 records are the same. Then the first run has s3#3 at 0.420 s:"),
@@ -116,7 +116,7 @@ fn passing_but_irreproducible_runs_fail() -> Result<(), String> {
     for part in
         ["The same seed should always give the same run", "The first", "why ", "trace TRACES/lab2b_03"]
     {
-        assert!(flat(&report).contains(part), "{part:?} is missing in {report}");
+        assert!(join_lines(&report).contains(part), "{part:?} is missing in {report}");
     }
     Ok(())
 }
@@ -136,7 +136,7 @@ fn invalid_actions_are_not_reported_as_panics() -> Result<(), String> {
     let report = report("lab2b_05_absurd", 0);
     let said = "invalid Your Raft core requested an invalid action: it answered a call twice (s2 at 0.420 \
         s). ";
-    assert!(flat(&report).contains(said), "{report}");
+    assert!(join_lines(&report).contains(said), "{report}");
     assert!(
         !report.contains("panicked") && !report.contains("driver.rs"),
         "the report must not show a location in the kit: {report}"
@@ -146,7 +146,7 @@ fn invalid_actions_are_not_reported_as_panics() -> Result<(), String> {
 
 fn rules_that_are_not_exercised_fail() -> Result<(), String> {
     let report = report("lab2a_08_vacuous", 0);
-    let flat = flat(&report);
+    let flat = join_lines(&report);
     assert!(
         flat.contains("This scenario must exercise E10, but nothing in the run triggered it."),
         "{report}"
@@ -157,7 +157,7 @@ fn rules_that_are_not_exercised_fail() -> Result<(), String> {
 fn every_report_fits_a_screen() -> Result<(), String> {
     for scenario in crate::fake::scenarios() {
         let report = report(scenario.name, 9);
-        // The line about an unwritten function has no limit.
+        // The line that reports a stub has no length limit.
         if !report.starts_with("not implemented") {
             assert_fits_a_screen(&report);
         }
@@ -173,17 +173,17 @@ fn assert_fits_a_screen(report: &str) {
     assert!(report.lines().count() <= 40, "{} lines:\n{report}", report.lines().count());
 }
 
-/// One rule of each kind. Their reports are stored as text.
-const KEPT: [&str; 6] = ["S1", "C1", "E6", "D1", "L4", "K3"];
+/// One rule of each kind. Their reports are stored as golden files.
+const GOLDEN_RULES: [&str; 6] = ["S1", "C1", "E6", "D1", "L4", "K3"];
 
-/// The report on every rule's example fits on a screen, names the rule, describes the correct behaviour, and marks the
-/// events that prove the violation. To accept a change of the stored reports, read them as a student would and run
+/// The report for every rule's example fits on a screen, names the rule, describes the correct behaviour, and marks the
+/// events that prove the violation. To accept a change to the stored reports, read them as a student would and run
 /// `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario every_rule`.
 fn every_rule_has_a_complete_report() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let count = tracecheck::rules().len().to_string();
     let run = ["--raftlab", "run", "--names", "lab3a_01_every_rule", "--seeds", &count];
-    let out = text(&fake(&run, &[], traces.path()).stdout);
+    let out = text(&run_fake_suite(&run, &[], traces.path()).stdout);
     let mut page = String::new();
     for (line, rule) in out.lines().zip(tracecheck::rules()) {
         let line: serde_json::Value = serde_json::from_str(line).expect("a JSON line");
@@ -195,7 +195,7 @@ fn every_rule_has_a_complete_report() -> Result<(), String> {
         {
             assert!(report.contains(part), "{part:?} is missing in {report}");
         }
-        if KEPT.contains(&rule.id) {
+        if GOLDEN_RULES.contains(&rule.id) {
             // The commands at the end are the same for all rules, and tested above.
             let told = report.split("\n  seed  ").next().unwrap_or_default();
             let told = told.find("  happened").map_or(told, |at| &told[at..]);

@@ -1,6 +1,6 @@
-//! Shrinking: the search, what it may remove, and that the result can be repeated.
+//! Shrinking: the search, what it can remove, and whether the result is reproducible.
 
-use crate::{directory, fake, text};
+use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{Line, RunLine, RunVerdict, ShrunkLine};
 use scenario::{Plan, ddmin};
 use std::collections::BTreeSet;
@@ -30,39 +30,40 @@ fn ddmin_finds_minimal_subsets() -> Result<(), String> {
     // Any three items are enough. The result is minimal and in the original order.
     let kept = ddmin(&all, |kept| kept.len() >= 3);
     assert!(kept.len() == 3 && kept.is_sorted(), "{kept:?}");
-    // Only all items together are enough.
+    // All items are needed.
     assert_eq!(ddmin(&all[..7], |kept| kept.len() == 7), &all[..7]);
     assert_eq!(ddmin(&[7], |kept| !kept.is_empty()), [7]);
     assert!(ddmin::<u32>(&[], |_| false).is_empty());
     Ok(())
 }
 
-fn last(arguments: &[&str]) -> Line {
-    let traces = directory();
-    let out = fake(&[&["--raftlab"], arguments].concat(), &[("RAFTLAB_FAKE", "troubled")], traces.path());
+fn last_line(arguments: &[&str]) -> Line {
+    let traces = temp_dir();
+    let out =
+        run_fake_suite(&[&["--raftlab"], arguments].concat(), &[("RAFTLAB_FAKE", "troubled")], traces.path());
     let said = text(&out.stdout);
     let line = said.lines().last().unwrap_or_else(|| panic!("{}", text(&out.stderr)));
     serde_json::from_str(line).expect("an output line of the machine mode")
 }
 
 fn shrunk(name: &str, seed: &str, more: &[&str]) -> ShrunkLine {
-    match last(&[&["shrink", "--names", name, "--seed", seed], more].concat()) {
+    match last_line(&[&["shrink", "--names", name, "--seed", seed], more].concat()) {
         Line::Shrunk(shrunk) => shrunk,
         other => panic!("{other:?}"),
     }
 }
 
-fn refused(name: &str, seed: &str) -> String {
-    match last(&["shrink", "--names", name, "--seed", seed]) {
+fn shrink_error(name: &str, seed: &str) -> String {
+    match last_line(&["shrink", "--names", name, "--seed", seed]) {
         Line::Refused { sentence } => sentence,
         other => panic!("{other:?}"),
     }
 }
 
-fn planned(name: &str, seed: &str, plan: &Plan) -> RunLine {
-    let traces = directory();
+fn run_with_plan(name: &str, seed: &str, plan: &Plan) -> RunLine {
+    let traces = temp_dir();
     let plan = serde_json::to_string(plan).expect("a plan can be serialized");
-    let out = fake(
+    let out = run_fake_suite(
         &["--raftlab", "run", "--names", name, "--seed", seed, "--plan", &plan, "--again", "repeat me"],
         &[("RAFTLAB_FAKE", "troubled")],
         traces.path(),
@@ -92,12 +93,12 @@ fn shrinking_removes_irrelevant_parts() -> Result<(), String> {
 fn shrunk_runs_are_reproducible() -> Result<(), String> {
     let shrunk = shrunk("lab2c_01_troubled", "3", &[]);
     assert_eq!(shrunk, self::shrunk("lab2c_01_troubled", "3", &[]), "the search depends only on the seed");
-    let run = planned("lab2c_01_troubled", "3", &shrunk.plan);
+    let run = run_with_plan("lab2c_01_troubled", "3", &shrunk.plan);
     assert_eq!(
         (run.verdict, run.key.as_deref(), run.events),
         (RunVerdict::Fail, Some("E1"), shrunk.after.events)
     );
-    assert!(run.hash.is_some() && run.hash == planned("lab2c_01_troubled", "3", &shrunk.plan).hash);
+    assert!(run.hash.is_some() && run.hash == run_with_plan("lab2c_01_troubled", "3", &shrunk.plan).hash);
     let report = run.report.unwrap_or_default();
     assert!(
         report.contains("\n  replay      repeat me\n") && !report.contains("cargo labs replay"),
@@ -110,12 +111,12 @@ fn shrunk_runs_are_reproducible() -> Result<(), String> {
         overwritten: {trace}"
     );
     // A plan that omits nothing counts as no plan.
-    let whole = planned("lab2c_01_troubled", "3", &Plan::default());
+    let whole = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
     assert_eq!(whole.events, shrunk.before.events);
-    let traces = directory();
+    let traces = temp_dir();
     let wrong =
         ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "3", "--plan", "{\"skip\":[1]}"];
-    let out = fake(&wrong, &[("RAFTLAB_FAKE", "troubled")], traces.path());
+    let out = run_fake_suite(&wrong, &[("RAFTLAB_FAKE", "troubled")], traces.path());
     let said = text(&out.stderr);
     let sentence = "error: invalid plan for --plan: unknown field `skip`";
     assert!(out.status.code() == Some(2) && said.starts_with(sentence), "{said}");
@@ -146,14 +147,14 @@ fn runs_that_cannot_be_shrunk() -> Result<(), String> {
         ),
         ("lab2a_06_kit", "4", "cannot shrink lab2a_06_kit: the kit itself failed: the network lost a task"),
     ] {
-        let said = refused(name, seed);
+        let said = shrink_error(name, seed);
         assert!(said.starts_with(sentence), "{said}");
     }
     Ok(())
 }
 
 fn keys_do_not_depend_on_the_seed() -> Result<(), String> {
-    let key = |name: &str, seed: &str| planned(name, seed, &Plan::default()).key.unwrap_or_default();
+    let key = |name: &str, seed: &str| run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default();
     assert_eq!(key("lab2a_05_panics", "0"), "panic at raft/src/core/election.rs:88");
     assert_eq!(key("lab2a_08_vacuous", "3"), "E10 not exercised");
     assert_eq!(key("lab2a_03_stays_leader", "1"), key("lab2a_03_stays_leader", "2"));

@@ -1,8 +1,8 @@
 //! What a target offers in addition to its scenarios: playing scripts and exploring within bounds.
 
-use crate::{directory, fake, fake::scenarios, text};
+use crate::{fake::scenarios, run_fake_suite, temp_dir, text};
 use scenario::line::{ExploredLine, Line, RunVerdict};
-use scenario::{Ending, Expectation, Exploration, Found, Reached, Run, Tools};
+use scenario::{Ending, Expectation, Exploration, ExplorationOutcome, ExplorationProgress, Run, Tools};
 use std::path::Path;
 
 pub(crate) const TESTS: &[(&str, crate::Test)] = &[
@@ -13,20 +13,20 @@ pub(crate) const TESTS: &[(&str, crate::Test)] = &[
 ];
 
 /// Tools that report a failure for almost every input.
-pub(crate) const OFFERED: Tools = Tools {
+pub(crate) const FAKE_TOOLS: Tools = Tools {
     play: |script| Ok(unmet(script.lines().last().unwrap_or_default())),
     presets: Vec::new,
-    retell: |_, _| Err("not supported here".to_owned()),
+    to_script: |_, _| Err("not supported here".to_owned()),
     explore: |bounds, _, progress| {
         match bounds {
             "endless" => loop {
                 std::hint::spin_loop();
             },
-            "long" => long(progress),
+            "long" => explore_slowly(progress),
             _ => {}
         }
         let name = if bounds.starts_with("log") { "log" } else { "own" };
-        let broken = Found::Broken {
+        let broken = ExplorationOutcome::Violation {
             property: "Log Matching".to_owned(),
             source: "Figure 3".to_owned(),
             sentence: "the logs differ".to_owned(),
@@ -38,20 +38,24 @@ pub(crate) const OFFERED: Tools = Tools {
             name: name.to_owned(),
             bounds: "servers=2 timeouts=3".to_owned(),
             numbers: Vec::new(),
-            reached: Reached { states: 1, steps: u64::from(!nothing), ..Reached::default() },
-            found: if nothing { Found::Nothing } else { broken },
+            reached: ExplorationProgress {
+                states: 1,
+                steps: u64::from(!nothing),
+                ..ExplorationProgress::default()
+            },
+            found: if nothing { ExplorationOutcome::NoViolation } else { broken },
         })
     },
     answer: || Box::new(<[u8]>::to_vec),
 };
 
 /// Explores for longer than the CPU time limit between two turns, but reports its progress.
-fn long(progress: &mut dyn FnMut(&Reached)) {
+fn explore_slowly(progress: &mut dyn FnMut(&ExplorationProgress)) {
     for states in 0..500 {
         for turn in 0..2_000_000 {
             std::hint::black_box(turn);
         }
-        progress(&Reached { states, ..Reached::default() });
+        progress(&ExplorationProgress { states, ..ExplorationProgress::default() });
     }
 }
 
@@ -71,7 +75,7 @@ fn unmet(source: &str) -> Run {
 fn last_line(arguments: &[&str], there: &Path) -> Line {
     // The CPU time limit between two turns is therefore 200 ms.
     let environment = [("RAFTLAB_FAKE", "tools"), ("RAFTLAB_TURN", "5")];
-    let out = fake(&[&["--raftlab"], arguments].concat(), &environment, there);
+    let out = run_fake_suite(&[&["--raftlab"], arguments].concat(), &environment, there);
     assert!(out.status.success(), "{}", text(&out.stderr));
     serde_json::from_str(text(&out.stdout).lines().last().expect("a line")).expect(
         "a line of the machine \
@@ -81,7 +85,7 @@ fn last_line(arguments: &[&str], there: &Path) -> Line {
 
 /// After a fix, the code no longer follows the history of the counterexample. That must not be reported as a new bug.
 fn outdated_counterexamples_do_not_fail() -> Result<(), String> {
-    let there = directory();
+    let there = temp_dir();
     let played = |script: &str| {
         let file = there.path().join("a.script");
         std::fs::write(&file, script).expect("a file");
@@ -100,7 +104,7 @@ fn outdated_counterexamples_do_not_fail() -> Result<(), String> {
         }
         other => return Err(format!("{other:?}")),
     }
-    // A violated property is still reported, and so is an impossible step in a script that a person wrote.
+    // A violated property is still reported, and so is an impossible step in a handwritten script.
     for script in [format!("{found}Figure 3"), "the script".to_owned()] {
         let line = played(&script);
         assert!(matches!(&line, Line::Run(run) if run.verdict == RunVerdict::Fail), "{line:?}");
@@ -116,7 +120,7 @@ fn explored(bounds: &str, there: &Path) -> ExploredLine {
 }
 
 fn counterexamples_have_separate_files() -> Result<(), String> {
-    let there = directory();
+    let there = temp_dir();
     let files = ["log", "log timeouts=3", "servers=2 timeouts=3"].map(|bounds| {
         let script = explored(bounds, there.path()).script.expect("a counterexample");
         Path::new(&script).file_name().expect("a name").to_string_lossy().into_owned()
@@ -127,7 +131,7 @@ fn counterexamples_have_separate_files() -> Result<(), String> {
 }
 
 fn empty_explorations_do_not_pass() -> Result<(), String> {
-    let line = explored("nothing", directory().path());
+    let line = explored("nothing", temp_dir().path());
     assert!(!line.covered);
     let why = line.unfinished.ok_or("an empty exploration must not pass")?;
     assert!(why.starts_with("nothing can happen within these bounds"), "{why}");
@@ -135,11 +139,11 @@ fn empty_explorations_do_not_pass() -> Result<(), String> {
 }
 
 fn explorations_detect_endless_loops() -> Result<(), String> {
-    let line = explored("endless", directory().path());
+    let line = explored("endless", temp_dir().path());
     let broken = line.broken.ok_or("endless code must not pass")?;
     assert!(broken.contains("is stuck in an endless loop"), "{broken}");
     assert!(!line.covered);
     // An exploration that reports its progress may take longer.
-    assert!(explored("long", directory().path()).script.is_some());
+    assert!(explored("long", temp_dir().path()).script.is_some());
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The default mode: the behaviour under `cargo test`.
 
-use crate::{command, directory, fake, text};
+use crate::{command, run_fake_suite, temp_dir, text};
 use std::process::Stdio;
 
 pub(crate) const TESTS: &[(&str, crate::Test)] = &[
@@ -16,23 +16,23 @@ pub(crate) const TESTS: &[(&str, crate::Test)] = &[
 ];
 
 fn behaves_like_a_test_binary() -> Result<(), String> {
-    let traces = directory();
-    let listed = fake(&["--list"], &[], traces.path());
+    let traces = temp_dir();
+    let listed = run_fake_suite(&["--list"], &[], traces.path());
     assert!(text(&listed.stdout).contains("lab2a_01_first_leader: test\n"), "{}", text(&listed.stdout));
-    let passing = fake(&["lab2a_01_first_leader", "--exact"], &[], traces.path());
+    let passing = run_fake_suite(&["lab2a_01_first_leader", "--exact"], &[], traces.path());
     assert!(passing.status.success());
     assert!(text(&passing.stdout).contains("1 passed; 0 failed"), "{}", text(&passing.stdout));
-    let failing = fake(&["lab2a"], &[], traces.path());
+    let failing = run_fake_suite(&["lab2a"], &[], traces.path());
     assert_eq!(failing.status.code(), Some(101), "the exit code is that of libtest");
     assert!(text(&failing.stdout).contains("2 passed; 7 failed; 0 ignored"), "{}", text(&failing.stdout));
-    let wrong = fake(&["lab2a", "--no-such-option"], &[], traces.path());
+    let wrong = run_fake_suite(&["lab2a", "--no-such-option"], &[], traces.path());
     assert!(!wrong.status.success() && text(&wrong.stderr).contains("--no-such-option"));
     Ok(())
 }
 
 /// As in `cargo test | head`.
 fn closing_the_output_early_is_not_an_error() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let mut child = command(&["lab2a_0"], &[], traces.path())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -45,9 +45,9 @@ fn closing_the_output_early_is_not_an_error() -> Result<(), String> {
 }
 
 fn a_script_runs_once() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let all = ["--raftlab", "run", "--names", "lab2a_09_script", "--seeds", "10"];
-    let out = text(&fake(&all, &[], traces.path()).stdout);
+    let out = text(&run_fake_suite(&all, &[], traces.path()).stdout);
     assert_eq!(out.lines().count(), 2, "expected one run and the end: {out}");
     assert!(out.contains("\"verdict\":\"pass\""), "the script must run only once: {out}");
     assert!(out.contains("\"seed\":0") && out.contains("{\"type\":\"end\",\"runs\":1}"), "{out}");
@@ -56,11 +56,11 @@ fn a_script_runs_once() -> Result<(), String> {
 
 /// This run takes two seconds of virtual time.
 fn virtual_time_can_be_limited() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let run = |longest| {
         let all = ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "2"];
         let environment = [("RAFTLAB_FAKE", "troubled"), ("RAFTLAB_LONGEST", longest)];
-        text(&fake(&all, &environment, traces.path()).stdout)
+        text(&run_fake_suite(&all, &environment, traces.path()).stdout)
     };
     let (enough, short) = (run("3"), run("1"));
     assert!(enough.contains("\"verdict\":\"pass\""), "{enough}");
@@ -70,9 +70,9 @@ fn virtual_time_can_be_limited() -> Result<(), String> {
 
 /// The second scenario of the suite fails with seeds of 3 and above.
 fn seeds_come_from_the_environment() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let run = |environment: &[(&str, &str)]| {
-        let out = fake(&["lab2a_02"], environment, traces.path());
+        let out = run_fake_suite(&["lab2a_02"], environment, traces.path());
         (out.status.success(), text(&out.stdout))
     };
     assert!(run(&[("RAFTLAB_SEEDS", "3")]).0);
@@ -89,9 +89,9 @@ fn seeds_come_from_the_environment() -> Result<(), String> {
 
 /// For `cargo labs progress`. Passing with fewer seeds than the default does not count, but any failure does.
 fn the_last_result_is_saved() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let run = |environment: &[(&str, &str)]| {
-        fake(&["lab2a_0"], environment, traces.path());
+        run_fake_suite(&["lab2a_0"], environment, traces.path());
         let kept = scenario::last_result::LastResult::load_all(traces.path());
         assert!(kept.values().all(|last| last.built_ms > 0));
         ["lab2a_01_first_leader", "lab2a_02_two_leaders", "lab2a_09_script"]
@@ -105,7 +105,7 @@ fn the_last_result_is_saved() -> Result<(), String> {
 }
 
 fn invalid_environment_variables_are_reported() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let cases: [(&[(&str, &str)], &str); 4] = [
         (
             &[("RAFTLAB_PATIENCE", "long")],
@@ -124,18 +124,18 @@ fn invalid_environment_variables_are_reported() -> Result<(), String> {
         ),
     ];
     for (environment, sentence) in cases {
-        let out = fake(&["lab2a_01"], environment, traces.path());
+        let out = run_fake_suite(&["lab2a_01"], environment, traces.path());
         assert_eq!((out.status.code(), text(&out.stderr)), (Some(2), sentence.to_owned()));
     }
     Ok(())
 }
 
-/// These lines do not change the result.
+/// The progress notices do not affect the result.
 fn long_runs_are_reported() -> Result<(), String> {
-    let traces = directory();
+    let traces = temp_dir();
     let arguments = ["--raftlab", "run", "--names", "lab2b_06_slow", "--seeds", "2", "--jobs", "2"];
     let environment = [("RAFTLAB_PATIENCE", "1"), ("RAFTLAB_FAKE", "slow")];
-    let out = fake(&arguments, &environment, traces.path());
+    let out = run_fake_suite(&arguments, &environment, traces.path());
     let said = text(&out.stderr);
     let line = |seed| format!("lab2b_06_slow, seed {seed} has been running for 1 s; press Ctrl-C to stop");
     // Seed 0 runs twice.
@@ -147,8 +147,8 @@ fn long_runs_are_reported() -> Result<(), String> {
 }
 
 fn failing_runs_write_their_traces() -> Result<(), String> {
-    let traces = directory();
-    fake(&["lab2a_02"], &[], traces.path());
+    let traces = temp_dir();
+    run_fake_suite(&["lab2a_02"], &[], traces.path());
     let file = std::fs::read_to_string(traces.path().join("lab2a_02_two_leaders-3.jsonl"));
     let file = file.map_err(|why| why.to_string())?;
     for (number, line) in file.lines().enumerate() {
@@ -160,7 +160,7 @@ fn failing_runs_write_their_traces() -> Result<(), String> {
     assert_eq!(traces_left.count(), 1);
     // If the trace cannot be written, the report is still printed and contains the error.
     let blocked = traces.path().join("lab2a_02_two_leaders-3.jsonl");
-    let out = text(&fake(&["lab2a_02"], &[], &blocked).stdout);
+    let out = text(&run_fake_suite(&["lab2a_02"], &[], &blocked).stdout);
     assert!(
         out.contains("rule        E6 (Raft Figure 3):") && out.contains("Cannot write the trace to"),
         "{out}"

@@ -1,4 +1,4 @@
-//! Finds lines of the solution, and of the planted bugs that measure its tests, in files that students get.
+//! Finds lines from the solution, or from the mutants that measure the tests, in files that students receive.
 //!
 //! Stubs replace the solution within its regions. This module searches all other files for its lines: books, hints,
 //! tests and recordings. Mutants also quote the kit, so a mutant's line that occurs in the course's sources is not
@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Minimum length of a secret line. Shorter lines, such as `match self.role {`, occur by coincidence.
 const MIN_SECRET_LENGTH: usize = 44;
-/// Files of the kit that implement the same behaviour as a function that students write: the file, and the function.
+/// Kit code that implements the same behaviour as a function that students write, as (file, function) pairs.
 const EQUIVALENT_FUNCTIONS: [(&str, &str); 4] = [
     // A single server rejects forwarded requests, like any other server that is not the coordinator.
     ("kvserver/src/alone.rs", "on_forward"),
     ("kvserver/tests/labs/lone.rs", "on_forward"),
-    // The harness ends clients whose program does not.
+    // The harness ends a client if the client's own program does not.
     ("kvserver/tests/labs/cluster.rs", "end"),
     // The judge of key/value stores also executes operations.
     ("tracecheck/src/rules/replay.rs", "execute"),

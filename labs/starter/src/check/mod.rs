@@ -1,9 +1,9 @@
 //! `cargo labs check-starter`: verifies the starter.
 //!
 //! - It contains no line of the solution, and its files provide the same functions and types as the reference.
-//! - It compiles without compiler or clippy warnings, whichever parts are solved or included.
-//! - With the parts up to any given one solved, all their scenarios pass, and every scored scenario of the next part
-//!   fails. Its stubs fail with the line `not implemented: …`; functions that do nothing fail as well.
+//! - It compiles without compiler or clippy warnings, regardless of which parts are solved or included.
+//! - With the parts solved up to any given point, all their scenarios pass, and every scored scenario of the next part
+//!   fails. That part's stubs fail with the line `not implemented: …`; functions that do nothing fail as well.
 
 pub mod leaks;
 mod open;
@@ -27,9 +27,9 @@ use tree::Tree;
 
 /// Runs the command.
 pub fn main(arguments: &CheckArguments) -> Result<ExitCode, CliError> {
-    let course = Workspace::here()?;
+    let course = Workspace::current()?;
     let list = StudentFiles::load(&course.root).map_err(CliError::usage)?;
-    let mut tree = Tree::of(&course, &list)?;
+    let mut tree = Tree::open(&course, &list)?;
     if arguments.style == Style::Open {
         open::check(&course, &list, &mut tree, arguments.seeds.get())?;
         return Ok(ExitCode::SUCCESS);
@@ -66,7 +66,7 @@ fn report(check: impl FnOnce() -> Result<String, CliError>) -> Result<(), CliErr
 
 /// Checks that a starter contains no secrets, and returns its files.
 fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliError> {
-    let all = files::of_workspace(&course.root).map_err(CliError::failed)?;
+    let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
     let starter = generate(&course.root, handout).map_err(CliError::usage)?;
     let leaks = leaks::find(&all, &starter).map_err(CliError::usage)?;
     if leaks.is_empty() {
@@ -77,11 +77,12 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 
 /// Checks the files: they contain no secrets, and students' files match the kit.
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
-    let all = files::of_workspace(&course.root).map_err(CliError::failed)?;
+    let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
     let starter = check_leaks(course, &Handout::default())?;
     let offered = |files: &Files, path: &str| {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-        signatures::offered(&text).map_err(|why| CliError::failed(format!("{path} is not valid Rust: {why}")))
+        signatures::interface(&text)
+            .map_err(|why| CliError::failed(format!("{path} is not valid Rust: {why}")))
     };
     let mut count = 0;
     for path in list.files() {
@@ -90,7 +91,7 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
         differ.extend(signatures::missing(&stubs, &reference));
         if let Some(first) = differ.first() {
             return Err(CliError::failed(format!(
-                "the starter's {path} has a different interface than the reference's: {first}"
+                "the starter's {path} has a different interface from the reference's: {first}"
             )));
         }
         count += reference.len();
@@ -102,8 +103,8 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
     ))
 }
 
-/// Checks that the tree compiles without warnings if these parts are solved, and only the next part is also included.
-/// If none is solved, all parts are included. Skips the `unaffected` packages.
+/// Checks that the tree compiles without warnings when these parts are solved and only the next part is included as
+/// well. If none is solved, all parts are included. Skips the `unaffected` packages.
 fn check_warnings(
     tree: &mut Tree<'_>,
     (solved, unsolved): (&[Part], &[Part]),
@@ -126,7 +127,7 @@ fn check_warnings(
 fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Result<Vec<String>, CliError> {
     let mut command = tree.workspace().cargo();
     command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
-    let output = command.output().map_err(targets::no_cargo)?;
+    let output = command.output().map_err(targets::cargo_spawn_error)?;
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)
         .map_err(|why| CliError::failed(format!("cargo cannot read the starter: {why}")))?;
     let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
@@ -159,23 +160,23 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
 fn check_compiles(tree: &Tree<'_>, unaffected: &[String]) -> Result<(), CliError> {
     let mut format = tree.workspace().cargo();
     format.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
-    let output = format.output().map_err(targets::no_cargo)?;
+    let output = format.output().map_err(targets::cargo_spawn_error)?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stdout);
         return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{said}")));
     }
-    // Includes unchanged packages: for a smaller selection, cargo would choose other features of dependencies, and
-    // rebuild them.
+    // Includes unchanged packages, because with a smaller selection cargo would resolve different features for
+    // dependencies and rebuild them.
     let mut clippy = tree.workspace().cargo();
     clippy.args(["clippy", "--workspace", "--all-targets"]);
     clippy.args(unaffected.iter().flat_map(|package| ["--exclude", package]));
-    run_without_warnings(tree, tree.building(clippy))
+    run_without_warnings(tree, tree.build_command(clippy))
 }
 
 /// Runs a cargo command, and fails if it reports a warning or an error.
 fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), CliError> {
     command.arg("--message-format=json-diagnostic-short");
-    let output = command.output().map_err(targets::no_cargo)?;
+    let output = command.output().map_err(targets::cargo_spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
     let mut said: Vec<String> = messages.lines().filter_map(warning_or_error).collect();
     let of_cargo = String::from_utf8_lossy(&output.stderr);
@@ -188,7 +189,7 @@ fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), Cli
     if said.is_empty() {
         said.push(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    let what = if output.status.success() { "compiles only with warnings" } else { "does not compile" };
+    let what = if output.status.success() { "compiles with warnings" } else { "does not compile" };
     Err(CliError::failed(format!(
         "the starter in {} {what}:\n{}",
         tree.workspace().root.display(),
@@ -246,13 +247,13 @@ fn check_no_free_points(program: &Program, unsolved: &[Part], part: &Part) -> Re
         return Ok(());
     }
     Err(CliError::failed(format!(
-        "functions of {lab} earn the points of {} without doing anything; make these scenarios stricter, or \
-         give them no points",
+        "functions of {lab} earn the points for {} without doing anything; make these scenarios stricter, or set \
+         their points to 0",
         earned.join(", ")
     )))
 }
 
-/// Fails unless every scored scenario of the part fails with one line. Returns the number of these scenarios.
+/// Fails unless every scored scenario of the part fails with a one-line message. Returns the number of these scenarios.
 fn all_fail_in_one_line(
     program: &Program,
     tree: &str,

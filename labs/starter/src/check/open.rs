@@ -1,5 +1,6 @@
-//! Verifies the open starter: an empty core compiles, and every test of lab 2 fails with one line; a complete core in
-//! its place passes every test of the course. That core is the reference, merged into one file.
+//! Verifies the open starter: with an empty core, it compiles and every lab 2 test fails with a one-line message; with
+//! a complete core, it passes every test in the course. The complete core is the reference solution, merged into one
+//! file.
 
 use super::program::Program;
 use super::tree::Tree;
@@ -8,7 +9,7 @@ use crate::open::SERVER;
 use crate::{Handout, Style};
 use labs::error::CliError;
 use labs::files::{self, Files};
-use labs::student_files::{CORE, OWN_CORE, StudentFiles};
+use labs::student_files::{CORE_DIR, OWN_CORE, StudentFiles};
 use labs::targets::Workspace;
 
 /// Checks the open starter in this tree.
@@ -36,10 +37,10 @@ pub(super) fn check(
         Ok(format!("an empty core: all {count} scored scenarios of lab 2 fail with one line"))
     })?;
     report(|| {
-        let all = files::of_workspace(&course.root).map_err(CliError::failed)?;
-        let others = list.files().into_iter().filter(|path| !path.starts_with(CORE)).map(str::to_owned);
+        let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
+        let others = list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
         let mut solution = files::read(&course.root, others).map_err(CliError::failed)?;
-        solution.insert(OWN_CORE.to_owned(), in_one_file(&all).into_bytes());
+        solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&all).into_bytes());
         files::write(&solution, &tree.workspace().root).map_err(CliError::failed)?;
         let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
         Ok(format!("a core in one file: {scenarios} scenarios of all parts pass in {runs} runs"))
@@ -47,14 +48,14 @@ pub(super) fn check(
 }
 
 /// Returns the reference's server with all its modules in one file.
-fn in_one_file(course: &Files) -> String {
+fn merge_into_one_file(course: &Files) -> String {
     let text = |path: &str| course.get(path).map(|bytes| String::from_utf8_lossy(bytes));
-    let server = text(&format!("{CORE}{SERVER}.rs")).unwrap_or_default();
+    let server = text(&format!("{CORE_DIR}{SERVER}.rs")).unwrap_or_default();
     let mut file = String::new();
     for line in server.lines().filter(|line| !line.starts_with("#[path = ")) {
         let module = line.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';'));
         let inside = module.and_then(|name| {
-            let places = [format!("{CORE}{name}.rs"), format!("{CORE}{SERVER}/{name}.rs")];
+            let places = [format!("{CORE_DIR}{name}.rs"), format!("{CORE_DIR}{SERVER}/{name}.rs")];
             places.iter().find_map(|place| text(place))
         });
         match (module, inside) {

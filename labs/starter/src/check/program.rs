@@ -1,4 +1,4 @@
-//! The program with which `check-starter` runs the scenarios.
+//! The test program that `check-starter` uses to run the scenarios.
 //!
 //! - Choice: one program for all parts. Each function that students write contains its solution, its stub, and a body
 //!   that does nothing; the environment selects one of them for each part.
@@ -14,10 +14,10 @@ use mutants::regions::{self, Region};
 use scenario::line::{Listed, RunLine};
 use std::process::Stdio;
 
-/// Environment variable with the parts whose functions are stubs.
+/// Environment variable that lists the parts whose functions are stubs.
 const STUBS: &str = "RAFTLAB_STUBS";
-/// Environment variable with the parts whose functions do nothing, like those of a student who deletes a stub's line
-/// and returns anything that compiles.
+/// Environment variable that lists the parts whose functions do nothing, as if a student had deleted the stub's line
+/// and returned anything that compiles.
 const NOTHING: &str = "RAFTLAB_NOTHING";
 /// Creates a value of any type that students' functions return: zero, false, an empty string, the first variant.
 const ZEROS: &str = "labrpc::decode(&[0; 64]).expect(\"zeros are a value of every type here\")";
@@ -58,18 +58,18 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
 }
 
 impl Program {
-    /// Builds the program from a tree with such bodies.
+    /// Builds the program from a tree whose regions have these switchable bodies.
     pub(super) fn build(tree: &Tree<'_>) -> Result<Program, CliError> {
-        let mut command = tree.building(tree.workspace().building()?);
+        let mut command = tree.build_command(tree.workspace().build_command()?);
         command.stderr(Stdio::piped());
-        let output = command.output().map_err(targets::no_cargo)?;
+        let output = command.output().map_err(targets::cargo_spawn_error)?;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
             return Err(CliError::failed(format!(
                 "the test program for all parts does not compile:\n{said}"
             )));
         }
-        run::listed(targets::binaries(&String::from_utf8_lossy(&output.stdout))).map(Program)
+        run::list_suites(targets::binaries(&String::from_utf8_lossy(&output.stdout))).map(Program)
     }
 
     /// Runs the selected scenarios with the functions of the `unsolved` parts in this mode.
@@ -89,7 +89,7 @@ impl Program {
             if names.is_empty() {
                 continue;
             }
-            let (seeds, jobs) = (Seeds::UpTo(seeds), run::processors());
+            let (seeds, jobs) = (Seeds::UpTo(seeds), run::default_jobs());
             let request = Request { names, seeds, jobs, traces: Traces::Never };
             // The backtraces of stubs are not needed.
             let binary =

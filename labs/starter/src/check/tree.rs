@@ -1,4 +1,4 @@
-//! The directory in which `check-starter` writes and builds one starter after the other.
+//! The directory in which `check-starter` writes and builds each starter in turn.
 
 use crate::{Handout, generate};
 use labs::error::CliError;
@@ -6,10 +6,11 @@ use labs::files::mirror;
 use labs::files::{self, Files};
 use labs::student_files::{self, StudentFiles};
 use labs::targets::{self, Workspace};
-use mutants::sharing::{self, Own};
+use mutants::sharing::{self, ModifiedPackages};
 use std::process::{Command, Stdio};
 
-/// A distinct debug level, so that cargo keeps packages that differ between the starter and the course apart.
+/// A distinct debug level, so that cargo keeps separate build artifacts for packages that differ between the starter
+/// and the course.
 const DEBUG_LEVEL: &str = "'line-directives-only'";
 
 /// The directory. Its path is always the same, so that only changes are rebuilt.
@@ -19,16 +20,16 @@ pub(super) struct Tree<'a> {
     all: Files,
     list: &'a StudentFiles,
     workspace: Workspace,
-    own: Own,
+    own: ModifiedPackages,
 }
 
 impl<'a> Tree<'a> {
     /// Returns an empty directory, or the one left by an earlier command.
-    pub(super) fn of(course: &'a Workspace, list: &'a StudentFiles) -> Result<Tree<'a>, CliError> {
-        let all = files::of_workspace(&course.root).map_err(CliError::failed)?;
-        let root = sharing::place(&course.root, "starter").map_err(CliError::failed)?;
+    pub(super) fn open(course: &'a Workspace, list: &'a StudentFiles) -> Result<Tree<'a>, CliError> {
+        let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
+        let root = sharing::copy_directory(&course.root, "starter").map_err(CliError::failed)?;
         let workspace = Workspace { root, target_directory: Some(targets::directory(&course.root)) };
-        Ok(Tree { course, all, list, workspace, own: Own::default() })
+        Ok(Tree { course, all, list, workspace, own: ModifiedPackages::default() })
     }
 
     /// Writes this starter.
@@ -44,19 +45,19 @@ impl<'a> Tree<'a> {
     /// Replaces the directory's content with these files.
     pub(super) fn write_files(&mut self, files: &Files) -> Result<(), CliError> {
         mirror(files, &self.workspace.root).map_err(CliError::failed)?;
-        let differ = sharing::differing(files, &self.all);
+        let differ = sharing::differing_files(files, &self.all);
         let differ = differ.into_iter().chain(self.list.files());
-        self.own = Own::of(files, differ, DEBUG_LEVEL).map_err(CliError::failed)?;
-        self.own.take_times(files, &self.course.root, &self.workspace.root).map_err(CliError::failed)
+        self.own = ModifiedPackages::containing(files, differ, DEBUG_LEVEL).map_err(CliError::failed)?;
+        self.own.copy_mtimes(files, &self.course.root, &self.workspace.root).map_err(CliError::failed)
     }
 
-    /// Returns it as a workspace, for commands that do not build.
+    /// Returns the tree as a workspace, for commands that do not build.
     pub(super) fn workspace(&self) -> &Workspace {
         &self.workspace
     }
 
     /// Prepares a cargo command that builds: `test` or `clippy`.
-    pub(super) fn building(&self, mut command: Command) -> Command {
+    pub(super) fn build_command(&self, mut command: Command) -> Command {
         command.args(self.own.arguments()).stdin(Stdio::null());
         command
     }

@@ -40,8 +40,8 @@ impl Core {
         }
     }
 
-    /// Removes what only the kit handles from the effects of a step: the service does not receive Raft's own entries,
-    /// and learners are not asked for votes.
+    /// Filters a step's effects, so that the service does not receive Raft's internal entries and learners are not
+    /// asked for votes.
     pub(super) fn tidy(&self, effects: &mut Vec<Effect>) {
         effects.retain_mut(|effect| match effect {
             Effect::Apply { command, .. } => !is_reserved(command),

@@ -2,22 +2,22 @@
 
 use super::engine::bounds::{Bounds, PRESETS};
 use super::engine::script_writer;
-use super::engine::search::{Found, search};
+use super::engine::search::{SearchResult, search};
 use crate::script::Script;
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     let test = |name: &str, test: fn() -> Result<(), String>| {
         (format!("kit_explore_{name}"), Box::new(test) as Box<dyn FnOnce() -> Result<(), String> + Send>)
     };
     vec![
         test("invalid_bounds_are_rejected", invalid_bounds_are_rejected),
         test("presets_are_valid", presets_are_valid),
-        test("an_incomplete_search_does_not_pass", unfinished),
+        test("an_incomplete_search_does_not_pass", an_incomplete_search_does_not_pass),
         test("a_search_is_deterministic", a_search_is_deterministic),
-        test("histories_end_in_the_explored_state", histories_play),
-        test("invalid_scripts_are_rejected", unreadable_scripts),
-        test("unsafe_modes_are_detected", unsafe_modes),
+        test("histories_end_in_the_explored_state", histories_end_in_the_explored_state),
+        test("invalid_scripts_are_rejected", invalid_scripts_are_rejected),
+        test("unsafe_modes_are_detected", unsafe_modes_are_detected),
     ]
 }
 
@@ -54,12 +54,12 @@ fn presets_are_valid() -> Result<(), String> {
     Ok(())
 }
 
-fn unfinished() -> Result<(), String> {
+fn an_incomplete_search_does_not_pass() -> Result<(), String> {
     for (limits, says) in [("log states=500", "stopped at 50"), ("log depth=4", "up to 4 actions")] {
         match search(&Bounds::parse(limits)?, false, 0, &mut |_| {}).1 {
-            Found::Unfinished(why) => ensure(why.contains(says), why)?,
-            Found::Nothing(_) => return Err(format!("`{limits}` was reported as covered")),
-            Found::Counterexample(_, broken) => return Err(broken.sentence),
+            SearchResult::Unfinished(why) => ensure(why.contains(says), why)?,
+            SearchResult::NoViolation(_) => return Err(format!("`{limits}` was reported as covered")),
+            SearchResult::Counterexample(_, broken) => return Err(broken.sentence),
         }
     }
     Ok(())
@@ -75,14 +75,14 @@ fn a_search_is_deterministic() -> Result<(), String> {
         one.observed.as_ref().is_some_and(|(looks, _)| *looks > 100),
         format!("nothing was observable: {one:?}"),
     )?;
-    // Without duplicates, less is observable, so the digest differs.
+    // Without duplicates there are fewer observable states, so the digest differs.
     let (fewer, _) = search(&Bounds::parse("log link=1 duplicates=0")?, true, 0, &mut |_| {});
     ensure(fewer.observed != two.observed, "different bounds have the same digest")
 }
 
 /// The last history of an exploration, played as a script, ends in the explored state. The labs' scenarios check that
 /// for the presets; this test covers other bounds.
-fn histories_play() -> Result<(), String> {
+fn histories_end_in_the_explored_state() -> Result<(), String> {
     for text in [
         "snapshots crashes=1 timeouts=1",
         "disks crashes=2 servers=2 failures=1",
@@ -90,7 +90,7 @@ fn histories_play() -> Result<(), String> {
         "transfers timeouts=1 proposals=1",
     ] {
         let bounds = Bounds::parse(text)?;
-        let Found::Nothing(paths) = search(&bounds, false, 30, &mut |_| {}).1 else {
+        let SearchResult::NoViolation(paths) = search(&bounds, false, 30, &mut |_| {}).1 else {
             return Err(format!("{text}: the reference solution fails"));
         };
         for path in &paths {
@@ -107,7 +107,7 @@ fn histories_play() -> Result<(), String> {
     Ok(())
 }
 
-fn unreadable_scripts() -> Result<(), String> {
+fn invalid_scripts_are_rejected() -> Result<(), String> {
     let wrong = [
         ("", "start with `servers"),
         ("servers s1 s3", "without gaps"),
@@ -127,10 +127,10 @@ fn unreadable_scripts() -> Result<(), String> {
 }
 
 /// Exploration finds a violation in every unsafe mode, and none in the safe mode.
-fn unsafe_modes() -> Result<(), String> {
+fn unsafe_modes_are_detected() -> Result<(), String> {
     let explore = |text: &str| Ok::<_, String>(search(&Bounds::parse(text)?, false, 0, &mut |_| {}).1);
     for name in ["unsafe-no-joint", "unsafe-no-noop-barrier", "unsafe-early-vote"] {
-        let Found::Counterexample(path, broken) = explore(name)? else {
+        let SearchResult::Counterexample(path, broken) = explore(name)? else {
             return Err(format!("{name}: no violation was found"));
         };
         ensure(broken.property == "Leader Completeness", format!("{name}: {}", broken.sentence))?;
@@ -144,7 +144,10 @@ fn unsafe_modes() -> Result<(), String> {
         ensure(told.contains("has a log so up to date"), format!("{name}: {told}\n{script}"))?;
     }
     for text in ["unsafe-no-joint mode=0", "unsafe-early-vote mode=0"] {
-        ensure(matches!(explore(text)?, Found::Nothing(_)), format!("{text}: a violation was found"))?;
+        ensure(
+            matches!(explore(text)?, SearchResult::NoViolation(_)),
+            format!("{text}: a violation was found"),
+        )?;
     }
     Ok(())
 }

@@ -4,26 +4,26 @@
 //! without randomness. The safety properties are checked in every state. A history that violates one is converted to a
 //! script, which plays in the simulated world under the judge: `cargo labs explore`, `cargo labs play FILE`.
 //!
-//! `engine` explores. This module turns its results into scenarios and into responses to `cargo labs`.
+//! `engine` performs the search. This module turns its results into scenarios and into responses to `cargo labs`.
 //!
 //! Never: reports an incomplete search as complete.
 //!
-//! Decision: the explorer is our own. It computes the effect of an event on a server only once: Figure 8 has 15 million
-//! states but needs 100,000 calls of the core. The search uses a single thread, so its order and its counterexample are
-//! the same on every machine. Rejected: Stateright, which clones and hashes whole states in an order that depends on
-//! threads.
+//! Decision: we use our own explorer. It computes the effect of an event on a server only once, so Figure 8 needs just
+//! 100,000 calls to the core for 15 million states. The search is single-threaded, so its order and its counterexample
+//! are the same on every machine. Rejected: Stateright, which clones and hashes whole states in an order that depends
+//! on thread scheduling.
 
 mod engine;
 pub(crate) mod kit;
 
 use crate::harness::judged;
-use crate::properties::Broken;
+use crate::properties::PropertyViolation;
 use crate::script::{self, Script};
 use crate::setup::Setup;
 use engine::bounds::{Bounds, KEYS, PRESETS};
-use engine::{Explored, script_writer, search};
+use engine::{ExplorationResult, script_writer, search};
 pub(crate) use engine::{answer, students_script};
-use scenario::{Ending, Exploration, Found, Preset, Reached, Run, unmet};
+use scenario::{Ending, Exploration, ExplorationOutcome, ExplorationProgress, Preset, Run, unmet};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -40,22 +40,22 @@ pub(crate) fn presets() -> Vec<Preset> {
 /// Explores within these bounds, and plays the counterexample if there is one.
 ///
 /// # Errors
-/// Returns an explanation if the bounds are invalid.
+/// Returns an error message if the bounds are invalid.
 pub(crate) fn explore(
     text: &str,
     digest: bool,
-    progress: &mut dyn FnMut(&Reached),
+    progress: &mut dyn FnMut(&ExplorationProgress),
 ) -> Result<Exploration, String> {
     let bounds = Bounds::parse(text)?;
     let (reached, found) = search::search(&bounds, digest, 0, progress);
     let found = match found {
-        search::Found::Nothing(_) => Found::Nothing,
-        search::Found::Unfinished(why) => Found::Unfinished(why),
-        search::Found::Counterexample(path, broken) => {
+        search::SearchResult::NoViolation(_) => ExplorationOutcome::NoViolation,
+        search::SearchResult::Unfinished(why) => ExplorationOutcome::Unfinished(why),
+        search::SearchResult::Counterexample(path, broken) => {
             let script = script_writer::script(&bounds, &path).map_err(|script_writer::NotDeterministic| {
                 format!("{NOT_DETERMINISTIC}, so the violation of a property cannot be reproduced. {DETERMINISM_HINT}")
             })?;
-            Found::Broken {
+            ExplorationOutcome::Violation {
                 property: broken.property.to_owned(),
                 source: broken.source.to_owned(),
                 sentence: broken.sentence.clone(),
@@ -75,39 +75,45 @@ pub(crate) fn explore(
     })
 }
 
-/// Returns the run of a scenario that explores within the bounds of a preset. The run is that of a script: the
-/// counterexample, or the history of the last state, which must end in the same state when it is played.
+/// Runs a scenario that explores within the bounds of a preset. The returned run plays a script: either the
+/// counterexample, or the history of the last state, which must end in that same state when replayed.
 pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -> Run {
     let bounds = Bounds::parse(preset).unwrap_or_else(|why| panic!("{name}: {why}"));
-    let explored = match explored_in_process(name, preset) {
+    let explored = match explore_in_subprocess(name, preset) {
         Some(Ok(explored)) => explored,
         Some(Err(ended)) => return *ended,
         None => engine::explore(&bounds, 0),
     };
     match explored {
-        Ok((scripts, None)) => all_played(name, source, &bounds, &scripts),
+        Ok((scripts, None)) => play_all(name, source, &bounds, &scripts),
         Ok((scripts, Some((property, source, sentence)))) => {
-            let broken = Broken { property: known(property), source: known(source), sentence };
+            let broken =
+                PropertyViolation { property: leak_string(property), source: leak_string(source), sentence };
             counterexample(name, scripts.first().map_or("", String::as_str), &broken)
         }
         Err(Some(why)) => {
             let sentence = format!("The core has more states than an exploration can cover: {why}.");
-            let should = "It should have fewer states. A number that grows with every input, for example a \
-                count of calls, makes every state a new one.";
-            not_explored(name, &bounds, sentence, should)
+            let should = "It should have fewer states. A value that grows with every input, such as a call counter, \
+                makes every state unique.";
+            failed_exploration(name, &bounds, sentence, should)
         }
-        Err(None) => not_explored(name, &bounds, format!("{NOT_DETERMINISTIC}."), DETERMINISM_HINT),
+        Err(None) => failed_exploration(name, &bounds, format!("{NOT_DETERMINISTIC}."), DETERMINISM_HINT),
     }
 }
 
 /// Plays these histories. Returns the run of the last one, or of the first that does not end in the explored state.
-fn all_played(name: &'static str, source: &'static str, bounds: &Bounds, scripts: &[String]) -> Run {
+fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: &[String]) -> Run {
     let nothing = || {
-        not_explored(name, bounds, "The exploration returned no valid history.".to_owned(), DETERMINISM_HINT)
+        failed_exploration(
+            name,
+            bounds,
+            "The exploration returned no valid history.".to_owned(),
+            DETERMINISM_HINT,
+        )
     };
     let mut last = None;
     for script in scripts {
-        // The scripts may come from a process with students' code.
+        // The scripts may come from the process that runs student code.
         if !script.starts_with(&bounds.preamble()) || Script::parse(script).is_err() {
             return nothing();
         }
@@ -120,18 +126,18 @@ fn all_played(name: &'static str, source: &'static str, bounds: &Bounds, scripts
     last.unwrap_or_else(nothing)
 }
 
-/// Leaks a text, so that it lives as long as the program. There is one for each exploration that found a violation.
-fn known(text: String) -> &'static str {
+/// Leaks a string to give it a static lifetime. This happens once for each exploration that finds a violation.
+fn leak_string(text: String) -> &'static str {
     text.chars().take(100).collect::<String>().leak()
 }
 
-/// Explores in a separate process if servers have one. The error is the run that the code ended.
-fn explored_in_process(name: &'static str, preset: &str) -> Option<Result<Explored, Box<Run>>> {
-    let (preset, explored) = (preset.to_owned(), Rc::<RefCell<Option<Explored>>>::default());
+/// Explores in a separate process if the cores run in one. The error is the run that the student's code aborted.
+fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<ExplorationResult, Box<Run>>> {
+    let (preset, explored) = (preset.to_owned(), Rc::<RefCell<Option<ExplorationResult>>>::default());
     let to = explored.clone();
     let mut ask = scenario::connect(0)?;
     let run = judged(0, Setup::new(name, 1), async move |_, _| {
-        *to.borrow_mut() = Some(engine::ask(&preset, &mut ask));
+        *to.borrow_mut() = Some(engine::explore_remotely(&preset, &mut ask));
         Ok(())
     });
     Some(explored.take().ok_or_else(|| Box::new(run)))
@@ -139,11 +145,11 @@ fn explored_in_process(name: &'static str, preset: &str) -> Option<Result<Explor
 
 const NOT_DETERMINISTIC: &str = "The core behaved differently when the same history was repeated";
 const DETERMINISM_HINT: &str = "A core should always behave the same for the same inputs, so store its state in its \
-    fields and not in a static variable.";
+    fields rather than in a static variable.";
 
-/// Returns the run of a core that cannot be explored: only the start of the servers, which fails with the given
+/// Returns the run for a core that cannot be explored. It only starts the servers, and then fails with the given
 /// message.
-fn not_explored(name: &'static str, bounds: &Bounds, sentence: String, should: &str) -> Run {
+fn failed_exploration(name: &'static str, bounds: &Bounds, sentence: String, should: &str) -> Run {
     let mut run = script::play(name, "the handout", None, &bounds.preamble());
     if let Ending::Completed = run.ending {
         run.ending = Ending::Expectation(unmet("the handout", sentence, should, Vec::new()));
@@ -151,17 +157,18 @@ fn not_explored(name: &'static str, bounds: &Bounds, sentence: String, should: &
     run
 }
 
-/// Plays a counterexample. The run fails because of a rule or the violated property. If it passes, it is reported as
-/// failed with the description from the exploration.
-fn counterexample(name: &'static str, text: &str, broken: &Broken) -> Run {
+/// Plays a counterexample. The run should fail on a rule or on the violated property. If it passes instead, it is
+/// marked as failed, using the exploration's description.
+fn counterexample(name: &'static str, text: &str, broken: &PropertyViolation) -> Run {
     let mut run = script::play(name, broken.source, None, text);
     if let Ending::Completed = run.ending {
         let sentence = format!(
             "{} (found by exploration; the simulated run of the same history does not show it).",
-            broken.happened()
+            broken.description()
         );
-        run.ending =
-            Ending::Expectation(unmet(broken.source, sentence, broken.should(), Vec::new()).losing_data());
+        run.ending = Ending::Expectation(
+            unmet(broken.source, sentence, broken.requirement(), Vec::new()).losing_data(),
+        );
     }
     run
 }
@@ -169,12 +176,12 @@ fn counterexample(name: &'static str, text: &str, broken: &Broken) -> Run {
 /// Plays a script written by a person or by an exploration.
 ///
 /// # Errors
-/// Returns an explanation of the first invalid line.
+/// Returns an error that describes the first invalid line.
 pub(crate) fn play(text: &str) -> Result<Run, String> {
     Ok(script::run("script", "the script", None, Script::parse(text)?))
 }
 
-/// Defines a scenario that explores: its part, name, preset, points, source and description.
+/// Defines an exploration scenario from its part, name, preset, points, source and description.
 macro_rules! explored {
     ($part:literal, $name:literal, $preset:literal, $points:literal, $source:literal, $sentence:literal) => {
         scenario::Scenario {

@@ -1,19 +1,19 @@
-//! Tests of lab 4B: the messages for scripts, and that only harmful scripts pass.
+//! Tests for lab 4B: check the error messages for scripts, and that only harmful scripts pass.
 
 use super::super::lab4b::play;
 use super::ensure;
 use raft::attacks;
 use raft::core::UnsafeMode::{self, EarlyVote, NoJoint, NoNoopBarrier};
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 
 type Test = fn() -> Result<(), String>;
 
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     let tests: [(&str, Test); 4] = [
-        ("a_new_server_can_take_part_in_an_attack", newcomers),
-        ("a_script_breaks_only_its_own_mode", only_its_own_mode),
-        ("a_harmless_script_does_not_pass", harmless),
-        ("an_invalid_script_is_explained", wrong_scripts),
+        ("a_new_server_can_participate_in_an_attack", a_new_server_can_participate_in_an_attack),
+        ("a_script_breaks_only_its_own_mode", a_script_breaks_only_its_own_mode),
+        ("a_harmless_script_does_not_pass", a_harmless_script_does_not_pass),
+        ("an_invalid_script_is_explained", an_invalid_script_is_explained),
     ];
     tests.into_iter().map(|(name, test)| (format!("kit_{name}"), Box::new(test) as _)).collect()
 }
@@ -29,7 +29,7 @@ fn outcome(mode: UnsafeMode, text: &str) -> Result<&'static str, String> {
     }
 }
 
-fn only_its_own_mode() -> Result<(), String> {
+fn a_script_breaks_only_its_own_mode() -> Result<(), String> {
     let scripts = [
         (NoJoint, attacks::no_joint()),
         (NoNoopBarrier, attacks::no_noop_barrier()),
@@ -46,7 +46,7 @@ fn only_its_own_mode() -> Result<(), String> {
 
 /// The first leader's change reaches only the new server. Either of the two can then become leader with the other's
 /// vote.
-fn newcomers() -> Result<(), String> {
+fn a_new_server_can_participate_in_an_attack() -> Result<(), String> {
     for last in ["elect s1 with s5 s6 s7", "elect s7 with s1 s5 s6"] {
         let script = format!(
             "elect s1 with s2 s3 s4\nchange s1 voters=s1,s2,s3,s4,s5,s6,s7\nsettle s1 s7\nexpect s7 log=1,1\n\
@@ -58,7 +58,7 @@ fn newcomers() -> Result<(), String> {
     Ok(())
 }
 
-fn harmless() -> Result<(), String> {
+fn a_harmless_script_does_not_pass() -> Result<(), String> {
     // All servers have crashed, but no committed entry is lost.
     let all_down =
         "elect s1 with s2 s3\nsettle\nchange s1 voters=s1\ncrash s1\ncrash s2\ncrash s3\ncrash s4\ncrash s5";
@@ -75,7 +75,7 @@ fn harmless() -> Result<(), String> {
     Ok(())
 }
 
-fn wrong_scripts() -> Result<(), String> {
+fn an_invalid_script_is_explained() -> Result<(), String> {
     let long = "settle\n".repeat(101);
     let wide = format!("propose s1 {}", "x".repeat(10_000));
     for (mode, text, sentence) in [

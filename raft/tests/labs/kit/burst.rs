@@ -7,10 +7,10 @@ use crate::setup::Setup;
 use labrpc::schema::Node;
 use labrpc_sim::Link;
 use raft::core::Durability;
-use scenario::{Done, Ending};
+use scenario::{Ending, ScenarioResult};
 use std::time::Duration;
 
-/// Writes that are proposed one after another, whether or not they are committed.
+/// A stream of writes that are proposed without waiting for earlier ones to commit.
 #[derive(Clone, Copy)]
 struct Load {
     /// The client that proposes them.
@@ -22,8 +22,8 @@ struct Load {
     for_ms: u64,
 }
 
-/// For half a second, the load is ten times the usual one, which is four times what the links can carry. Afterwards the
-/// usual load continues, and the service must recover as soon as the links could have carried the backlog.
+/// For half a second, the load rises to ten times the normal rate, or four times the link capacity. It then returns to
+/// normal, and the service must recover as soon as the links have had time to drain the backlog.
 pub(super) fn the_cluster_recovers_from_a_burst() -> Result<(), String> {
     let usual = Load { client: 1, bytes: 4096, megabits: 20, for_ms: 10_000 };
     let burst = Load { client: 2, bytes: 4096, megabits: 180, for_ms: 500 };
@@ -32,24 +32,24 @@ pub(super) fn the_cluster_recovers_from_a_burst() -> Result<(), String> {
         cluster.sleep_ms(1_000).await;
         burst.start(&cluster);
         cluster.sleep_ms(500).await;
-        serves(&cluster, "after the burst", 3_000).await;
-        serves(&cluster, "later", 500).await;
+        expect_delivery(&cluster, "after the burst", 3_000).await;
+        expect_delivery(&cluster, "later", 500).await;
         Ok(())
     })
 }
 
-/// A link needs 168 ms for each of these writes.
+/// Each of these writes takes 168 ms to transmit.
 pub(super) fn large_writes_are_delivered() -> Result<(), String> {
     let large = Load { client: 1, bytes: 1 << 20, megabits: 40, for_ms: 10_000 };
     simulate_burst(async move |cluster| {
         large.start(&cluster);
         cluster.sleep_ms(3_000).await;
-        serves(&cluster, "alongside them", 2_000).await;
+        expect_delivery(&cluster, "alongside them", 2_000).await;
         Ok(())
     })
 }
 
-fn simulate_burst<T: Future<Output = Done>>(
+fn simulate_burst<T: Future<Output = ScenarioResult>>(
     main: impl FnOnce(Cluster) -> T + Copy + 'static,
 ) -> Result<(), String> {
     for seed in 0..2 {
@@ -88,8 +88,8 @@ async fn propose(cluster: &Cluster, command: &str) {
     }
 }
 
-/// Checks that a command is delivered within that time.
-async fn serves(cluster: &Cluster, command: &str, within_ms: u64) {
+/// Checks that a command is delivered within `within_ms`.
+async fn expect_delivery(cluster: &Cluster, command: &str, within_ms: u64) {
     propose(cluster, command).await;
     cluster.sleep_ms(within_ms).await;
     let count = cluster.deliveries.borrow().count(command.as_bytes(), &cluster.all());

@@ -1,21 +1,21 @@
-//! Golden transcripts: all events of some scripts, played by the reference solution, as text.
+//! Golden transcripts: a text listing of every event in selected scripts, as played by the reference solution.
 //!
 //! They show reviewers how a change affects the protocol. There is at least one for each part.
 //!
-//! `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p raft golden` updates them. To add one, create an empty file with the name of
-//! a scenario.
+//! `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p raft golden` updates them. To add one, create an empty file named after a
+//! scenario.
 
 use crate::script::role_word;
 use labrpc::schema::Record;
 use raft::core::Server;
-use scenario::{Ending, Other, Run, Scenario};
+use scenario::{Ending, ExtraTest, Run, Scenario};
 use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tracecheck::phrase;
 
 /// Returns a test for each transcript.
-pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<Other> {
+pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<ExtraTest> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/labs/scripts/golden");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let test = |file: PathBuf| {
@@ -23,7 +23,7 @@ pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<Other> {
         let scenario = scenarios.iter().copied().find(|scenario| scenario.name == name);
         let test = move || match scenario {
             Some(scenario) => compare(&transcript(&(scenario.run)(0)), &file),
-            None => Err(format!("{} does not have the name of a scenario", file.display())),
+            None => Err(format!("{} is not named after a scenario", file.display())),
         };
         (format!("golden_{}", name.trim_start_matches("lab")), Box::new(test) as _)
     };

@@ -3,8 +3,8 @@
 mod attacks;
 mod burst;
 mod golden;
+mod idle;
 mod processes;
-mod quiet;
 mod released;
 mod scripts;
 mod step;
@@ -20,33 +20,33 @@ use raft::core::{
 };
 use raft::release::Release;
 use raft::{Delivery, storage};
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::rc::Rc;
 
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     let mut tests = golden::tests(&crate::scenarios());
     let mut test = |name: &str, test: fn() -> Result<(), String>| {
         tests.push((format!("kit_{name}"), Box::new(test) as _));
     };
     test("effects_wait_for_earlier_writes", effects_wait_for_earlier_writes);
-    test("wrong_deliveries_are_detected", wrong_deliveries);
-    test("a_crash_between_snapshot_and_compaction", crash_before_the_cut);
+    test("wrong_deliveries_are_detected", wrong_deliveries_are_detected);
+    test("a_crash_between_snapshot_and_compaction", a_crash_between_snapshot_and_compaction);
     test("messages_are_bounded", messages_are_bounded);
     test("the_disk_format_is_stable", the_disk_format_is_stable);
     test("simple_and_joint_quorums", simple_and_joint_quorums);
     test("invalid_configurations_are_rejected", invalid_configurations_are_rejected);
-    test("a_single_server_leads_after_its_vote_is_durable", single_server);
-    test("the_table_of_scenarios_is_consistent", table_is_sound);
-    test("two_processes_write_the_same_trace", same_bytes);
+    test("a_single_server_leads_after_its_vote_is_durable", a_single_server_leads_after_its_vote_is_durable);
+    test("the_table_of_scenarios_is_consistent", the_table_of_scenarios_is_consistent);
+    test("two_processes_write_the_same_trace", two_processes_write_the_same_trace);
     test("three_processes_over_tcp", processes::three_processes_over_tcp);
     test("the_cluster_recovers_from_a_burst", burst::the_cluster_recovers_from_a_burst);
     test("large_writes_are_delivered", burst::large_writes_are_delivered);
     test("a_released_data_directory_opens", released::data_directory_opens);
     tests.extend(attacks::tests());
-    tests.extend(quiet::tests());
+    tests.extend(idle::tests());
     tests.extend(scripts::tests());
     tests.extend(step::tests());
     tests.extend(crate::explore::kit::tests());
@@ -58,15 +58,15 @@ fn ensure(holds: bool, otherwise: impl Into<String>) -> Result<(), String> {
 }
 
 /// The judge detects these errors in the trace first, so no scenario shows these messages.
-fn wrong_deliveries() -> Result<(), String> {
+fn wrong_deliveries_are_detected() -> Result<(), String> {
     let told = |deliveries: &[(u8, &str)]| {
         let all = Rc::new(RefCell::new(Deliveries::default()));
-        ["a", "b"].iter().for_each(|command| all.borrow_mut().proposed(command.as_bytes()));
+        ["a", "b"].iter().for_each(|command| all.borrow_mut().record_proposal(command.as_bytes()));
         for (index, (server, command)) in (1..).zip(deliveries) {
             let command = Delivery::Command { index, term: 1, command: command.as_bytes().to_vec() };
             Deliveries::deliver(&all, Server(*server), command, 0);
         }
-        let wrong = all.borrow().never("b", "no quorum could have it").err();
+        let wrong = all.borrow().check_never_delivered("b", "no quorum could have it").err();
         wrong.map_or_else(String::new, |told| told.sentence)
     };
     for (deliveries, sentence) in [
@@ -105,7 +105,7 @@ fn messages_are_bounded() -> Result<(), String> {
         ensure(
             count == wanted,
             format!(
-                "a message for at most {most} entries from index {from} on contains {count} of them, not \
+                "a message limited to {most} entries starting at index {from} contains {count} entries; expected \
                  {wanted}"
             ),
         )?;
@@ -113,9 +113,9 @@ fn messages_are_bounded() -> Result<(), String> {
     Ok(())
 }
 
-/// A server crashed after it wrote a snapshot and before it compacted the log. It restarts from the snapshot, and its
-/// next entries follow the snapshot, whatever the length of the old log.
-fn crash_before_the_cut() -> Result<(), String> {
+/// A server crashes between writing a snapshot and compacting the log. It restarts from the snapshot, and its next
+/// entries follow the snapshot, regardless of the length of the old log.
+fn a_crash_between_snapshot_and_compaction() -> Result<(), String> {
     let entries = |count: usize, term| vec![Entry { term, command: None }; count];
     for left in [48, 57, 70] {
         let snap = Snap { index: 57, term: 3, data: Vec::new() };
@@ -208,7 +208,7 @@ fn invalid_configurations_are_rejected() -> Result<(), String> {
 }
 
 /// The only server of a cluster waits for its disk before it becomes leader.
-fn single_server() -> Result<(), String> {
+fn a_single_server_leads_after_its_vote_is_durable() -> Result<(), String> {
     let setup = Setup { durability: Durability::Real, ..Setup::elections("kit_single_server", 1) };
     let run = simulate(1, setup, async |cluster| {
         let elected = cluster.await_leader(&cluster.all(), 5_000).await?;
@@ -222,7 +222,7 @@ fn single_server() -> Result<(), String> {
     )
 }
 
-fn table_is_sound() -> Result<(), String> {
+fn the_table_of_scenarios_is_consistent() -> Result<(), String> {
     for part in ["lab2a", "lab2b", "lab2c", "lab2d"] {
         let scenarios: Vec<_> =
             crate::scenarios().into_iter().filter(|scenario| scenario.part == part).collect();
@@ -244,9 +244,9 @@ fn table_is_sound() -> Result<(), String> {
     Ok(())
 }
 
-/// Every scenario produces the same trace in this process and in others. On Linux, each core has a separate process
-/// there.
-fn same_bytes() -> Result<(), String> {
+/// Every scenario produces the same trace in this process as in a child process. On Linux, the child also runs each
+/// core in a separate process.
+fn two_processes_write_the_same_trace() -> Result<(), String> {
     let folder = std::env::temp_dir().join(format!("raftlab-same-bytes-{}", std::process::id()));
     let names: Vec<&str> = crate::scenarios().iter().map(|scenario| scenario.name).collect();
     let exe = std::env::current_exe().map_err(|error| error.to_string())?;
@@ -261,7 +261,7 @@ fn same_bytes() -> Result<(), String> {
     command.args(["--seed", "7", "--jobs", "2", "--names", &names.join(","), "--trace-dir"]).arg(&folder);
     let status = command.output().map_err(|error| error.to_string())?;
     if let Ok(cores) = &mut cores {
-        // The process has already ended on other systems.
+        // On other platforms, the process has already exited.
         let _ = cores.kill();
         let _ = cores.wait();
     }

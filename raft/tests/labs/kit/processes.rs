@@ -1,7 +1,7 @@
-//! The same Raft outside the simulation: three processes with real disks over TCP, one of which is killed.
+//! Runs Raft outside the simulation: three processes with real disks communicate over TCP, and one of them is killed.
 //!
-//! The test does not measure time. Its timeout is far longer than any machine needs. If it expires, a process hangs,
-//! and the failure names the event that did not happen.
+//! The test makes no timing assertions. Its timeout is far longer than any machine needs. If it expires, a process has
+//! hung, and the failure names the event that did not happen.
 
 use labrpc::schema::{Event, Header, Node, Record, Stamp};
 use std::collections::VecDeque;
@@ -17,30 +17,30 @@ use tokio::net::TcpSocket;
 use tracecheck::read::Reader;
 use tracecheck::{Offline, Verdict};
 
-/// The timeout after which a process is considered to hang.
+/// The timeout after which a process is considered hung.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between two checks of a server's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SERVERS: usize = 3;
 const QUORUM: usize = 2;
 
-type Done<T = ()> = Result<T, String>;
+type TestResult<T = ()> = Result<T, String>;
 
 /// Commits a hundred commands, kills the leader, commits a hundred more, and restarts it.
-pub(crate) fn three_processes_over_tcp() -> Done {
+pub(crate) fn three_processes_over_tcp() -> TestResult {
     let mut cluster = Cluster::start()?;
-    let result = story(&mut cluster);
+    let result = kill_and_restart_leader(&mut cluster);
     result.map_err(|what| cluster.explain(&what))
 }
 
-fn story(cluster: &mut Cluster) -> Done {
+fn kill_and_restart_leader(cluster: &mut Cluster) -> TestResult {
     let expected: Vec<String> = (1..=200).map(|number| format!("command {number}")).collect();
     expected[..100].iter().try_for_each(|command| cluster.commit(command))?;
     let victim = cluster.leader()?;
     cluster.kill(victim)?;
     let before = std::mem::take(&mut cluster.nodes[victim].applied);
     expected[100..].iter().try_for_each(|command| cluster.commit(command))?;
-    cluster.run(victim)?;
+    cluster.start_server(victim)?;
     cluster.wait("all three servers have applied 200 commands", |cluster| {
         cluster.nodes.iter().all(|node| node.applied.len() >= expected.len()).then_some(())
     })?;
@@ -90,7 +90,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start() -> Done<Cluster> {
+    fn start() -> TestResult<Cluster> {
         let text = |error: std::io::Error| error.to_string();
         let (mut nodes, mut ports) = (Vec::new(), Vec::new());
         for _ in 0..SERVERS {
@@ -107,7 +107,7 @@ impl Cluster {
         let folder = Some(tempfile::tempdir().map_err(text)?);
         let (program, started) = (program()?, since_1970.as_nanos());
         let mut cluster = Cluster { folder, program, started, nodes, said, say, _ports: ports };
-        (0..SERVERS).try_for_each(|number| cluster.run(number))?;
+        (0..SERVERS).try_for_each(|number| cluster.start_server(number))?;
         Ok(cluster)
     }
 
@@ -115,8 +115,8 @@ impl Cluster {
         self.folder.as_ref().map_or(Path::new("."), |folder| folder.path())
     }
 
-    /// Starts a server with the disk of its last start.
-    fn run(&mut self, number: usize) -> Done {
+    /// Starts a server, reusing its disk from the previous start.
+    fn start_server(&mut self, number: usize) -> TestResult {
         let name = |number: usize| format!("s{}", number + 1);
         let text = |error: std::io::Error| format!("{}: {error}", self.program.display());
         let me = name(number);
@@ -154,7 +154,7 @@ impl Cluster {
     }
 
     /// Kills a server like `kill -9`.
-    fn kill(&mut self, number: usize) -> Done {
+    fn kill(&mut self, number: usize) -> TestResult {
         let Some((mut child, _)) = self.nodes[number].process.take() else { return Ok(()) };
         child.kill().and_then(|()| child.wait()).map_err(|error| error.to_string())?;
         // Read the output so far; later lines from this start are ignored.
@@ -164,7 +164,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Reads the available lines, and waits for the next one for at most `timeout`.
+    /// Reads the available lines, waiting up to `timeout` for the next one.
     fn drain(&mut self, timeout: Duration) {
         let mut next = self.said.recv_timeout(timeout);
         while let Ok((number, start, line)) = next {
@@ -180,7 +180,7 @@ impl Cluster {
         }
     }
 
-    fn wait<T>(&mut self, what: &str, mut until: impl FnMut(&mut Self) -> Option<T>) -> Done<T> {
+    fn wait<T>(&mut self, what: &str, mut until: impl FnMut(&mut Self) -> Option<T>) -> TestResult<T> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Some(found) = until(self) {
@@ -190,12 +190,12 @@ impl Cluster {
                 return Err(format!("waited {} s until {what}", TIMEOUT.as_secs()));
             }
             self.drain(POLL_INTERVAL);
-            self.all_live().map_err(|died| format!("waited until {what}, but {died}"))?;
+            self.check_all_alive().map_err(|died| format!("waited until {what}, but {died}"))?;
         }
     }
 
-    /// Returns an error if a server ended unexpectedly.
-    fn all_live(&mut self) -> Done {
+    /// Returns an error if a server exited unexpectedly.
+    fn check_all_alive(&mut self) -> TestResult {
         let processes = self.nodes.iter_mut().map(|node| (node.told_to_stop, &mut node.process));
         for (number, (told_to_stop, process)) in processes.enumerate() {
             let Some((child, _)) = process.as_mut().filter(|_| !told_to_stop) else { continue };
@@ -207,7 +207,7 @@ impl Cluster {
     }
 
     /// Sends a command to a running server and waits for the response.
-    fn ask(&mut self, number: usize, command: &str) -> Done<String> {
+    fn ask(&mut self, number: usize, command: &str) -> TestResult<String> {
         let Some((_, input)) = &mut self.nodes[number].process else {
             return Err(format!("s{} is not running", number + 1));
         };
@@ -221,7 +221,7 @@ impl Cluster {
     }
 
     /// Returns a running server's role and commit index.
-    fn state(&mut self, number: usize) -> Done<(String, u64)> {
+    fn state(&mut self, number: usize) -> TestResult<(String, u64)> {
         let answer = self.ask(number, "state")?;
         let words: Vec<&str> = answer.split(' ').collect();
         match words[..] {
@@ -233,7 +233,7 @@ impl Cluster {
     }
 
     /// Waits until there is a leader, and returns it.
-    fn leader(&mut self) -> Done<usize> {
+    fn leader(&mut self) -> TestResult<usize> {
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             for number in self.running() {
@@ -243,28 +243,28 @@ impl Cluster {
             }
             self.drain(POLL_INTERVAL);
         }
-        Err(format!("waited {} s for a leader", TIMEOUT.as_secs()))
+        Err(format!("timed out after {} s waiting for a leader", TIMEOUT.as_secs()))
     }
 
     /// Proposes a command until a quorum has applied it.
-    fn commit(&mut self, text: &str) -> Done {
+    fn commit(&mut self, text: &str) -> TestResult {
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             let leader = self.leader()?;
             let answer = self.ask(leader, &format!("propose {text}"))?;
             let index = answer.strip_prefix("ok ").and_then(|rest| rest.split(' ').next()?.parse().ok());
             if let Some(index) = index
-                && self.applied(index, text, deadline)?
+                && self.await_applied(index, text, deadline)?
             {
                 return Ok(());
             }
         }
-        Err(format!("waited {} s until `{text}` was committed", TIMEOUT.as_secs()))
+        Err(format!("timed out after {} s waiting for `{text}` to be committed", TIMEOUT.as_secs()))
     }
 
     /// Waits until a quorum has applied an entry at that index. Returns whether it is the given command; if not, the
     /// leader was deposed and another entry took its place.
-    fn applied(&mut self, index: u64, text: &str, deadline: Instant) -> Done<bool> {
+    fn await_applied(&mut self, index: u64, text: &str, deadline: Instant) -> TestResult<bool> {
         let has = |node: &Server| node.applied.iter().rev().any(|(at, it)| *at == index && it == text);
         while Instant::now() < deadline {
             let long = Instant::now() + 10 * POLL_INTERVAL;
@@ -281,11 +281,14 @@ impl Cluster {
                 }
             }
         }
-        Err(format!("waited {} s until a quorum had applied `{text}` at {index}", TIMEOUT.as_secs()))
+        Err(format!(
+            "timed out after {} s waiting for a quorum to apply `{text}` at index {index}",
+            TIMEOUT.as_secs()
+        ))
     }
 
     /// Stops all servers and checks that they exit without an error.
-    fn stop(&mut self) -> Done {
+    fn stop(&mut self) -> TestResult {
         for number in self.running() {
             self.nodes[number].told_to_stop = true;
             let input = self.nodes[number].process.as_mut().map(|(_, input)| input);
@@ -325,16 +328,16 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for (child, _) in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
-            // The process may already have ended.
+            // The process may already have exited.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// Returns the path of the program to run, an example of this package. `cargo test` builds it, but `cargo test NAME`
-/// does not, so it may be missing or outdated.
-pub(super) fn program() -> Done<PathBuf> {
+/// Returns the path of the server program, which is one of this package's examples. `cargo test` builds it, but `cargo
+/// test NAME` does not, so it may be missing or outdated.
+pub(super) fn program() -> TestResult<PathBuf> {
     let exe = std::env::current_exe().map_err(|error| error.to_string())?;
     let profile = exe.parent().and_then(Path::parent).ok_or("the test program has no parent directory")?;
     let program = profile.join("examples").join(format!("raft-node{}", std::env::consts::EXE_SUFFIX));
@@ -343,7 +346,7 @@ pub(super) fn program() -> Done<PathBuf> {
     let Some(built) = changed(&program) else {
         return Err(format!("{} is missing; {build}", program.display()));
     };
-    // Cargo writes a file with the program's sources next to it: `PROGRAM: SOURCE SOURCE …`.
+    // Cargo writes a dep-info file next to the program: `PROGRAM: SOURCE SOURCE …`.
     let sources =
         std::fs::read_to_string(program.with_extension("d")).unwrap_or_default().replace("\\ ", "\0");
     for source in sources.split_whitespace().skip(1).map(|source| source.replace('\0', " ")) {
@@ -355,7 +358,7 @@ pub(super) fn program() -> Done<PathBuf> {
 }
 
 /// Reads a process's trace. Only the trace of a killed process may be truncated.
-fn read(path: &Path, may_be_cut: bool) -> Done<(Header, Vec<Record>)> {
+fn read(path: &Path, may_be_cut: bool) -> TestResult<(Header, Vec<Record>)> {
     let name = path.display();
     let file = File::open(path).map_err(|error| format!("{name}: {error}"))?;
     let (header, mut reader) = Reader::open(BufReader::new(file)).map_err(|why| format!("{name}: {why}"))?;
@@ -370,8 +373,8 @@ fn read(path: &Path, may_be_cut: bool) -> Done<(Header, Vec<Record>)> {
     Ok((header, records))
 }
 
-/// Judges the traces of all servers and starts as one run.
-fn judge(folder: &Path, killed: Node) -> Done {
+/// Judges the traces of all servers and incarnations as one run.
+fn judge(folder: &Path, killed: Node) -> TestResult {
     let (mut all, mut common) = (Vec::new(), None);
     for number in 1..=SERVERS {
         let is_killed = killed.to_string() == format!("s{number}");
@@ -389,7 +392,7 @@ fn judge(folder: &Path, killed: Node) -> Done {
     let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
     let event = Event::RunEnd { records: all.len() as u64, completed: true };
     all.push(Record { at, t_ns, event, state: None, cause: None, clock: None });
-    // The judge may consider these traces complete: a record is written before the action that it describes, so even a
+    // The judge can treat these traces as complete: a record is written before the action that it describes, so even a
     // killed process leaves every relevant record.
     let mut offline = Offline::new(&header);
     for (line, record) in (1..).zip(all) {
@@ -400,7 +403,7 @@ fn judge(folder: &Path, killed: Node) -> Done {
         match verdict {
             Verdict::Fail(violation) => return Err(format!("the merged traces violate {violation}")),
             Verdict::Unknown(why) => {
-                return Err(format!("the merged traces do not decide {}: {why}", rule.id));
+                return Err(format!("the merged traces are inconclusive for {}: {why}", rule.id));
             }
             // This run must exercise these rules.
             Verdict::Vacuous if ["T2", "E6", "L3", "L4", "L5", "L7", "L9", "D1"].contains(&rule.id) => {

@@ -1,4 +1,4 @@
-//! A data directory of a released `raft-node` can still be opened, with every entry.
+//! Checks that a data directory written by a released `raft-node` still opens with all its entries.
 
 use super::{ensure, processes};
 use std::io::{BufRead, BufReader};
@@ -21,7 +21,7 @@ pub(super) fn data_directory_opens() -> Result<(), String> {
     let mut command = Command::new(processes::program()?);
     command.args(["--me", "s1", "--listen", "127.0.0.1:0", "--run", "released", "--started", "0", "--data"]);
     command.arg(folder.path()).arg("--trace").arg(traces.path().join("s1"));
-    // The server stops at the end of its input, so the input remains open until the server is killed.
+    // The server exits at EOF on stdin, so keep stdin open until the server is killed.
     let mut server = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(text)?;
     let (sender, lines) = channel();
     let output = BufReader::new(server.stdout.take().ok_or("the server has no standard output")?);

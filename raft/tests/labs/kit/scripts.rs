@@ -2,16 +2,16 @@
 
 use crate::record;
 use crate::script::{Script, play};
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 
 type Test = fn() -> Result<(), String>;
 
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     let tests: [(&str, Test); 5] = [
-        ("a_line_that_changes_several_servers_is_checked_once", a_line_that_changes_several_servers),
+        ("a_line_that_changes_several_servers_is_checked_once", one_line_can_change_several_servers),
         ("runs_can_be_converted_to_scripts", runs_can_be_converted_to_scripts),
         ("a_reason_explains_a_single_condition", a_reason_explains_a_single_condition),
         ("a_scripted_leader_does_not_contradict_itself", a_scripted_leader_does_not_contradict_itself),
@@ -51,7 +51,7 @@ fn a_scripted_leader_does_not_contradict_itself() -> Result<(), String> {
     super::ensure(!passed, "s2 announced its entry 2 with term 2 and then with term 1")
 }
 
-/// A scripted server rejects entries that do not match its log, reports how far its log goes, and accepts entries that
+/// A scripted server rejects entries that do not match its log, reports where its log ends, and accepts entries that
 /// match.
 fn a_scripted_server_replies_based_on_its_log() -> Result<(), String> {
     let text = "replicate\nservers s1 s2 s3\nreal s1\ndisk s1 term=1 log=1,1,1\ndisk s2 term=1 log=1\n\
@@ -74,7 +74,7 @@ fn runs_can_be_converted_to_scripts() -> Result<(), String> {
         ("lab4a_10_crash", 2),
     ];
     for (name, seed) in runs {
-        let script = record::retell(name, seed)?;
+        let script = record::record_as_script(name, seed)?;
         let run = play("kit_retold", "the run", None, &script);
         super::ensure(
             !script.starts_with('#') && script.lines().count() > 100,
@@ -86,7 +86,7 @@ fn runs_can_be_converted_to_scripts() -> Result<(), String> {
 }
 
 /// Within a `settle`, an entry is committed before the last follower has it.
-fn a_line_that_changes_several_servers() -> Result<(), String> {
+fn one_line_can_change_several_servers() -> Result<(), String> {
     let text = "servers s1 s2 s3\nreal s1 s2 s3\nreplicate\ninvariants\n\
                 elect s1 with s2\nsettle\npropose s1 a\nsettle\nexpect s3 commit=2\n";
     let run = play("kit_settled", "Figure 3", None, text);

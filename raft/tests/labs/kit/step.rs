@@ -2,37 +2,37 @@
 
 use super::ensure;
 use crate::harness::judged;
-use crate::script::known::known;
+use crate::script::peer_indexes::find_peer_indexes;
 use crate::script::play;
 use crate::setup::Setup;
 use raft::core::Server;
-use scenario::{Ending, Other};
+use scenario::{Ending, ExtraTest};
 use std::collections::BTreeMap;
 
 type Test = fn() -> Result<(), String>;
 
-pub(crate) fn tests() -> Vec<Other> {
+pub(crate) fn tests() -> Vec<ExtraTest> {
     let tests: [(&str, Test); 4] = [
         ("lost_messages_are_sent_again", lost_messages_are_sent_again),
         ("a_disconnected_link_delivers_nothing", a_disconnected_link_delivers_nothing),
-        ("indexes_are_found_in_any_design", indexes_are_found),
-        ("output_is_attributed_to_its_server", printed_lines),
+        ("indexes_are_found_in_any_design", indexes_are_found_in_any_design),
+        ("output_is_attributed_to_its_server", output_is_attributed_to_its_server),
     ];
     tests.into_iter().map(|(name, test)| (format!("kit_step_{name}"), Box::new(test) as _)).collect()
 }
 
-/// The initial steps for three servers with logs, after which s1 is the leader and all servers have its first entry.
-const LED: &str = "elect s1 with s3\nsettle\n";
-/// The same steps where disks take time.
-const LED_DURABLY: &str = "durable\ntimeout s1\nsettle\nsync s1\nsettle\nsync s2\nsync s3\nsettle\nsync s1\nsync s2\nsync s3\nsettle\n";
+/// The steps that elect s1 as the leader of three servers and replicate its first entry to all of them.
+const ELECT_S1: &str = "elect s1 with s3\nsettle\n";
+/// The steps that elect s1 and replicate its first entry when writes need explicit syncs.
+const ELECT_S1_WITH_SYNCS: &str = "durable\ntimeout s1\nsettle\nsync s1\nsettle\nsync s2\nsync s3\nsettle\nsync s1\nsync s2\nsync s3\nsettle\n";
 
-fn plays(begin: &str, steps: &str) -> Result<(), String> {
+fn play_steps(begin: &str, steps: &str) -> Result<(), String> {
     let text = format!("servers s1 s2 s3\nreal s1 s2 s3\nreplicate\n{begin}{steps}");
     let run = play("kit_step", "the paper", None, &text);
     ensure(matches!(run.ending, Ending::Completed), format!("{steps}: {:?}", run.ending))
 }
 
-/// However a reply was lost, its call times out, and the leader sends the message again.
+/// No matter how a reply is lost, the call times out and the leader resends the message.
 fn lost_messages_are_sent_again() -> Result<(), String> {
     let again = "timeout s1->s2 entries\ntimeout s1 heartbeat\ndeliver s1->s2 entries\n";
     for lost in [
@@ -42,19 +42,19 @@ fn lost_messages_are_sent_again() -> Result<(), String> {
         "crash s2\npropose s1 a\nsettle\nrestart s2",
         "cut s2\npropose s1 a\nheal",
     ] {
-        plays(LED, &format!("{lost}\n{again}"))?;
+        play_steps(ELECT_S1, &format!("{lost}\n{again}"))?;
     }
     // The server crashes before the acknowledged entry is on its disk.
-    plays(
-        LED_DURABLY,
+    play_steps(
+        ELECT_S1_WITH_SYNCS,
         &format!("propose s1 a\ndeliver s1->s2 entries\ncrash s2 keep=0\nrestart s2\n{again}"),
     )?;
     // An answered call can no longer time out, even if a copy of the message is still in flight. Only the message with
     // the commit index can.
     let answered = "propose s1 a\nrepeat s1->s2 entries\ndeliver s2->s1 entries\n";
-    plays(LED, &format!("{answered}timeout s1->s2 entries"))?;
+    play_steps(ELECT_S1, &format!("{answered}timeout s1->s2 entries"))?;
     ensure(
-        plays(LED, &format!("{answered}timeout s1->s2 entries 2")).is_err(),
+        play_steps(ELECT_S1, &format!("{answered}timeout s1->s2 entries 2")).is_err(),
         "an answered call has timed out",
     )
 }
@@ -66,12 +66,12 @@ fn a_disconnected_link_delivers_nothing() -> Result<(), String> {
         // Only the direction back to the leader is disconnected: s2 has the entry, but no other server knows it.
         "cut s2->s1\ncut s3\npropose s1 a\nsettle\nexpect s2 log=1,1\nexpect s1 commit=1",
     ] {
-        plays(LED, steps)?;
+        play_steps(ELECT_S1, steps)?;
     }
     Ok(())
 }
 
-fn indexes_are_found() -> Result<(), String> {
+fn indexes_are_found_in_any_design() -> Result<(), String> {
     #[derive(Debug)]
     #[expect(dead_code, reason = "only used through `Debug`")]
     struct Peer {
@@ -93,7 +93,7 @@ fn indexes_are_found() -> Result<(), String> {
         next_index: BTreeMap::from([(Server(2), 4)]),
         match_index: BTreeMap::from([(Server(2), 3)]),
     };
-    for found in [known(&peers), known(&maps)] {
+    for found in [find_peer_indexes(&peers), find_peer_indexes(&maps)] {
         let index = |name: &str| found.get(name).and_then(|of| of.get("s2")).copied();
         let is_right = found.len() == 2 && (index("nextIndex"), index("matchIndex")) == (Some(4), Some(3));
         ensure(is_right, format!("{found:?}"))?;
@@ -101,11 +101,11 @@ fn indexes_are_found() -> Result<(), String> {
     Ok(())
 }
 
-fn printed_lines() -> Result<(), String> {
+fn output_is_attributed_to_its_server() -> Result<(), String> {
     let run = judged(0, Setup::new("kit_printed", 2), |sim, tally| async move {
         for server in [Server(2), Server(1)] {
             let _host = sim.start(server.into());
-            sim.on_at_once(server.into(), || labrpc::println!("I am {server}\nand print"));
+            sim.on_sync(server.into(), || labrpc::println!("I am {server}\nand print"));
         }
         let line = |server, text: &str| (Server(server), text.to_owned());
         let all = [line(2, "I am s2"), line(2, "and print"), line(1, "I am s1"), line(1, "and print")];

@@ -1,20 +1,20 @@
 //! Lab 2B: long conflicting logs are repaired quickly (§5.3, end).
 
-use crate::check::figure;
+use crate::check::record_measurement;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
 use raft::core::Server;
-use scenario::{Done, Expectation, Run, unmet};
+use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::BTreeMap;
 
-const ELECTION_MS: u64 = 5_000;
+const MAX_ELECTION_MS: u64 = 5_000;
 
 pub(super) fn backup(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_13_backup", 5), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
-        let (one, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (one, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let others = cluster.others(&[one]);
         let (friend, rest) = (others[0], &others[1..]);
         // The leader and one follower append 50 commands that cannot be committed.
@@ -23,7 +23,7 @@ pub(super) fn backup(seed: u64) -> Run {
         cluster.sleep_ms(300).await;
         // The other three servers commit 50 commands.
         cluster.sim.partition(&all, &[rest]);
-        let two = committed(&cluster, "b", rest).await?;
+        let two = commit_batch(&cluster, "b", rest).await?;
         // Their leader and one of its followers append 50 more that cannot be committed.
         let (left, right): (Vec<Server>, Vec<Server>) = {
             let mates: Vec<Server> = rest.iter().copied().filter(|s| *s != two).collect();
@@ -35,38 +35,38 @@ pub(super) fn backup(seed: u64) -> Run {
         // The first two servers and the last of the others commit 50 commands.
         let third = [one, friend, right[0]];
         cluster.sim.partition(&all, &[&third]);
-        committed(&cluster, "d", &third).await?;
+        commit_batch(&cluster, "d", &third).await?;
         cluster.sim.heal_all(&all);
         cluster.agree(b"last", &all).await?;
-        cluster.await_same(&all, 2_000).await?;
+        cluster.await_convergence(&all, 2_000).await?;
         cluster.never_delivered("a", "it could not reach a quorum")?;
         cluster.never_delivered("c", "it could not reach a quorum")?;
-        few_refusals(&cluster)
+        check_rejections(&cluster)
     })
 }
 
 /// The maximum number of avoidable rejections. Each rejection lets the leader skip a whole term.
-const REFUSALS: u64 = 12;
+const MAX_REJECTIONS: u64 = 12;
 
-fn few_refusals(cluster: &Cluster) -> Done {
+fn check_rejections(cluster: &Cluster) -> ScenarioResult {
     let most = cluster.max_rejections();
-    figure(
-        "rejected guesses of one leader about a follower's log",
+    record_measurement(
+        "rejected probes from one leader to one follower",
         most.map_or(0, |(_, count)| count),
-        REFUSALS,
+        MAX_REJECTIONS,
     );
     match most {
-        Some((server, count)) if count > REFUSALS => Err(unmet(
+        Some((server, count)) if count > MAX_REJECTIONS => Err(unmet(
             "§5.3",
             format!(
-                "{server} rejected {count} AppendEntries messages from one leader before it found where \
-                 their logs agree."
+                "{server} rejected {count} AppendEntries messages from one leader before the leader found where \
+                 their logs match."
             ),
             format!(
-                "With a follower's hint, the leader skips a whole term: at most {REFUSALS} rejections, not \
+                "With a follower's hint, the leader skips a whole term: at most {MAX_REJECTIONS} rejections, not \
                  counting messages that were already in flight."
             ),
-            cluster.last_of(&[server]),
+            cluster.last_records(&[server]),
         )),
         _ => Ok(()),
     }
@@ -76,33 +76,36 @@ pub(super) fn unknown_term(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_19_unknown_term", 5), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
-        let (first, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+        let (first, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
-        // A new leader and one follower append 50 commands. The rest have received only the vote requests of that term.
-        let (lonely, friend) = elected_with_a_friend(&cluster, &cluster.others(&[first])).await?;
+        // A new leader and one follower append 50 commands. The others have received only that term's vote requests.
+        let (lonely, friend) = elect_with_one_follower(&cluster, &cluster.others(&[first])).await?;
         cluster.propose_all(lonely, "orphan", 50).await;
         cluster.sleep_ms(300).await;
         // The other three servers commit 50 commands.
         let rest = cluster.others(&[lonely, friend]);
         cluster.sim.partition(&all, &[&rest]);
-        let second = committed(&cluster, "b", &rest).await?;
-        // The next leader does not know the log of the first leader's follower yet.
+        let second = commit_batch(&cluster, "b", &rest).await?;
+        // The next leader knows nothing yet about the log of the follower that has the 50 uncommitted commands.
         let three: Vec<Server> = cluster.others(&[lonely, second]);
         cluster.sim.partition(&all, &[&three]);
-        committed(&cluster, "c", &three).await?;
+        commit_batch(&cluster, "c", &three).await?;
         cluster.sim.heal_all(&all);
         cluster.agree(b"last", &all).await?;
-        cluster.await_same(&all, 2_000).await?;
+        cluster.await_convergence(&all, 2_000).await?;
         cluster.never_delivered("orphan", "it could not reach a quorum")?;
-        few_refusals(&cluster)
+        check_rejections(&cluster)
     })
 }
 
 /// Waits until one of these servers is elected. Each voter except the first is disconnected from the candidate as soon
 /// as it has voted. Returns the new leader and its first voter.
-async fn elected_with_a_friend(cluster: &Cluster, among: &[Server]) -> Result<(Server, Server), Expectation> {
+async fn elect_with_one_follower(
+    cluster: &Cluster,
+    among: &[Server],
+) -> Result<(Server, Server), Expectation> {
     let mut friends = BTreeMap::new();
-    for _ in 0..ELECTION_MS {
+    for _ in 0..MAX_ELECTION_MS {
         let states = among.iter().filter_map(|server| Some((*server, cluster.state(*server)?)));
         for (voter, state) in states {
             let Some(candidate) = state.voted_for.filter(|it| *it != voter && among.contains(it)) else {
@@ -129,11 +132,11 @@ async fn elected_with_a_friend(cluster: &Cluster, among: &[Server]) -> Result<(S
 }
 
 /// Proposes 50 commands concurrently to the leader of these servers, and waits until they are delivered to all of them.
-async fn committed(cluster: &Cluster, name: &str, among: &[Server]) -> Result<Server, Expectation> {
-    let (leader, _) = cluster.await_leader(among, ELECTION_MS).await?;
+async fn commit_batch(cluster: &Cluster, name: &str, among: &[Server]) -> Result<Server, Expectation> {
+    let (leader, _) = cluster.await_leader(among, MAX_ELECTION_MS).await?;
     for n in 1..50 {
         cluster.propose(leader, format!("{name}{n}").as_bytes()).await;
     }
     cluster.agree(format!("{name}50").as_bytes(), among).await?;
-    cluster.await_leader(among, ELECTION_MS).await.map(|(leader, _)| leader)
+    cluster.await_leader(among, MAX_ELECTION_MS).await.map(|(leader, _)| leader)
 }

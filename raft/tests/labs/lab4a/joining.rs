@@ -1,19 +1,19 @@
-//! Lab 4A: servers that take long to join or go down while joining, and leadership transfers to new members.
+//! Lab 4A: servers that join slowly or go down while joining, and leadership transfers to new members.
 
-use super::{ELECTION_MS, members, none_leads};
+use super::{MAX_ELECTION_MS, check_no_leader_among, membership_setup};
 use crate::cluster::Cluster;
 use crate::harness::simulate;
-use crate::members::{Answer, only, voters};
+use crate::members::{Answer, voters, voters_only};
 use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Server};
-use scenario::{Done, Run, unmet};
+use scenario::{Run, ScenarioResult, unmet};
 
 /// Transfers leadership to a server, and checks that it becomes the leader.
-async fn hand_over(cluster: &Cluster, all: &[Server], to: Server) -> Done {
+async fn transfer_leadership(cluster: &Cluster, all: &[Server], to: Server) -> ScenarioResult {
     let mut last = None;
     for _ in 0..10 {
-        let (leader, _) = cluster.await_leader(all, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(all, MAX_ELECTION_MS).await?;
         if leader == to {
             return Ok(());
         }
@@ -27,24 +27,24 @@ async fn hand_over(cluster: &Cluster, all: &[Server], to: Server) -> Done {
              the last result was {last:?}."
         ),
         format!("{to} has the whole log and should be the leader."),
-        cluster.last_of(all),
+        cluster.last_records(all),
     ))
 }
 
 pub(super) fn new_leaders(seed: u64) -> Run {
-    simulate(seed, members("lab4a_21_new_leaders", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_21_new_leaders", 3, 5), async |cluster| {
         let three = voters(1..=3);
-        cluster.agree_on("before ", 5, &three).await?;
-        cluster.change(&three, only(3..=5)).await?;
+        cluster.agree_many("before ", 5, &three).await?;
+        cluster.change(&three, voters_only(3..=5)).await?;
         let new = voters(3..=5);
         for (round, to) in [5, 4, 3, 5].into_iter().enumerate() {
-            hand_over(&cluster, &new, Server(to)).await?;
+            transfer_leadership(&cluster, &new, Server(to)).await?;
             cluster.agree(format!("round {round}").as_bytes(), &new).await?;
         }
-        none_leads(&cluster, voters(1..=2))?;
-        let (leader, _) = cluster.await_leader(&new, ELECTION_MS).await?;
+        check_no_leader_among(&cluster, voters(1..=2))?;
+        let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         let answer = cluster.transfer_to_any(leader).await?;
-        let (now, _) = cluster.await_leader(&new, ELECTION_MS).await?;
+        let (now, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         if answer.is_err() || now == leader {
             return Err(unmet(
                 "thesis §3.10",
@@ -53,49 +53,52 @@ pub(super) fn new_leaders(seed: u64) -> Run {
                     {answer:?}, and {now} is the leader."
                 ),
                 "All other voters are running and have the whole log, so one of them should be the leader.",
-                cluster.last_of(&new),
+                cluster.last_records(&new),
             ));
         }
         // The leader gives up on a server that is down, even if the current voters are not the initial ones.
         cluster.crash(Server(1));
-        let (leader, _) = cluster.await_leader(&new, ELECTION_MS).await?;
-        let wanted = only([1, 3, 4, 5].map(Server));
+        let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
+        let wanted = voters_only([1, 3, 4, 5].map(Server));
         if cluster.change_at(leader, wanted).await?.is_ok() {
             return Err(unmet(
                 "thesis §4.2.1",
                 format!("s1 was down, but {leader} reported that it had joined."),
                 "The leader should have given up on s1.",
-                cluster.last_of(&[leader]),
+                cluster.last_records(&[leader]),
             ));
         }
         cluster.agree(b"without s1", &new).await
     })
 }
 
-/// The time in virtual milliseconds after which a new server has received a part of a snapshot whose transfer takes ten
-/// times as long.
+/// The time in virtual milliseconds after which a new server has received only part of a snapshot. The whole transfer
+/// takes ten times as long.
 const PARTIAL_SNAPSHOT_MS: u64 = 700;
 
-/// Checks the outcome for a new server that received data all the time.
-fn joined(cluster: &Cluster, leader: Server, answer: Answer) -> Done {
+/// Checks the outcome for a new server that was receiving data throughout.
+fn check_joined(cluster: &Cluster, leader: Server, answer: Answer) -> ScenarioResult {
     match answer? {
         Ok(()) => Ok(()),
         Err(why) => Err(unmet(
             "thesis §4.2.1",
             format!(
-                "s4 was to join, and received parts of a long snapshot all the time, but {leader} gave up \
-                 on it and reported: {why}."
+                "s4 was joining and steadily receiving chunks of a large snapshot, but {leader} gave up on it and \
+                 reported: {why}."
             ),
-            "A leader should give up on a new server only if it receives nothing or is slower than the \
-             writes.",
-            cluster.last_of(&[leader, Server(4)]),
+            "A leader should give up on a new server only if that server receives nothing or cannot keep up with \
+             the writes.",
+            cluster.last_records(&[leader, Server(4)]),
         )),
     }
 }
 
 pub(super) fn long_snapshot(seed: u64) -> Run {
-    let setup =
-        Setup { durability: Durability::Real, snapshot_every: 10, ..members("lab4a_22_long_snapshot", 3, 4) };
+    let setup = Setup {
+        durability: Durability::Real,
+        snapshot_every: 10,
+        ..membership_setup("lab4a_22_long_snapshot", 3, 4)
+    };
     simulate(seed, setup, async |cluster| {
         let three = voters(1..=3);
         for near in &three {
@@ -103,15 +106,15 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
                 cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 20_000_000..=20_000_000);
             }
         }
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         cluster.propose_all(leader, &"before".repeat(300), 50).await;
         cluster.agree(b"before", &three).await?;
-        // The server crashes after it has received a part of the snapshot.
+        // The server crashes after it has received part of the snapshot.
         let crash = async {
             cluster.sleep_ms(PARTIAL_SNAPSHOT_MS).await;
             cluster.crash(Server(4));
         };
-        let (answer, ()) = tokio::join!(cluster.change_at(leader, only(1..=4)), crash);
+        let (answer, ()) = tokio::join!(cluster.change_at(leader, voters_only(1..=4)), crash);
         if answer?.is_ok() {
             return Err(unmet(
                 "thesis §4.2.1",
@@ -121,7 +124,7 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
                 ),
                 "The leader should have given up on s4, because a voter that is down still counts towards \
                  the majority.",
-                cluster.last_of(&[leader]),
+                cluster.last_records(&[leader]),
             ));
         }
         cluster.start_server(Server(4));
@@ -129,35 +132,35 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
         // The previous change may not be complete yet.
         while matches!(answer, Ok(Err(ChangeError::Busy))) {
             cluster.sleep_ms(50).await;
-            let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
-            answer = cluster.change_at(leader, only(1..=4)).await;
+            let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
+            answer = cluster.change_at(leader, voters_only(1..=4)).await;
         }
-        joined(&cluster, leader, answer)?;
+        check_joined(&cluster, leader, answer)?;
         cluster.agree(b"after", &cluster.all()).await
     })
 }
 
 pub(super) fn cut_off_changing(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..members("lab4a_23_cut_off_changing", 2, 3) };
+    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_23_cut_off_changing", 2, 3) };
     simulate(seed, setup, async |cluster| {
         let two = voters(1..=2);
-        cluster.agree_on("before ", 3, &two).await?;
+        cluster.agree_many("before ", 3, &two).await?;
         cluster.crash(Server(3));
         for round in 0..4 {
-            let (leader, _) = cluster.await_leader(&two, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&two, MAX_ELECTION_MS).await?;
             let cut = async {
                 cluster.sleep_ms(20).await;
                 cluster.isolate(leader);
-                // Only this server has these commands, so no other one can be elected later.
+                // Only this server has these commands, so no other server can be elected later.
                 cluster.propose_all(leader, &format!("alone {round} "), 3).await;
                 cluster.sleep_ms(2_000).await;
                 cluster.rejoin(leader);
             };
             let asked = async {
                 if round == 0 {
-                    cluster.change_at(leader, only(1..=3)).await
+                    cluster.change_at(leader, voters_only(1..=3)).await
                 } else {
-                    // The transfer is in progress when the leader detects that it receives no replies.
+                    // The transfer is still in progress when the leader detects that it is receiving no replies.
                     cluster.sleep_ms(200 + 100 * round).await;
                     cluster.transfer_at(leader, Server(3 - leader.0)).await
                 }
@@ -171,10 +174,10 @@ pub(super) fn cut_off_changing(seed: u64) -> Run {
 }
 
 pub(super) fn both_at_once(seed: u64) -> Run {
-    simulate(seed, members("lab4a_27_both_at_once", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_27_both_at_once", 3, 4), async |cluster| {
         let three = voters(1..=3);
-        cluster.agree_on("before ", 3, &three).await?;
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        cluster.agree_many("before ", 3, &three).await?;
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         let down = cluster.others(&[leader, Server(4)])[0];
         cluster.crash(down);
         // The leadership transfer fails while s4 joins. Either request may be refused because of the other.
@@ -182,28 +185,28 @@ pub(super) fn both_at_once(seed: u64) -> Run {
             cluster.sleep_ms(5).await;
             cluster.transfer_at(leader, down).await
         };
-        let (change, transfer) = tokio::join!(cluster.change_at(leader, only(1..=4)), transfer);
+        let (change, transfer) = tokio::join!(cluster.change_at(leader, voters_only(1..=4)), transfer);
         let (_, _) = (change?, transfer?);
         let up: Vec<Server> = three.iter().copied().filter(|server| *server != down).collect();
-        cluster.change(&up, only(1..=4)).await?;
+        cluster.change(&up, voters_only(1..=4)).await?;
         cluster.agree(b"after", &up).await
     })
 }
 
 pub(super) fn learner_stays(seed: u64) -> Run {
-    simulate(seed, members("lab4a_28_learner_stays", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_28_learner_stays", 3, 5), async |cluster| {
         let three = voters(1..=3);
-        cluster.change(&three, only(1..=3).with_learners([Server(4)])).await?;
+        cluster.change(&three, voters_only(1..=3).with_learners([Server(4)])).await?;
         cluster.agree(b"s4 learns", &voters(1..=4)).await?;
         cluster.crash(Server(5));
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         // The leader is disconnected after it has started to add s5.
         let crash = async {
             cluster.sleep_ms(100).await;
             cluster.isolate(leader);
         };
         let (answer, ()) = tokio::join!(
-            cluster.change_at(leader, only([1, 2, 3, 5].map(Server)).with_learners([Server(4)])),
+            cluster.change_at(leader, voters_only([1, 2, 3, 5].map(Server)).with_learners([Server(4)])),
             crash
         );
         let _ = answer?;
@@ -215,40 +218,40 @@ pub(super) fn learner_stays(seed: u64) -> Run {
 }
 
 pub(super) fn leaves_unheard(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..members("lab4a_24_leaves_unheard", 3, 3) };
+    let setup = Setup { link: Link::unreliable(), ..membership_setup("lab4a_24_leaves_unheard", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         for round in 0..4 {
-            cluster.agree_on(&format!("round {round} "), 3, &all).await?;
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            cluster.agree_many(&format!("round {round} "), 3, &all).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let rest = cluster.others(&[leader]);
-            cluster.change(&all, only(rest.iter().copied())).await?;
-            // The successor may not receive TimeoutNow.
-            cluster.await_leader(&rest, ELECTION_MS).await?;
+            cluster.change(&all, voters_only(rest.iter().copied())).await?;
+            // TimeoutNow may be lost on its way to the successor.
+            cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
             cluster.sleep_ms(1_000).await;
-            none_leads(&cluster, vec![leader])?;
-            cluster.change(&rest, only(1..=3)).await?;
+            check_no_leader_among(&cluster, vec![leader])?;
+            cluster.change(&rest, voters_only(1..=3)).await?;
         }
         Ok(())
     })
 }
 
 pub(super) fn never_quick(seed: u64) -> Run {
-    simulate(seed, members("lab4a_25_never_quick", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_25_never_quick", 3, 4), async |cluster| {
         let three = voters(1..=3);
         for near in &three {
             for (from, to) in [(*near, Server(4)), (Server(4), *near)] {
                 cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 400_000_000..=450_000_000);
             }
         }
-        cluster.agree_on("before ", 5, &three).await?;
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        cluster.agree_many("before ", 5, &three).await?;
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         // Each round takes longer than an election timeout. The change must end, whether or not the server becomes a
         // voter.
         let clients = crate::clients::Clients::with_delay(&cluster, 1, 300);
-        let answer = cluster.change_at(leader, only(1..=4)).await?;
+        let answer = cluster.change_at(leader, voters_only(1..=4)).await?;
         clients.stop();
-        let now = if answer.is_ok() { only(1..=4) } else { only(1..=3) };
+        let now = if answer.is_ok() { voters_only(1..=4) } else { voters_only(1..=3) };
         cluster.await_members(&three, now).await?;
         cluster.agree(b"after", &three).await
     })

@@ -1,56 +1,64 @@
 //! Lab 4A: how servers answer requests for membership changes and leadership transfers, and how these requests affect
 //! the cluster.
 
-use super::{ELECTION_MS, MAX_TRANSFER_MS, members, none_leads};
+use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, check_no_leader_among, membership_setup};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
-use crate::members::{Answer, only, voters};
+use crate::members::{Answer, voters, voters_only};
 use crate::setup::Setup;
 use labrpc::schema::Node;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Membership, Server};
-use scenario::{Done, Run, list, unmet};
+use scenario::{Run, ScenarioResult, list, unmet};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The time in virtual milliseconds within which a server must refuse a request, because it does not depend on other
+/// The time in virtual milliseconds within which a server must refuse a request. Refusing does not involve other
 /// servers.
-const REFUSAL_MS: u64 = 50;
+const MAX_REFUSAL_MS: u64 = 50;
 
 /// Checks that a server immediately refuses a request.
-async fn refuses(cluster: &Cluster, server: Server, what: &str, asked: impl Future<Output = Answer>) -> Done {
+async fn expect_refusal(
+    cluster: &Cluster,
+    server: Server,
+    what: &str,
+    asked: impl Future<Output = Answer>,
+) -> ScenarioResult {
     let began = cluster.sim.now();
     let answer = asked.await?;
     let took = cluster.sim.now() - began;
-    if answer.is_err() && took <= Duration::from_millis(REFUSAL_MS) {
+    if answer.is_err() && took <= Duration::from_millis(MAX_REFUSAL_MS) {
         return Ok(());
     }
     Err(unmet(
         "§6",
         format!("{server} was asked {what}, and answered {answer:?} after {} ms.", took.as_millis()),
         format!("{server} should have refused immediately."),
-        cluster.last_of(&[server]),
+        cluster.last_records(&[server]),
     ))
 }
 
 pub(super) fn refused(seed: u64) -> Run {
-    simulate(seed, members("lab4a_13_refused", 3, 4), async |cluster| {
+    simulate(seed, membership_setup("lab4a_13_refused", 3, 4), async |cluster| {
         let three = voters(1..=3);
         cluster.agree(b"before", &three).await?;
-        let (leader, term) = cluster.await_leader(&three, ELECTION_MS).await?;
+        let (leader, term) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         let follower = Server(1 + leader.0 % 3);
-        let change = cluster.change_at(follower, only(1..=4));
-        refuses(&cluster, follower, "to change the members while it was a follower", change).await?;
+        let change = cluster.change_at(follower, voters_only(1..=4));
+        expect_refusal(&cluster, follower, "to change the membership while it was a follower", change)
+            .await?;
         let transfer = cluster.transfer_at(follower, leader);
-        refuses(&cluster, follower, "to transfer leadership while it was a follower", transfer).await?;
+        expect_refusal(&cluster, follower, "to transfer leadership while it was a follower", transfer)
+            .await?;
         let transfer = cluster.transfer_at(leader, Server(4));
-        refuses(&cluster, leader, "to transfer leadership to s4, which is not a voter", transfer).await?;
+        expect_refusal(&cluster, leader, "to transfer leadership to s4, which is not a voter", transfer)
+            .await?;
         // A transfer from the leader to itself has no effect, whatever the answer is.
         let _ = cluster.transfer_at(leader, leader).await?;
         cluster.hold_leader(&three, (leader, term), 1_000).await?;
-        cluster.await_members(&three, only(1..=3)).await?;
+        cluster.await_members(&three, voters_only(1..=3)).await?;
 
         // Two transfers at the same time: one may be refused, but both must be answered.
         let last = Server(1 + (leader.0 + 1) % 3);
@@ -62,7 +70,7 @@ pub(super) fn refused(seed: u64) -> Run {
         let (first, second) = tokio::join!(cluster.transfer_at(leader, last), second);
         let (_, second) = (first?, second?);
         cluster.rejoin(last);
-        let (now, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        let (now, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         if second.is_ok() && now != follower {
             return Err(unmet(
                 "thesis §3.10",
@@ -70,41 +78,41 @@ pub(super) fn refused(seed: u64) -> Run {
                     "During a leadership transfer to {last}, {leader} reported that {follower} was the \
                      leader, but the leader was {now}."
                 ),
-                "It may refuse a second transfer or carry it out, but should not report success if it did \
-                 not happen.",
-                cluster.last_of(&[leader, follower]),
+                "It may refuse a second transfer or carry it out, but should not report success for a transfer that \
+                 did not happen.",
+                cluster.last_records(&[leader, follower]),
             ));
         }
         let leader = now;
 
         // A disconnected leader cannot know that its change is committed.
         cluster.isolate(leader);
-        let answer = cluster.change_at(leader, only(1..=4)).await?;
+        let answer = cluster.change_at(leader, voters_only(1..=4)).await?;
         if answer.is_ok() {
             return Err(unmet(
                 "§6",
                 format!("{leader} was disconnected, but reported that s4 had become a voter."),
                 format!("{leader} should have reported that it was no longer the leader."),
-                cluster.last_of(&[leader]),
+                cluster.last_records(&[leader]),
             ));
         }
         cluster.rejoin(leader);
-        cluster.change(&cluster.all(), only(1..=3)).await?;
+        cluster.change(&cluster.all(), voters_only(1..=3)).await?;
         cluster.agree(b"after", &three).await
     })
 }
 
 pub(super) fn to_anybody(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..members("lab4a_14_to_anybody", 3, 3) };
+    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_14_to_anybody", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
         for round in 0..4 {
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let (down, up) = (Server(1 + leader.0 % 3), Server(1 + (leader.0 + 1) % 3));
             let (down, up) = if round % 2 == 0 { (down, up) } else { (up, down) };
             cluster.crash(down);
-            cluster.agree_on(&format!("{down} misses this {round} "), 3, &[leader, up]).await?;
+            cluster.agree_many(&format!("{down} misses this {round} "), 3, &[leader, up]).await?;
             let answer = cluster.transfer_to_any(leader).await?;
             let (now, _) = cluster.await_leader(&[leader, up], MAX_TRANSFER_MS).await?;
             if answer.is_err() || now != up {
@@ -118,7 +126,7 @@ pub(super) fn to_anybody(seed: u64) -> Run {
                         "{leader} should have transferred leadership to {up}, which had a more complete \
                         log."
                     ),
-                    cluster.last_of(&[leader, up]),
+                    cluster.last_records(&[leader, up]),
                 ));
             }
             cluster.start_server(down);
@@ -130,15 +138,15 @@ pub(super) fn to_anybody(seed: u64) -> Run {
 pub(super) fn repeated(seed: u64) -> Run {
     // The duplicates arrive after the election that they refer to.
     let link = Link { duplicate_requests: 1_000, delay_ns: 1_000_000..=30_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..members("lab4a_15_repeated", 3, 3) }, async |cluster| {
+    simulate(seed, Setup { link, ..membership_setup("lab4a_15_repeated", 3, 3) }, async |cluster| {
         let all = cluster.all();
         cluster.agree(b"before", &all).await?;
         for round in 0..6 {
-            let (leader, _) = cluster.await_leader(&all, ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             let to = Server(1 + (leader.0 + round % 2) % 3);
             // The transfer may fail because messages arrive too late. The old leader then remains the leader.
             let _ = cluster.transfer_at(leader, to).await?;
-            let led = cluster.await_leader(&all, ELECTION_MS).await?;
+            let led = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
             cluster.hold_leader(&all, led, 300).await?;
         }
         cluster.agree(b"after", &all).await
@@ -146,14 +154,14 @@ pub(super) fn repeated(seed: u64) -> Run {
 }
 
 pub(super) fn one_of_two(seed: u64) -> Run {
-    simulate(seed, members("lab4a_16_one_of_two", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_16_one_of_two", 3, 5), async |cluster| {
         let three = voters(1..=3);
-        cluster.agree_on("before ", 5, &three).await?;
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        cluster.agree_many("before ", 5, &three).await?;
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         let down = Server(4 + (cluster.sim.seed() % 2) as u8);
         cluster.crash(down);
         let clients = Clients::start(&cluster, 2);
-        let answer = cluster.change_at(leader, only(1..=5)).await?;
+        let answer = cluster.change_at(leader, voters_only(1..=5)).await?;
         clients.stop();
         if answer != Err(ChangeError::Behind { server: down }) {
             return Err(unmet(
@@ -162,17 +170,17 @@ pub(super) fn one_of_two(seed: u64) -> Run {
                     "{down} was down, the other new server was running, and the result of the change \
                     was {answer:?}."
                 ),
-                format!("The leader should have given up on {down} and reported that."),
-                cluster.last_of(&[leader]),
+                format!("The leader should have given up on {down} and reported the failure."),
+                cluster.last_records(&[leader]),
             ));
         }
-        cluster.await_members(&three, only(1..=3)).await?;
+        cluster.await_members(&three, voters_only(1..=3)).await?;
         cluster.agree(b"after", &three).await
     })
 }
 
 pub(super) fn far_away(seed: u64) -> Run {
-    simulate(seed, members("lab4a_17_far_away", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_17_far_away", 3, 5), async |cluster| {
         let three = voters(1..=3);
         let far = voters(4..=5);
         for (near, far) in three.iter().flat_map(|near| far.iter().map(move |far| (*near, *far))) {
@@ -182,33 +190,33 @@ pub(super) fn far_away(seed: u64) -> Run {
             cluster.sim.link(near.into(), far.into(), slow);
             cluster.sim.link(far.into(), near.into(), slow);
         }
-        // The first round takes long for the new servers, and the next ones are fast. This must hold even for a leader
-        // that sends one entry at a time, and for one that ignores late replies.
-        let (leader, _) = cluster.await_leader(&three, ELECTION_MS).await?;
+        // The first round is slow for the new servers, and later rounds are fast. This must hold even for a leader that
+        // sends one entry at a time or ignores late replies.
+        let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
         cluster.propose_all(leader, &"before".repeat(300), 60).await;
         cluster.agree(b"before", &three).await?;
         let clients = Clients::with_delay(&cluster, 2, 300);
-        cluster.change(&three, only(3..=5)).await?;
+        cluster.change(&three, voters_only(3..=5)).await?;
         clients.stop();
         let new = voters(3..=5);
         cluster.agree(b"after", &new).await?;
-        cluster.await_same(&new, ELECTION_MS).await?;
-        let led = cluster.await_leader(&new, ELECTION_MS).await?;
+        cluster.await_convergence(&new, MAX_ELECTION_MS).await?;
+        let led = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&new, led, 3_000).await?;
-        none_leads(&cluster, voters(1..=2))
+        check_no_leader_among(&cluster, voters(1..=2))
     })
 }
 
 pub(super) fn learner(seed: u64) -> Run {
-    simulate(seed, members("lab4a_18_learner", 3, 5), async |cluster| {
+    simulate(seed, membership_setup("lab4a_18_learner", 3, 5), async |cluster| {
         let three = voters(1..=3);
-        cluster.agree_on("before ", 5, &three).await?;
+        cluster.agree_many("before ", 5, &three).await?;
         let learns = |voters: Membership| voters.with_learners([Server(4)]);
-        cluster.change(&three, learns(only(1..=3))).await?;
+        cluster.change(&three, learns(voters_only(1..=3))).await?;
         cluster.agree(b"s4 learns", &voters(1..=4)).await?;
         // The learner remains a learner while other servers join and leave.
         for wanted in [voters([1, 2, 3, 5]), voters([1, 2, 5])] {
-            let members = learns(only(wanted.iter().copied()));
+            let members = learns(voters_only(wanted.iter().copied()));
             cluster.change(&cluster.all(), members.clone()).await?;
             let all: Vec<Server> = wanted.iter().copied().chain([Server(4)]).collect();
             cluster.await_members(&all, members).await?;
@@ -218,17 +226,17 @@ pub(super) fn learner(seed: u64) -> Run {
     })
 }
 
-/// The maximum duration of a read with a reachable quorum, and the time after which a read without one is considered
-/// blocked.
-const READ_MS: u64 = 400;
+/// The maximum duration of a read when a quorum is reachable. Without a quorum, a read is considered blocked after this
+/// long.
+const READ_TIMEOUT_MS: u64 = 400;
 
 pub(super) fn reads(seed: u64) -> Run {
-    simulate(seed, members("lab4a_19_reads", 3, 5), async |cluster| {
-        cluster.agree_on("before ", 5, &voters(1..=3)).await?;
-        cluster.change(&voters(1..=3), only(3..=5)).await?;
+    simulate(seed, membership_setup("lab4a_19_reads", 3, 5), async |cluster| {
+        cluster.agree_many("before ", 5, &voters(1..=3)).await?;
+        cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
         let new = voters(3..=5);
         cluster.agree(b"after", &new).await?;
-        let (leader, _) = cluster.await_leader(&new, ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         let others: Vec<Server> = new.iter().copied().filter(|server| *server != leader).collect();
         // Former members must not count, whether they are reachable or not.
         for (cut, may_read, why) in [
@@ -250,7 +258,7 @@ pub(super) fn reads(seed: u64) -> Run {
                 (Rc::new(Cell::new(false)), cluster.sim.start(Node::Client(1 + u32::from(may_read))));
             let told = answer.clone();
             answered.spawn(Box::pin(async move { told.set(raft.read().await.is_ok()) }));
-            cluster.sleep_ms(READ_MS).await;
+            cluster.sleep_ms(READ_TIMEOUT_MS).await;
             let is_read = answer.get();
             if is_read != may_read {
                 let did = if is_read { "confirmed a read" } else { "did not confirm a read within 400 ms" };
@@ -261,7 +269,7 @@ pub(super) fn reads(seed: u64) -> Run {
                         list(&cut)
                     ),
                     why,
-                    cluster.last_of(&[leader]),
+                    cluster.last_records(&[leader]),
                 ));
             }
         }
@@ -270,18 +278,18 @@ pub(super) fn reads(seed: u64) -> Run {
 }
 
 pub(super) fn last_one(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..members("lab4a_20_last_one", 3, 3) };
+    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_20_last_one", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let all = cluster.all();
-        cluster.agree_on("before ", 5, &all).await?;
-        let (last, _) = cluster.await_leader(&all, ELECTION_MS).await?;
-        cluster.change(&all, only([last])).await?;
-        // No other server can report the members to it or vote for it.
+        cluster.agree_many("before ", 5, &all).await?;
+        let (last, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+        cluster.change(&all, voters_only([last])).await?;
+        // No other server can tell it the membership or vote for it.
         all.iter().for_each(|server| cluster.crash(*server));
         cluster.start_server(last);
         cluster.agree(b"alone", &[last]).await?;
         cluster.others(&[last]).into_iter().for_each(|server| cluster.start_server(server));
-        cluster.change(&[last], only(1..=3)).await?;
+        cluster.change(&[last], voters_only(1..=3)).await?;
         cluster.agree(b"three again", &all).await
     })
 }

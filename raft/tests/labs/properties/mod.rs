@@ -3,9 +3,9 @@
 //! An exploration checks them in every state, and a script after each of its steps. The checks need information that no
 //! single server has: the elected leaders and the committed entries ([`History`]).
 //!
-//! Decision: a committed entry must be safe immediately. No server without it may be able to win an election, and it
-//! must be on the disks of a majority. Rejected: waiting until such a server is elected, because Figure 8 would then
-//! take two more elections.
+//! Decision: a committed entry must be safe immediately. It must be on the disks of a majority, and it must be
+//! impossible for a server without it to win an election. Rejected: waiting until such a server is actually elected,
+//! because Figure 8 would then take two more elections.
 
 mod view;
 
@@ -22,15 +22,15 @@ use view::LogView;
 pub(crate) struct History {
     /// The leader of each term.
     leaders: Vec<(Term, Server)>,
-    /// Every committed entry, starting with index 1, and the lowest term in which a server considered it committed.
-    /// `None` if a snapshot has covered the entry from the start.
+    /// Every committed entry, starting at index 1, and the lowest term in which a server considered it committed.
+    /// `None` if the entry was already covered by a snapshot at the start.
     committed: Vec<Option<(EntryKey, Term)>>,
 }
 
 impl History {
     /// Returns the history of servers that start with these disks. The entries up to `committed` are already committed,
     /// each in its own term.
-    pub(crate) fn of(disks: &BTreeMap<Server, Saved>, committed: Index) -> History {
+    pub(crate) fn from_disks(disks: &BTreeMap<Server, Saved>, committed: Index) -> History {
         let entry = |index| disks.values().find_map(|disk| disk.log.entry(index));
         let known = |index| entry(index).map(|entry| ((entry.term, operation(entry)), entry.term));
         History { leaders: Vec::new(), committed: (1..=committed).map(known).collect() }
@@ -47,7 +47,7 @@ impl History {
 
 /// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Broken {
+pub(crate) struct PropertyViolation {
     /// The name of the property in the paper.
     pub(crate) property: &'static str,
     /// The source of the property.
@@ -56,9 +56,9 @@ pub(crate) struct Broken {
     pub(crate) sentence: String,
 }
 
-impl Broken {
+impl PropertyViolation {
     /// Returns the description, capitalized unless it starts with a server's name.
-    pub(crate) fn happened(&self) -> String {
+    pub(crate) fn description(&self) -> String {
         let text = &self.sentence;
         let named = text.starts_with('s') && text[1..].starts_with(|letter: char| letter.is_ascii_digit());
         match text.chars().next() {
@@ -68,7 +68,7 @@ impl Broken {
     }
 
     /// Returns the property as a sentence.
-    pub(crate) fn should(&self) -> &'static str {
+    pub(crate) fn requirement(&self) -> &'static str {
         match self.property {
             "Election Safety" => "At most one leader can be elected in a given term.",
             "Leader Completeness" => {
@@ -92,8 +92,8 @@ impl Broken {
     }
 }
 
-fn broken(property: &'static str, source: &'static str, sentence: String) -> Result<(), Broken> {
-    Err(Broken { property, source, sentence })
+fn violated(property: &'static str, source: &'static str, sentence: String) -> Result<(), PropertyViolation> {
+    Err(PropertyViolation { property, source, sentence })
 }
 
 /// All servers after a change to one of them.
@@ -105,9 +105,8 @@ pub(crate) struct Change<'a> {
     pub(crate) changed: usize,
     /// The previous state of that server.
     pub(crate) before: &'a View,
-    /// Whether the membership can change. It is then unknown which quorum must have an entry that was committed
-    /// earlier.
-    pub(crate) members: bool,
+    /// Whether the membership can change. If so, it is unknown which quorum must have a previously committed entry.
+    pub(crate) membership_can_change: bool,
 }
 
 impl Change<'_> {
@@ -126,39 +125,39 @@ impl Change<'_> {
     /// Checks every property that this change can violate, and adds the change to the history.
     ///
     /// # Errors
-    /// Returns the first property that is violated.
-    pub(crate) fn check(&self, history: &mut History) -> Result<(), Broken> {
+    /// Returns an error for the first property that is violated.
+    pub(crate) fn check(&self, history: &mut History) -> Result<(), PropertyViolation> {
         let (before, now) = (self.before, self.now());
-        if let Some(term) = now.leads().filter(|_| before.leads() != now.leads()) {
-            self.elected(term, history)?;
+        if let Some(term) = now.leader_term().filter(|_| before.leader_term() != now.leader_term()) {
+            self.check_election(term, history)?;
         }
         if before.log != now.log {
-            self.logs_match()?;
+            self.check_log_matching()?;
         }
         if now.state.commit_index > before.state.commit_index {
-            self.committed(history)?;
+            self.check_commit(history)?;
         }
-        if !self.members {
-            self.majority_has_committed(history)?;
+        if !self.membership_can_change {
+            self.check_durability(history)?;
         }
-        self.no_other_can_win(history)
+        self.check_electable_servers(history)
     }
 
-    /// Returns whether anything changed that affects a property.
-    pub(crate) fn matters(&self) -> bool {
+    /// Returns whether the change affects any property.
+    pub(crate) fn is_relevant(&self) -> bool {
         let (before, now) = (self.before, self.now());
         before.log != now.log
             || before.durable != now.durable
             || before.state.commit_index != now.state.commit_index
-            || before.leads() != now.leads()
+            || before.leader_term() != now.leader_term()
     }
 
     /// Checks Election Safety and Leader Completeness for a new leader.
-    fn elected(&self, term: Term, history: &mut History) -> Result<(), Broken> {
+    fn check_election(&self, term: Term, history: &mut History) -> Result<(), PropertyViolation> {
         let me = self.me();
         match history.leaders.iter().find(|(of, _)| *of == term) {
             Some((_, other)) if *other != me => {
-                return broken(
+                return violated(
                     "Election Safety",
                     "Figure 3, §5.2",
                     format!("{other} and {me} were both elected in term {term}"),
@@ -172,7 +171,7 @@ impl Change<'_> {
         }
         for (index, entry, when) in history.committed() {
             if when < term && !self.now().log.has(index, entry) {
-                return broken(
+                return violated(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
@@ -186,7 +185,7 @@ impl Change<'_> {
     }
 
     /// Checks Log Matching: if two logs contain an entry with the same index and term, they are identical up to it.
-    fn logs_match(&self) -> Result<(), Broken> {
+    fn check_log_matching(&self) -> Result<(), PropertyViolation> {
         let mine = &self.now().log;
         for (other, view) in self.all() {
             let theirs = &view.log;
@@ -200,7 +199,7 @@ impl Change<'_> {
                 _ => false,
             };
             if let Some(index) = (1..=same).find(differ) {
-                return broken(
+                return violated(
                     "Log Matching",
                     "Figure 3, §5.3",
                     format!(
@@ -215,11 +214,11 @@ impl Change<'_> {
     }
 
     /// Checks State Machine Safety for a server whose commit index has increased.
-    fn committed(&self, history: &mut History) -> Result<(), Broken> {
+    fn check_commit(&self, history: &mut History) -> Result<(), PropertyViolation> {
         let (me, now) = (self.me(), self.now());
         let commit = now.state.commit_index;
         if commit > now.log.last() {
-            return broken(
+            return violated(
                 "State Machine Safety",
                 "Figure 3, §5.4.3",
                 format!("{me} has commit index {commit}, but its log ends at index {}", now.log.last()),
@@ -232,7 +231,7 @@ impl Change<'_> {
             }
             match (history.committed[place], now.log.at(index)) {
                 (Some((entry, _)), Some(mine)) if entry != mine => {
-                    return broken(
+                    return violated(
                         "State Machine Safety",
                         "Figure 3, §5.4.3",
                         format!(
@@ -249,17 +248,18 @@ impl Change<'_> {
                 *when = (*when).min(now.state.term);
             }
         }
-        self.present_leaders_have(history)
+        self.check_current_leaders(history)
     }
 
     /// Checks Leader Completeness for leaders that were elected before any server learned that an entry is committed.
-    fn present_leaders_have(&self, history: &History) -> Result<(), Broken> {
+    fn check_current_leaders(&self, history: &History) -> Result<(), PropertyViolation> {
         for (leader, view) in self.all() {
             let lacks = |(index, entry, when): (Index, EntryKey, Term)| {
-                (view.leads() > Some(when) && !view.log.has(index, entry)).then_some((index, entry.0, when))
+                (view.leader_term() > Some(when) && !view.log.has(index, entry))
+                    .then_some((index, entry.0, when))
             };
             if let Some((index, of, when)) = history.committed().find_map(lacks) {
-                return broken(
+                return violated(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
@@ -274,14 +274,14 @@ impl Change<'_> {
     }
 
     /// Checks that committed entries are on the disks of a quorum.
-    fn majority_has_committed(&self, history: &History) -> Result<(), Broken> {
+    fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, _) in history.committed() {
             let has = |(server, view): (Server, &View)| view.durable.has(index, entry).then_some(server);
             let with: BTreeSet<Server> = self.all().filter_map(has).collect();
             if !self.now().electorate.is_quorum(&with) {
                 let names: Vec<String> = with.iter().map(Server::to_string).collect();
                 let names = if names.is_empty() { "no server".to_owned() } else { names.join(" and ") };
-                return broken(
+                return violated(
                     "durable majority",
                     "§5.3, §5.4",
                     format!(
@@ -295,9 +295,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Checks that no server without a committed entry could win an election, because the logs of a quorum are more up
-    /// to date (§5.4.1). A leader that commits an old entry by counting replicas violates this (Figure 8).
-    fn no_other_can_win(&self, history: &History) -> Result<(), Broken> {
+    /// Checks that a server that is missing a committed entry cannot win an election, because a quorum has more
+    /// up-to-date logs (§5.4.1). A leader that commits an old entry by counting replicas violates this (Figure 8).
+    fn check_electable_servers(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, when) in history.committed() {
             for (server, view) in self.all().filter(|(_, view)| !view.log.has(index, entry)) {
                 let would_vote =
@@ -306,7 +306,7 @@ impl Change<'_> {
                 if electorate.is_voter(server)
                     && electorate.is_quorum(&self.all().filter_map(would_vote).collect())
                 {
-                    return broken(
+                    return violated(
                         "Leader Completeness",
                         "§5.4.1, Figure 8",
                         format!(
@@ -328,34 +328,44 @@ fn same_term(one: &LogView, two: &LogView, index: Index) -> bool {
 
 /// Checks the properties while a script plays.
 #[derive(Debug)]
-pub(crate) struct Watch {
+pub(crate) struct PropertyMonitor {
     /// Whether the membership can change.
-    members: bool,
+    membership_can_change: bool,
     /// The state of each server when it last ran.
     views: BTreeMap<Server, View>,
     history: History,
 }
 
-impl Watch {
+impl PropertyMonitor {
     /// Starts with the contents of these disks. The entries up to `committed` are already committed.
-    pub(crate) fn new(disks: &BTreeMap<Server, Saved>, committed: Index, members: bool) -> Watch {
-        Watch { members, views: BTreeMap::new(), history: History::of(disks, committed) }
+    pub(crate) fn new(disks: &BTreeMap<Server, Saved>, committed: Index, members: bool) -> PropertyMonitor {
+        PropertyMonitor {
+            membership_can_change: members,
+            views: BTreeMap::new(),
+            history: History::from_disks(disks, committed),
+        }
     }
 
     /// Updates the state of the servers and checks the properties. A line of a script can change several servers, and
     /// each is compared with the current state of the others.
     ///
     /// # Errors
-    /// Returns the first server whose change violates a property, and that property.
-    pub(crate) fn update(&mut self, now: BTreeMap<Server, View>) -> Result<(), (Server, Broken)> {
+    /// Returns an error with the first server whose change violates a property, and the violation.
+    pub(crate) fn update(&mut self, now: BTreeMap<Server, View>) -> Result<(), (Server, PropertyViolation)> {
         let replace = |(server, view)| Some((server, self.views.insert(server, view)?));
         let before: Vec<(Server, View)> = now.into_iter().filter_map(replace).collect();
         let servers: Vec<Server> = self.views.keys().copied().collect();
         let views: Vec<&View> = self.views.values().collect();
         for (server, before) in &before {
             let changed = servers.iter().position(|other| other == server).unwrap_or(0);
-            let change = Change { servers: &servers, views: &views, changed, before, members: self.members };
-            if change.matters() {
+            let change = Change {
+                servers: &servers,
+                views: &views,
+                changed,
+                before,
+                membership_can_change: self.membership_can_change,
+            };
+            if change.is_relevant() {
                 change.check(&mut self.history).map_err(|broken| (*server, broken))?;
             }
         }

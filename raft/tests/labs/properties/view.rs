@@ -1,7 +1,7 @@
 //! The part of a server's state that the properties depend on.
 
-use raft::apart::AnyCore;
 use raft::core::{Config, Durability, Index, Log, Membership, Role, Saved, State, Term};
+use raft::isolated_core::AnyCore;
 use raft::observe::operation;
 
 /// An entry without its index: its term and the digest of its command.
@@ -27,7 +27,7 @@ pub(crate) struct View {
 }
 
 impl LogView {
-    fn of(log: &Log) -> LogView {
+    fn from_log(log: &Log) -> LogView {
         let entries = log.entries();
         LogView {
             base: log.base(),
@@ -36,12 +36,12 @@ impl LogView {
     }
 
     /// Returns the log that a server would have after a restart from this disk.
-    fn on(disk: &Saved) -> LogView {
+    fn from_disk(disk: &Saved) -> LogView {
         let mut log = disk.log.clone();
         if let Some(snap) = &disk.snap {
             log.compact((snap.index, snap.term));
         }
-        LogView::of(&log)
+        LogView::from_log(&log)
     }
 
     /// Returns the last index.
@@ -70,10 +70,10 @@ impl LogView {
 
 impl View {
     /// Returns the view of a core and its disk. Where durability is assumed, the disk is ignored.
-    pub(crate) fn of(core: &dyn AnyCore, disk: &Saved, config: &Config) -> View {
-        let log = LogView::of(core.log());
+    pub(crate) fn from_core(core: &dyn AnyCore, disk: &Saved, config: &Config) -> View {
+        let log = LogView::from_log(core.log());
         let durable = match config.durability {
-            Durability::Real => LogView::on(disk),
+            Durability::Real => LogView::from_disk(disk),
             Durability::Assumed => log.clone(),
         };
         let electorate = core.membership().electorate(config.unsafe_mode);
@@ -81,7 +81,7 @@ impl View {
     }
 
     /// Returns the current term if the server is its leader.
-    pub(crate) fn leads(&self) -> Option<Term> {
+    pub(crate) fn leader_term(&self) -> Option<Term> {
         (self.state.role == Role::Leader).then_some(self.state.term)
     }
 }

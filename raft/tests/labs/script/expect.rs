@@ -1,14 +1,14 @@
-//! Checks the expectations of a script. Students read the messages.
+//! Checks a script's expectations. The failure messages are written for students.
 
 use super::message::Message;
 use super::mismatch::Mismatch;
 use super::step::{Expected, Selector};
 use super::world::World;
 use raft::core::{Index, Rep, Req, Server, Term};
-use scenario::{Done, Expectation, unmet};
+use scenario::{Expectation, ScenarioResult, unmet};
 
 impl World {
-    pub(super) fn expect_server(&self, server: Server, expected: &Expected, why: &str) -> Done {
+    pub(super) fn expect_server(&self, server: Server, expected: &Expected, why: &str) -> ScenarioResult {
         let Some(mismatch) = self.mismatch(server, expected) else { return Ok(()) };
         let Mismatch { sentence, should, claims_too_much } = mismatch;
         let unmet = self.unmet(sentence, if why.is_empty() { &should } else { why }, server, "here");
@@ -21,7 +21,7 @@ impl World {
         link: &Selector,
         (granted, term): (bool, Option<Term>),
         why: &str,
-    ) -> Done {
+    ) -> ScenarioResult {
         let newest = self.packets.iter().rev().find_map(|packet| match &packet.message {
             Message::Reply(_, rep) if packet.matches(link) => Some(rep),
             _ => None,
@@ -41,7 +41,7 @@ impl World {
             let sentence = format!(
                 "{} replied to the {} from {} with term {}, but its own term is {term}.",
                 link.from,
-                asked(rep),
+                request_name(rep),
                 link.to,
                 rep.term()
             );
@@ -57,7 +57,7 @@ impl World {
             (false, true) => ("refused", "granted"),
             (false, false) => ("rejected", "accepted"),
         };
-        let what = newest.map_or("message", asked);
+        let what = newest.map_or("message", request_name);
         let sentence = format!("{} {did} the {what} from {}", link.from, link.to);
         let should = format!("{} should have {right} it.", link.from);
         let (sentence, why) = match why {
@@ -65,12 +65,18 @@ impl World {
             why => (format!("{sentence}, but should have {right} it."), why),
         };
         let unmet = self.unmet(sentence, why, link.from, "its reply");
-        // A server that acknowledges entries that it does not have is counted towards their majority.
+        // A server that acknowledges entries it does not have is wrongly counted towards their majority.
         Err(if yes && !grants { unmet.losing_data() } else { unmet })
     }
 
     /// Checks the last log entry in a candidate's most recent request.
-    pub(super) fn expect_request(&self, text: &str, link: &Selector, last: (Index, Term), why: &str) -> Done {
+    pub(super) fn expect_request(
+        &self,
+        text: &str,
+        link: &Selector,
+        last: (Index, Term),
+        why: &str,
+    ) -> ScenarioResult {
         let newest = self.packets.iter().rev().find_map(|packet| match &packet.message {
             Message::Request(Req::PreVote(args) | Req::Vote(args)) if packet.matches(link) => Some(args),
             _ => None,
@@ -87,8 +93,8 @@ impl World {
         Err(self.unmet(sentence, why, link.from, "its request"))
     }
 
-    /// Creates a failure. `why` is a sentence that ends with its source in parentheses; without one, the script's
-    /// source is used.
+    /// Creates a failure. `why` is a sentence that ends with its source in parentheses; if it names no source, the
+    /// script's source is used.
     pub(super) fn unmet(&self, sentence: String, why: &str, server: Server, note: &str) -> Expectation {
         let (expected, source) = match why.trim_end_matches('.').rsplit_once(" (") {
             Some((expected, source)) => (format!("{expected}."), source.trim_end_matches(')')),
@@ -97,7 +103,7 @@ impl World {
         unmet(source, sentence, expected, self.witness(server, note))
     }
 
-    pub(super) fn expect_nothing(&self, link: &Selector, why: &str) -> Done {
+    pub(super) fn expect_nothing(&self, link: &Selector, why: &str) -> ScenarioResult {
         if !self.packets.iter().any(|packet| packet.matches(link)) {
             return Ok(());
         }
@@ -107,7 +113,7 @@ impl World {
 }
 
 /// Returns the kind of request that a reply belongs to.
-fn asked(rep: &Rep) -> &'static str {
+fn request_name(rep: &Rep) -> &'static str {
     match rep {
         Rep::PreVote(_) => "pre-vote request",
         Rep::Vote(_) => "vote request",

@@ -5,12 +5,12 @@
 //! later.
 
 use super::message::{Message, Topic};
-use super::needed::Needed;
+use super::required_copies::RequiredCopies;
 use super::step::Script;
 use super::words::timer_word;
 use super::world::{Packet, World};
 use crate::harness::judged;
-use crate::record::{Given, Recorded};
+use crate::record::{RecordedInput, RecordedStep};
 use crate::setup::Setup;
 use labrpc::encode;
 use raft::core::{Config, Durability, Input, Saved, Server};
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// The first line of an incomplete script.
 const INCOMPLETE: &str = "# This run cannot be converted completely. The script contains the first";
-/// The maximum number of steps, because longer scripts make the page slow.
+/// The maximum number of steps. Longer scripts make the `cargo labs step` page slow.
 const MAX_STEPS: usize = 6_000;
 
 /// Returns the script of a run. It ends where a rule is broken.
@@ -33,20 +33,20 @@ pub(crate) fn from_run(
     name: &'static str,
     servers: usize,
     config: &Config,
-    given: &[Recorded],
+    given: &[RecordedStep],
 ) -> Result<String, String> {
     let first = given.iter().find_map(|(given, _)| match given {
-        Given::Start(_, saved) => Some(&**saved),
-        Given::Input(..) => None,
+        RecordedInput::Start(_, saved) => Some(&**saved),
+        RecordedInput::Input(..) => None,
     });
     if first.is_some_and(|saved| *saved != Saved::default()) {
         return Err(format!("{name} starts with data on its disks, which a script cannot express yet"));
     }
-    let head = head(servers, config);
+    let head = preamble(servers, config);
     let script = Script::parse(&head)?;
     let mut setup = Setup::new(name, servers as u8);
     (setup.replicate, setup.durability) = (config.replicate, config.durability);
-    (setup.max_entries, setup.max_chunk, setup.members) =
+    (setup.max_entries, setup.max_chunk, setup.membership_can_change) =
         (config.max_entries, config.max_chunk, config.members);
     setup.voters = config.voters.len() as u8;
     let lines: Rc<RefCell<Vec<String>>> = Rc::default();
@@ -55,9 +55,9 @@ pub(crate) fn from_run(
     let with = setup.config();
     judged(0, setup, move |sim, _| async move {
         let mut world = World::new(sim, &script, with, "the run").await;
-        let mut story = Story::new(&given, durability);
+        let mut story = ScriptBuilder::new(&given, durability);
         for (place, (one, _)) in given.iter().enumerate() {
-            story.place = place;
+            story.position = place;
             if story.is_lost(&world, one) {
                 to.borrow_mut().insert(0, format!("{INCOMPLETE} {place} of {} events.", given.len()));
                 break;
@@ -66,7 +66,7 @@ pub(crate) fn from_run(
                 // A crash is added after everything that the server did before it.
                 let Some(line) = line.or_else(|| story.crash(&world, place)) else { continue };
                 to.borrow_mut().push(line.clone());
-                // the language supports everything that this module writes
+                // The script language supports everything that this module writes.
                 let played =
                     Script::parse(&format!("{at_head}{line}\n")).unwrap_or_else(|why| panic!("{why}"));
                 world.sim.sleep(Duration::from_millis(1)).await;
@@ -84,14 +84,14 @@ pub(crate) fn from_run(
     let lines = lines.take();
     if lines.len() > MAX_STEPS {
         return Err(format!(
-            "the run has more than {MAX_STEPS} steps, which is too many for the page; use `cargo labs \
-             shrink` to find a shorter one"
+            "the run has more than {MAX_STEPS} steps, which is too many to display; use `cargo labs shrink` to find \
+             a shorter run"
         ));
     }
     Ok(format!("{head}{}\n", lines.join("\n")))
 }
 
-fn head(servers: usize, config: &Config) -> String {
+fn preamble(servers: usize, config: &Config) -> String {
     let names = |count: usize| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
     let mut head = format!("servers {0}\nreal {0}\n", names(servers));
     if config.replicate {
@@ -107,9 +107,9 @@ fn head(servers: usize, config: &Config) -> String {
 }
 
 /// Identifies a message by its sender, receiver and content. Messages with equal keys are interchangeable.
-pub(super) type Key = (Server, Server, Vec<u8>);
+pub(super) type MessageKey = (Server, Server, Vec<u8>);
 
-pub(super) fn key(from: Server, to: Server, message: &Message) -> Key {
+pub(super) fn key(from: Server, to: Server, message: &Message) -> MessageKey {
     let bytes = match message {
         Message::Request(req) => encode(&(req, None::<u8>)),
         Message::Reply(req, rep) => encode(&(req, Some(rep))),
@@ -118,7 +118,7 @@ pub(super) fn key(from: Server, to: Server, message: &Message) -> Key {
 }
 
 /// Returns the message that caused an input.
-pub(super) fn arrives(me: Server, input: &Input) -> Option<Key> {
+pub(super) fn arriving_message(me: Server, input: &Input) -> Option<MessageKey> {
     match input {
         Input::Request { from, req, .. } => Some(key(*from, me, &Message::Request(req.clone()))),
         Input::Reply { from, req, rep: Some(rep), .. } => {
@@ -129,7 +129,7 @@ pub(super) fn arrives(me: Server, input: &Input) -> Option<Key> {
 }
 
 /// Returns the request that an input reports as failed.
-fn fails(me: Server, input: &Input) -> Option<Key> {
+fn failed_request(me: Server, input: &Input) -> Option<MessageKey> {
     match input {
         Input::Reply { from, req, rep: None, .. } => Some(key(me, *from, &Message::Request(req.clone()))),
         _ => None,
@@ -137,7 +137,7 @@ fn fails(me: Server, input: &Input) -> Option<Key> {
 }
 
 /// Returns the request that a message belongs to.
-fn call_of(packet: &Packet) -> Key {
+fn call_of(packet: &Packet) -> MessageKey {
     let (caller, peer) = match packet.message {
         Message::Request(_) => (packet.from, packet.to),
         Message::Reply(..) => (packet.to, packet.from),
@@ -146,37 +146,36 @@ fn call_of(packet: &Packet) -> Key {
 }
 
 /// Returns how many identical messages are in flight.
-fn under_way(world: &World, wanted: &Key) -> usize {
+fn count_in_flight(world: &World, wanted: &MessageKey) -> usize {
     let same = |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *wanted;
     world.packets.iter().filter(same).count()
 }
 
-struct Story {
+struct ScriptBuilder {
     /// The position of the current event.
-    place: usize,
-    needed: Needed,
+    position: usize,
+    needed: RequiredCopies,
     /// For each request, the number of calls that will still fail.
-    to_fail: BTreeMap<Key, usize>,
-    /// The crashes, by the position of the last preceding input: the server, and the content of its disk at the next
-    /// start.
+    to_fail: BTreeMap<MessageKey, usize>,
+    /// The crashes, keyed by the position of the preceding input: the server, and its disk contents at the next start.
     crashes: BTreeMap<usize, (Server, Saved)>,
     started: BTreeSet<Server>,
 }
 
-impl Story {
-    fn new(given: &[Recorded], durability: Durability) -> Story {
+impl ScriptBuilder {
+    fn new(given: &[RecordedStep], durability: Durability) -> ScriptBuilder {
         let (mut to_fail, mut crashes) = (BTreeMap::new(), BTreeMap::new());
         let mut last: BTreeMap<Server, usize> = BTreeMap::new();
         for (place, (one, _)) in given.iter().enumerate() {
             let me = match one {
-                Given::Start(me, saved) => {
+                RecordedInput::Start(me, saved) => {
                     if let Some(before) = last.get(me) {
                         crashes.insert(*before, (*me, (**saved).clone()));
                     }
                     *me
                 }
-                Given::Input(me, input) => {
-                    if let Some(key) = fails(*me, input) {
+                RecordedInput::Input(me, input) => {
+                    if let Some(key) = failed_request(*me, input) {
                         *to_fail.entry(key).or_insert(0) += 1;
                     }
                     *me
@@ -184,34 +183,40 @@ impl Story {
             };
             last.insert(me, place);
         }
-        Story { place: 0, needed: Needed::of(given, durability), to_fail, crashes, started: BTreeSet::new() }
+        ScriptBuilder {
+            position: 0,
+            needed: RequiredCopies::from_recording(given, durability),
+            to_fail,
+            crashes,
+            started: BTreeSet::new(),
+        }
     }
 
     /// Returns whether an input refers to a message that is not in flight in the script.
-    fn is_lost(&self, world: &World, given: &Given) -> bool {
-        let Given::Input(me, input) = given else { return false };
-        arrives(*me, input).is_some_and(|wanted| {
+    fn is_lost(&self, world: &World, given: &RecordedInput) -> bool {
+        let RecordedInput::Input(me, input) = given else { return false };
+        arriving_message(*me, input).is_some_and(|wanted| {
             !world.packets.iter().any(|packet| key(packet.from, packet.to, &packet.message) == wanted)
         })
     }
 
     /// Returns the line for an input. All servers are started at the beginning of a script.
-    fn line(&mut self, world: &World, given: &Given) -> Option<String> {
+    fn line(&mut self, world: &World, given: &RecordedInput) -> Option<String> {
         match given {
-            Given::Start(me, _) if self.started.insert(*me) => None,
-            Given::Start(me, _) => Some(format!("restart {me}")),
-            Given::Input(me, input) => Some(self.input(world, *me, input)),
+            RecordedInput::Start(me, _) if self.started.insert(*me) => None,
+            RecordedInput::Start(me, _) => Some(format!("restart {me}")),
+            RecordedInput::Input(me, input) => Some(self.input(world, *me, input)),
         }
     }
 
     /// Returns the line for a crash after the input at that position.
     fn crash(&mut self, world: &World, place: usize) -> Option<String> {
         let (me, saved) = self.crashes.remove(&place)?;
-        Some(format!("crash {me} keep={}", kept(world, me, &saved)))
+        Some(format!("crash {me} keep={}", surviving_writes(world, me, &saved)))
     }
 
     fn input(&mut self, world: &World, me: Server, input: &Input) -> String {
-        let packet = |wanted: &Key, late: bool| {
+        let packet = |wanted: &MessageKey, late: bool| {
             let same = |packet: &&Packet| {
                 key(packet.from, packet.to, &packet.message) == *wanted && packet.late == late
             };
@@ -219,28 +224,30 @@ impl Story {
         };
         let told = match input {
             Input::Request { .. } | Input::Reply { rep: Some(_), .. } => {
-                let key = arrives(me, input).expect("the input is a message");
+                let key = arriving_message(me, input).expect("the input is a message");
                 let late = matches!(input, Input::Reply { late: true, .. });
-                let verb = if self.needed.after(self.place, &key) + 1 > under_way(world, &key) {
+                let verb = if self.needed.after(self.position, &key) + 1 > count_in_flight(world, &key) {
                     "repeat"
                 } else {
                     "deliver"
                 };
                 let found = packet(&key, late).or_else(|| packet(&key, !late));
-                found.map(|packet| format!("{verb} {}", link(world, packet)))
+                found.map(|packet| format!("{verb} {}", message_name(world, packet)))
             }
             // The message may be either the request or the reply.
             Input::Reply { rep: None, .. } => {
-                let call = fails(me, input).expect("the input is a failed call");
+                let call = failed_request(me, input).expect("the input is a failed call");
                 self.to_fail.entry(call.clone()).and_modify(|left| *left -= 1);
                 let mut of_call =
                     world.packets.iter().filter(|packet| !packet.late && call_of(packet) == call);
-                of_call.next().map(|packet| format!("fail {}", link(world, packet)))
+                of_call.next().map(|packet| format!("fail {}", message_name(world, packet)))
             }
             Input::Timer(timer) => Some(format!("timeout {me} {}", timer_word(*timer))),
-            Input::Propose { command, .. } => words(command).map(|command| format!("propose {me} {command}")),
+            Input::Propose { command, .. } => {
+                as_words(command).map(|command| format!("propose {me} {command}"))
+            }
             Input::Snapshot { index, data } => {
-                words(data).map(|data| format!("snapshot {me} {index} {data}"))
+                as_words(data).map(|data| format!("snapshot {me} {index} {data}"))
             }
             Input::Joined { server } => Some(format!("joined {me} {server}")),
             Input::Written(durable) => world.real.get(&me).and_then(|real| {
@@ -255,8 +262,9 @@ impl Story {
         })
     }
 
-    /// Drops the messages that never arrive. A copy whose call has timed out cannot replace one that is still awaited.
-    /// If there are such copies, the awaited message is kept while an identical one may still arrive.
+    /// Drops the messages that never arrive. A copy whose call has timed out cannot substitute for one whose caller is
+    /// still waiting, so if such copies exist, the awaited message is kept as long as an identical message may still
+    /// arrive.
     fn drop_lost(&self, world: &mut World) -> Vec<String> {
         let mut lines = Vec::new();
         let mut place = 0;
@@ -266,14 +274,14 @@ impl Story {
             let fails = self.to_fail.get(&call).is_some_and(|left| *left > 0);
             let has_late = || world.packets.iter().any(|other| other.late && call_of(other) == call);
             let awaited = if !packet.late && (fails || has_late()) {
-                fails || self.needed.comes_after(self.place, &key)
+                fails || self.needed.arrives_after(self.position, &key)
             } else {
-                under_way(world, &key) <= self.needed.after(self.place, &key)
+                count_in_flight(world, &key) <= self.needed.after(self.position, &key)
             };
             if awaited {
                 place += 1;
             } else {
-                lines.push(format!("drop {}", link(world, packet)));
+                lines.push(format!("drop {}", message_name(world, packet)));
                 world.packets.remove(place);
             }
         }
@@ -282,36 +290,37 @@ impl Story {
 }
 
 /// Returns a message's name in scripts.
-pub(super) fn link(world: &World, packet: &Packet) -> String {
-    let topic = Topic::of(packet.message.request());
+pub(super) fn message_name(world: &World, packet: &Packet) -> String {
+    let topic = Topic::from_request(packet.message.request());
     let same = |other: &&Packet| {
-        (other.from, other.to) == (packet.from, packet.to) && Topic::of(other.message.request()) == topic
+        (other.from, other.to) == (packet.from, packet.to)
+            && Topic::from_request(other.message.request()) == topic
     };
     let before = world.packets.iter().take_while(|other| !std::ptr::eq(*other, packet)).filter(same).count();
     let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
     format!("{}->{} {}{ordinal}", packet.from, packet.to, topic.word())
 }
 
-/// Returns bytes that a script can express: words separated by single spaces.
-fn words(bytes: &[u8]) -> Option<&str> {
+/// Returns the bytes as text if a script can express them, that is, if they are words separated by single spaces.
+fn as_words(bytes: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(bytes).ok()?;
     let fits = |letter: char| !letter.is_whitespace() && !letter.is_control() && letter != '#';
     let is_word = |word: &str| !word.is_empty() && word.chars().all(fits);
     (text.split(' ').all(is_word) && !text.contains("--")).then_some(text)
 }
 
-/// Returns the content of a disk without the data that a log derives from its entries.
-fn written(saved: &Saved) -> impl PartialEq + '_ {
+/// Returns the contents of a disk without the data that a log derives from its entries.
+fn stored_data(saved: &Saved) -> impl PartialEq + '_ {
     (saved.hard, &saved.snap, saved.log.base(), saved.log.entries())
 }
 
 /// Returns how many unsynced writes survived a crash.
-fn kept(world: &World, me: Server, saved: &Saved) -> usize {
+fn surviving_writes(world: &World, me: Server, saved: &Saved) -> usize {
     let Some(real) = world.real.get(&me) else { return 0 };
     let (mut disk, mut kept) = (real.disk.clone(), 0);
-    for (number, write) in (1..).zip(real.open_writes()) {
+    for (number, write) in (1..).zip(real.pending_writes()) {
         storage::apply(&mut disk, write);
-        if written(&disk) == written(saved) {
+        if stored_data(&disk) == stored_data(saved) {
             kept = number;
         }
     }

@@ -1,63 +1,64 @@
-//! The steps of lab 4B for leaders and members. Each of them replaces a long sequence of messages with one line.
+//! Lab 4B's script steps for elections and membership changes. Each one replaces a long sequence of messages with a
+//! single line.
 
 use super::message::Topic;
 use super::world::{Packet, World};
 use raft::core::{ChangeError, Input, Membership, Role, Server, Timer, UnsafeMode};
-use scenario::{Done, Expectation, list, unmet};
+use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::collections::BTreeSet;
 
 /// The maximum number of attempts. A candidate may first have to learn of a higher term, possibly more than once.
-const ATTEMPTS: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 impl World {
     /// Makes `candidate` win an election with only the votes of `others`. Servers that follow a leader abandon it
     /// first.
-    pub(super) fn elect(&mut self, candidate: Server, others: &[Server]) -> Done {
+    pub(super) fn elect(&mut self, candidate: Server, others: &[Server]) -> ScenarioResult {
         for server in others.iter().chain([&candidate]) {
-            self.must_run(*server)?;
+            self.require_running(*server)?;
         }
         for server in others {
-            self.forsake(*server)?;
+            self.abandon_leader(*server)?;
         }
         self.step_down(candidate)?;
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             self.timeout(candidate, Timer::Election)?;
             let of_it = |Packet { from, to, message, .. }: &Packet| {
                 let theirs =
                     *from == candidate && others.contains(to) || *to == candidate && others.contains(from);
-                theirs && matches!(Topic::of(message.request()), Topic::PreVote | Topic::Vote)
+                theirs && matches!(Topic::from_request(message.request()), Topic::PreVote | Topic::Vote)
             };
-            self.deliver_until(of_it, |world| world.leads(candidate))?;
-            if self.leads(candidate) {
+            self.deliver_until(of_it, |world| world.is_leader(candidate))?;
+            if self.is_leader(candidate) {
                 return Ok(());
             }
         }
         Err(self.not_elected(candidate, others))
     }
 
-    fn leads(&self, server: Server) -> bool {
+    fn is_leader(&self, server: Server) -> bool {
         self.real.get(&server).is_some_and(|real| real.core.state().role == Role::Leader)
     }
 
     /// Makes a leader step down because it receives no replies from a quorum.
-    fn step_down(&mut self, server: Server) -> Done {
+    fn step_down(&mut self, server: Server) -> ScenarioResult {
         // A quorum may have replied before the first check.
         for _ in 0..2 {
-            if self.leads(server) {
+            if self.is_leader(server) {
                 self.timeout(server, Timer::Quorum)?;
             }
         }
         Ok(())
     }
 
-    /// Makes a server abandon its leader or its own leadership, so that it is free to vote.
-    fn forsake(&mut self, server: Server) -> Done {
+    /// Makes a server abandon its leader, or step down if it is the leader, so that it is free to vote.
+    fn abandon_leader(&mut self, server: Server) -> ScenarioResult {
         self.step_down(server)?;
         let follows = |world: &World| world.real[&server].core.state().leader_id.is_some();
         if follows(self) {
             let before = self.packets.len();
             self.timeout(server, Timer::Election)?;
-            // The server requests pre-votes itself. Drop those messages.
+            // The server sends its own pre-vote requests. Drop them.
             self.packets.truncate(before);
         }
         Ok(())
@@ -77,11 +78,17 @@ impl World {
         let why = if let Some(server) = others.iter().find(|server| is_cut(server)) {
             format!("the link between {candidate} and {server} is disconnected")
         } else if !electorate.is_voter(candidate) {
-            format!("according to its log, it is not a voter (the voters are {})", told(&electorate))
+            format!(
+                "according to its log, it is not a voter (the voters are {})",
+                describe_voters(&electorate)
+            )
         } else if let Some(server) = newer {
             format!("the log of {server} is more up to date, so {server} refuses to vote for it (§5.4.1)")
         } else if !electorate.is_quorum(&with_its_own) {
-            format!("these votes are not a quorum of the voters in its log ({})", told(&electorate))
+            format!(
+                "these votes are not a quorum of the voters in its log ({})",
+                describe_voters(&electorate)
+            )
         } else {
             "one of the servers refused to vote for it".to_owned()
         };
@@ -90,8 +97,8 @@ impl World {
     }
 
     /// Requests a membership change from a leader.
-    pub(super) fn change(&mut self, leader: Server, members: &Membership) -> Done {
-        self.must_run(leader)?;
+    pub(super) fn change(&mut self, leader: Server, members: &Membership) -> ScenarioResult {
+        self.require_running(leader)?;
         let now = self.real[&leader].core.membership();
         let differ = now.voters().symmetric_difference(members.voters()).count();
         if self.mode == Some(UnsafeMode::NoNoopBarrier) && differ > 1 {
@@ -99,12 +106,12 @@ impl World {
             let should = "In this mode, add or remove one server at a time, each with its own line.";
             return Err(self.impossible(sentence, should, leader));
         }
-        self.ask_for(leader, Input::Change { id: 0, members: members.clone() })
+        self.send_admin_request(leader, Input::Change { id: 0, members: members.clone() })
     }
 
-    /// Sends a request to a leader, and fails with the reason if the leader refuses it immediately.
-    pub(super) fn ask_for(&mut self, leader: Server, input: Input) -> Done {
-        self.must_run(leader)?;
+    /// Sends a request to a leader. If the leader refuses it immediately, fails with the leader's reason.
+    pub(super) fn send_admin_request(&mut self, leader: Server, input: Input) -> ScenarioResult {
+        self.require_running(leader)?;
         if let Some(real) = self.real.get_mut(&leader) {
             real.settled = None;
         }
@@ -125,7 +132,7 @@ impl World {
     }
 
     /// Checks that a server is running.
-    pub(super) fn must_run(&self, server: Server) -> Done {
+    pub(super) fn require_running(&self, server: Server) -> ScenarioResult {
         if self.real.contains_key(&server) {
             return Ok(());
         }
@@ -139,7 +146,7 @@ impl World {
     }
 }
 
-fn told(members: &Membership) -> String {
+fn describe_voters(members: &Membership) -> String {
     let names = |servers: &BTreeSet<Server>| list(&servers.iter().copied().collect::<Vec<_>>());
     if members.is_joint() {
         return format!(

@@ -1,7 +1,7 @@
-//! Describes how a server differs from a script's expectation, and what should have happened. Students read this where
-//! a line of the script gives no reason.
+//! Describes how a server differs from a script's expectation, and what should have happened. Students see this when a
+//! script line gives no reason of its own.
 
-use super::real::Real;
+use super::real::RealServer;
 use super::step::Expected;
 use super::words::{role_name, timer_word};
 use super::world::World;
@@ -25,19 +25,19 @@ impl World {
     /// Returns the first difference between a server and the expectation.
     pub(super) fn mismatch(&self, server: Server, expected: &Expected) -> Option<Mismatch> {
         let Some(real) = self.real.get(&server) else {
-            let log = &self.played.get(&server)?.log.entries;
-            return about_log(server, None, log, expected);
+            let log = &self.scripted.get(&server)?.log.entries;
+            return log_mismatch(server, None, log, expected);
         };
         let (state, log) = (real.core.state(), real.core.log());
-        about_state(server, real.heard, &state, expected)
-            .or_else(|| about_timers(server, real, &state, expected))
-            .or_else(|| about_log(server, Some(&state), log, expected))
-            .or_else(|| about_answer(server, real, expected))
+        state_mismatch(server, real.last_leader, &state, expected)
+            .or_else(|| timer_mismatch(server, real, &state, expected))
+            .or_else(|| log_mismatch(server, Some(&state), log, expected))
+            .or_else(|| answer_mismatch(server, real, expected))
     }
 }
 
 /// `heard` is the last leader from which the server heard, and its term.
-fn about_state(
+fn state_mismatch(
     server: Server,
     heard: Option<(Server, Term)>,
     state: &State,
@@ -65,14 +65,15 @@ fn about_state(
         };
         let should = match (wanted, state.voted_for) {
             (Some(to), None) => format!(
-                "{server} voted for {to} and should remember that, because it could vote a second time now \
-                 (Figure 2, votedFor)."
+                "{server} voted for {to} and should remember that vote, because otherwise it could vote a second \
+                 time (Figure 2, votedFor)."
             ),
             (Some(to), Some(_)) => {
                 format!("{server} should keep its vote for {to} for the whole term (§5.2).")
             }
             (None, _) => format!(
-                "{server} has granted no vote in term {term}, so its vote should be free (Figure 2, votedFor)."
+                "{server} has granted no vote in term {term}, so it should have no vote recorded (Figure 2, \
+                 votedFor)."
             ),
         };
         return mismatch(sentence, should);
@@ -86,25 +87,24 @@ fn about_state(
         Some(leader) => {
             format!("{server} has heard from {leader}, and should follow it as the leader (§5.2).")
         }
-        None => format!("{server} hears from no leader, so its leader should be unknown (§5.2)."),
+        None => format!("{server} is not hearing from any leader, so its leader should be unknown (§5.2)."),
     };
     let sentence = match (state.leader_id, wanted) {
-        (None, _) => format!("{server} knows no leader in term {term}."),
+        (None, _) => format!("{server} knows of no leader in term {term}."),
         (Some(is), None) => format!("{server} considers {is} the leader of term {term}."),
         (Some(is), Some(other)) => format!("{server} considers {is} the leader of term {term}, not {other}."),
     };
     mismatch(sentence, should)
 }
 
-fn about_timers(server: Server, real: &Real, state: &State, expected: &Expected) -> Option<Mismatch> {
+fn timer_mismatch(server: Server, real: &RealServer, state: &State, expected: &Expected) -> Option<Mismatch> {
     if let Some(timer) = expected.timer.filter(|timer| !real.timers.contains(timer)) {
         let should = match timer {
             Timer::Election => {
                 "should keep it running, because otherwise no election would ever start (§5.2)"
             }
             Timer::Heartbeat => {
-                "should reset it with each heartbeat, because otherwise there would be no \
-                further ones (§5.2)"
+                "should reset it after each heartbeat, because otherwise no further heartbeats would be sent (§5.2)"
             }
             Timer::Quorum => "should regularly check that it receives replies from a quorum (thesis §6.2)",
             Timer::CatchUp => "should regularly check whether new servers are catching up (thesis §4.2.1)",
@@ -123,19 +123,19 @@ fn about_timers(server: Server, real: &Real, state: &State, expected: &Expected)
     )
 }
 
-/// Returns "no entries", "one entry of term 2" or "entries of the terms 1, 1, 2".
-fn entries_of(terms: &[Term]) -> String {
+/// Returns "no entries", "one entry of term 2" or "entries with terms 1, 1, 2".
+fn describe_entries(terms: &[Term]) -> String {
     match terms {
         [] => "no entries".to_owned(),
         [one] => format!("one entry of term {one}"),
         all => {
-            format!("entries of the terms {}", all.iter().map(Term::to_string).collect::<Vec<_>>().join(", "))
+            format!("entries with terms {}", all.iter().map(Term::to_string).collect::<Vec<_>>().join(", "))
         }
     }
 }
 
 /// `state` is the state of a server that runs the code under test.
-fn about_log(
+fn log_mismatch(
     server: Server,
     state: Option<&State>,
     log: &raft::core::Log,
@@ -157,11 +157,14 @@ fn about_log(
                 "{server} is the leader of term {term}, and should have started it with a no-op entry \
                  (thesis §6.4)."
             ),
-            None => format!("{server} should have {} by now (§5.3).", entries_of(wanted)),
+            None => format!("{server} should have {} by now (§5.3).", describe_entries(wanted)),
         };
         let from = if base == 0 { String::new() } else { format!(", from index {} on,", base + 1) };
-        let sentence =
-            format!("{server}'s log{from} contains {}, not {}.", entries_of(&terms), entries_of(wanted));
+        let sentence = format!(
+            "{server}'s log{from} contains {}, not {}.",
+            describe_entries(&terms),
+            describe_entries(wanted)
+        );
         return mismatch(sentence, should);
     }
     if let Some((state, wanted)) =
@@ -189,16 +192,16 @@ fn about_log(
     })
 }
 
-fn about_answer(server: Server, real: &Real, expected: &Expected) -> Option<Mismatch> {
+fn answer_mismatch(server: Server, real: &RealServer, expected: &Expected) -> Option<Mismatch> {
     let wanted = expected.answered.as_ref().filter(|wanted| real.answered.as_ref() != Some(wanted))?;
-    let answered = real.answered.as_ref().map_or_else(|| "nothing".to_owned(), answer);
+    let answered = real.answered.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
     mismatch(
-        format!("{server} answered the last proposal with {answered}, not with {}.", answer(wanted)),
-        format!("{server} should answer with {} (§5.3).", answer(wanted)),
+        format!("{server} answered the last proposal with {answered}, not with {}.", describe_answer(wanted)),
+        format!("{server} should answer with {} (§5.3).", describe_answer(wanted)),
     )
 }
 
-fn answer(answer: &Result<(Index, Term), NotLeader>) -> String {
+fn describe_answer(answer: &Result<(Index, Term), NotLeader>) -> String {
     match answer {
         Ok((index, term)) => format!("entry {index} of term {term}"),
         Err(NotLeader { leader: Some(leader) }) => format!("an error that names {leader} as the leader"),

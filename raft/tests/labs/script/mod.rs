@@ -1,10 +1,10 @@
 //! Scripts: test cases that specify each message, as text.
 //!
-//! A script moves each core step by step. Nothing happens unless a line says so: there is no clock, no randomness and
+//! A script drives each core step by step. Nothing happens unless a line says so: there is no clock, no randomness and
 //! no network. Its `expect` lines and the judge's rules decide whether a student's code passes.
 //!
-//! Decision: such a test case is text, which can be reviewed like a protocol. Inputs and effects are serialized, as for
-//! a core in another process. Rejected: test cases in Rust.
+//! Decision: these test cases are plain text, so they can be reviewed like a transcript. Inputs and effects are
+//! serialized, just as they are for a core in another process. Rejected: test cases in Rust.
 //!
 //! ```text
 //! servers s1 s2 s3                        all servers; the first line
@@ -72,16 +72,16 @@
 
 mod expect;
 mod from_run;
-pub(crate) mod known;
 mod language;
 mod members;
 mod mismatch;
 mod moment;
-mod needed;
 mod network;
-mod played;
-mod played_log;
+pub(crate) mod peer_indexes;
 mod real;
+mod required_copies;
+mod scripted_log;
+mod scripted_server;
 mod traffic;
 mod world;
 
@@ -91,7 +91,7 @@ pub(crate) use world::{play, run};
 
 use language::{message, step, words};
 
-/// Defines a scenario that plays a script: its part, name, file, points, source, rules and description.
+/// Defines a scenario that plays a script, given its part, name, file, points, source, rules and description.
 macro_rules! script {
     ($part:literal, $name:literal, $file:literal, $points:literal, $source:literal, $rules:expr, $sentence:literal) => {
         scenario::Scenario {

@@ -1,12 +1,12 @@
-//! The state of a script's servers and messages at one moment, for `cargo labs step`.
+//! The state of a script's servers and messages at a point in time, for `cargo labs step`.
 //!
 //! Never: judges the run.
 
-use super::from_run::link;
-use super::known::{Known, known};
+use super::from_run::message_name;
 use super::message::Message;
 use super::network::OpenCall;
-use super::real::Real;
+use super::peer_indexes::{PeerIndexes, find_peer_indexes};
+use super::real::RealServer;
 use super::words::{role_word, timer_word};
 use super::world::{Packet, World};
 use labrpc::schema::Stamp;
@@ -23,7 +23,7 @@ pub(super) struct Moment {
     messages: Vec<MessageMoment>,
     /// Calls that can no longer receive a reply, although their senders are still waiting for one.
     unanswered: Vec<CallMoment>,
-    /// The disconnected links, in the notation of scripts.
+    /// The disconnected links, in script notation.
     cuts: Vec<String>,
 }
 
@@ -32,7 +32,7 @@ struct ServerMoment {
     name: String,
     /// `None` if the server is down or scripted.
     state: Option<ServerState>,
-    /// The output of its code during the last step.
+    /// What the server's code printed during the last step.
     printed: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ struct ServerMoment {
 struct CallMoment {
     from: String,
     to: String,
-    /// The link in the notation of scripts.
+    /// The link, in script notation.
     link: String,
     title: &'static str,
 }
@@ -56,7 +56,7 @@ struct ServerState {
     snapshot: u64,
     /// The term and content of each entry after the snapshot.
     log: Vec<(u64, String)>,
-    /// The state that would certainly survive a crash; `None` if durability is assumed.
+    /// The state that is guaranteed to survive a crash; `None` if durability is assumed.
     disk: Option<DiskMoment>,
     /// The number of writes that are not durable yet.
     unsynced: usize,
@@ -65,7 +65,7 @@ struct ServerState {
     /// The voters and learners, if the membership can change.
     members: Option<String>,
     /// A leader's nextIndex and matchIndex for the other servers.
-    known: Known,
+    known: PeerIndexes,
 }
 
 #[derive(Serialize)]
@@ -82,7 +82,7 @@ struct MessageMoment {
     id: Option<String>,
     from: String,
     to: String,
-    /// The link in the notation of scripts.
+    /// The link, in script notation.
     link: String,
     title: &'static str,
     /// The fields of the message: names and values.
@@ -95,20 +95,20 @@ struct MessageMoment {
 }
 
 impl Moment {
-    /// `printed` contains the servers' output since the previous moment.
-    pub(super) fn of(world: &World, printed: &[(Server, String)]) -> Moment {
+    /// Captures the current state. `printed` contains the servers' output since the previous moment.
+    pub(super) fn capture(world: &World, printed: &[(Server, String)]) -> Moment {
         let server = |server: &Server| ServerMoment {
             name: server.to_string(),
             state: world.real.get(server).map(|real| state(world, real)),
             printed: printed.iter().filter(|(by, _)| by == server).map(|(_, line)| line.clone()).collect(),
         };
         let message = |packet: &Packet| {
-            let (title, says) = told(&packet.message);
+            let (title, says) = describe_message(&packet.message);
             MessageMoment {
                 id: packet.stamp.map(|stamp| stamp.to_string()),
                 from: packet.from.to_string(),
                 to: packet.to.to_string(),
-                link: link(world, packet),
+                link: message_name(world, packet),
                 title,
                 says,
                 answers: matches!(packet.message, Message::Reply(..)),
@@ -120,7 +120,11 @@ impl Moment {
             t_ns: world.sim.now().as_nanos() as u64,
             servers: world.servers.iter().map(server).collect(),
             messages: world.packets.iter().map(message).collect(),
-            unanswered: world.real.iter().flat_map(|(from, real)| unanswered(world, *from, real)).collect(),
+            unanswered: world
+                .real
+                .iter()
+                .flat_map(|(from, real)| unanswered_calls(world, *from, real))
+                .collect(),
             cuts: world.cuts.iter().map(|(from, to)| format!("{from}->{to}")).collect(),
         }
     }
@@ -131,23 +135,23 @@ fn is_orphan(world: &World, packet: &Packet) -> bool {
     // A scripted server has no incarnations.
     let is_known = |call: Stamp| match world.real.get(&packet.to) {
         Some(real) => real.host.recorder().last().is_some_and(|last| last.inc == call.inc),
-        None => world.played.contains_key(&packet.to),
+        None => world.scripted.contains_key(&packet.to),
     };
     !packet.call.is_none_or(is_known)
 }
 
-fn unanswered(world: &World, from: Server, real: &Real) -> Vec<CallMoment> {
+fn unanswered_calls(world: &World, from: Server, real: &RealServer) -> Vec<CallMoment> {
     let lost = real.awaited.iter().filter(|call| !world.can_be_answered(call));
     let told = |call: &OpenCall| CallMoment {
         from: from.to_string(),
         to: call.to.to_string(),
         link: call.link(from, &real.awaited),
-        title: asked(&call.req).0,
+        title: describe_request(&call.req).0,
     };
     lost.map(told).collect()
 }
 
-fn state(world: &World, real: &Real) -> ServerState {
+fn state(world: &World, real: &RealServer) -> ServerState {
     let (state, log) = (real.core.state(), real.core.log());
     let name = |server: Option<Server>| server.map(|server| server.to_string());
     let disk = |saved: &Saved| DiskMoment {
@@ -163,27 +167,32 @@ fn state(world: &World, real: &Real) -> ServerState {
         leader: name(state.leader_id),
         commit: state.commit_index,
         snapshot: log.base().0,
-        log: log.entries().iter().map(|entry| (entry.term, command(entry))).collect(),
+        log: log.entries().iter().map(|entry| (entry.term, describe_entry(entry))).collect(),
         disk: (world.config.durability == Durability::Real).then(|| disk(&real.disk)),
         unsynced: real.unsynced(),
         timers: real.timers.iter().copied().map(timer_word).collect(),
-        members: world.config.members.then(|| members(real.core.membership())),
-        known: real.core.fields().filter(|_| state.role == Role::Leader).map(known).unwrap_or_default(),
+        members: world.config.members.then(|| describe_members(real.core.membership())),
+        known: real
+            .core
+            .fields()
+            .filter(|_| state.role == Role::Leader)
+            .map(find_peer_indexes)
+            .unwrap_or_default(),
     }
 }
 
 /// Describes the content of an entry.
-fn command(entry: &Entry) -> String {
+fn describe_entry(entry: &Entry) -> String {
     match &entry.command {
         None => "no-op of a new leader".to_owned(),
         Some(bytes) => match members_in(bytes) {
-            Some(told) => members(&told),
+            Some(told) => describe_members(&told),
             None => String::from_utf8_lossy(bytes).into_owned(),
         },
     }
 }
 
-fn members(members: &Membership) -> String {
+fn describe_members(members: &Membership) -> String {
     let names = |servers: &std::collections::BTreeSet<Server>| {
         servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ")
     };
@@ -197,17 +206,17 @@ fn members(members: &Membership) -> String {
     text
 }
 
-type Says = Vec<(&'static str, String)>;
+type MessageFields = Vec<(&'static str, String)>;
 
 /// Returns a message's title and fields.
-fn told(message: &Message) -> (&'static str, Says) {
+fn describe_message(message: &Message) -> (&'static str, MessageFields) {
     match message {
-        Message::Request(req) => asked(req),
-        Message::Reply(req, rep) => answered(req, rep),
+        Message::Request(req) => describe_request(req),
+        Message::Reply(req, rep) => describe_reply(req, rep),
     }
 }
 
-fn asked(req: &Req) -> (&'static str, Says) {
+fn describe_request(req: &Req) -> (&'static str, MessageFields) {
     let at = |index: u64, term: u64| {
         if index == 0 { "none".to_owned() } else { format!("{index} of term {term}") }
     };
@@ -229,7 +238,7 @@ fn asked(req: &Req) -> (&'static str, Says) {
             let entries: Vec<String> = args
                 .entries
                 .iter()
-                .map(|entry| format!("{} (term {})", command(entry), entry.term))
+                .map(|entry| format!("{} (term {})", describe_entry(entry), entry.term))
                 .collect();
             let says = vec![
                 ("term", args.term.to_string()),
@@ -246,7 +255,7 @@ fn asked(req: &Req) -> (&'static str, Says) {
                 ("leader", args.leader.to_string()),
                 ("last entry covered", at(args.last_index, args.last_term)),
                 ("bytes", format!("{} at offset {}", args.data.len(), args.offset)),
-                ("last chunk", yes(args.done)),
+                ("last chunk", yes_or_no(args.done)),
             ];
             ("InstallSnapshot", says)
         }
@@ -256,15 +265,15 @@ fn asked(req: &Req) -> (&'static str, Says) {
     }
 }
 
-fn answered(req: &Req, rep: &Rep) -> (&'static str, Says) {
+fn describe_reply(req: &Req, rep: &Rep) -> (&'static str, MessageFields) {
     let mut says = vec![("term", rep.term().to_string())];
     let title = match rep {
         Rep::PreVote(reply) | Rep::Vote(reply) => {
-            says.push(("granted", yes(reply.granted)));
+            says.push(("granted", yes_or_no(reply.granted)));
             if matches!(rep, Rep::PreVote(_)) { "Reply to PreVote" } else { "Reply to RequestVote" }
         }
         Rep::Append(reply) => {
-            says.push(("accepted", yes(reply.success)));
+            says.push(("accepted", yes_or_no(reply.success)));
             match (&reply.conflict, req) {
                 (Some(Conflict { term, index }), _) => {
                     let term = term.map_or(String::new(), |term| format!(", its first entry of term {term}"));
@@ -282,7 +291,7 @@ fn answered(req: &Req, rep: &Rep) -> (&'static str, Says) {
         }
         Rep::Install(reply) => {
             says.push(("received", format!("{} bytes", reply.received)));
-            says.push(("installed", yes(reply.installed)));
+            says.push(("installed", yes_or_no(reply.installed)));
             "Reply to InstallSnapshot"
         }
         Rep::TimeoutNow(_) => "Reply to TimeoutNow",
@@ -290,6 +299,6 @@ fn answered(req: &Req, rep: &Rep) -> (&'static str, Says) {
     (title, says)
 }
 
-fn yes(is: bool) -> String {
+fn yes_or_no(is: bool) -> String {
     if is { "yes" } else { "no" }.to_owned()
 }

@@ -1,16 +1,16 @@
 //! Network faults in scripts: disconnected links and calls that time out.
 //!
-//! While a leader waits for the reply to a message about the log, it sends little more. If no reply can arrive any
-//! more, only a timeout lets it continue: `timeout s1->s2`.
+//! While a leader is waiting for the reply to a replication message, it sends little else. If that reply can no longer
+//! arrive, only a timeout unblocks the leader: `timeout s1->s2`.
 
 use super::message::Topic;
-use super::step::{Selector, Way};
+use super::step::{LinkSet, Selector};
 use super::world::World;
 use labrpc::schema::Stamp;
 use raft::core::{Input, Req, Server};
-use scenario::Done;
+use scenario::ScenarioResult;
 
-/// A message about the log whose sender has not received a reply yet.
+/// A replication message whose sender has not received a reply yet.
 pub(super) struct OpenCall {
     /// The trace record of the message.
     pub(super) stamp: Option<Stamp>,
@@ -20,13 +20,13 @@ pub(super) struct OpenCall {
 
 impl OpenCall {
     fn matches(&self, link: &Selector) -> bool {
-        self.to == link.to && link.topic.is_none_or(|wanted| wanted.includes(Topic::of(&self.req)))
+        self.to == link.to && link.topic.is_none_or(|wanted| wanted.includes(Topic::from_request(&self.req)))
     }
 
-    /// Returns the call's name in scripts, which depends on the other calls of the same sender.
+    /// Returns the call's name in scripts, which depends on the sender's other pending calls.
     pub(super) fn link(&self, from: Server, all: &[OpenCall]) -> String {
-        let topic = Topic::of(&self.req);
-        let alike = |other: &&OpenCall| other.to == self.to && Topic::of(&other.req) == topic;
+        let topic = Topic::from_request(&self.req);
+        let alike = |other: &&OpenCall| other.to == self.to && Topic::from_request(&other.req) == topic;
         let before = all.iter().take_while(|other| other.stamp != self.stamp).filter(alike).count();
         let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
         format!("{from}->{} {}{ordinal}", self.to, topic.word())
@@ -36,11 +36,11 @@ impl OpenCall {
 impl World {
     /// Times out the oldest matching call, so that its sender considers the message lost. If a reply still arrives, it
     /// is late.
-    pub(super) fn time_out(&mut self, link: &Selector) -> Done {
-        self.must_run(link.from)?;
+    pub(super) fn time_out(&mut self, link: &Selector) -> ScenarioResult {
+        self.require_running(link.from)?;
         let awaited = &mut self.real.get_mut(&link.from).expect("the server is running").awaited;
         let mut alike = awaited.iter().enumerate().filter(|(_, call)| call.matches(link));
-        let Some((place, _)) = alike.nth(link.place) else {
+        let Some((place, _)) = alike.nth(link.position) else {
             let sentence = format!("{} is not waiting for such a reply from {}.", link.from, link.to);
             let should = "Only a leader waits for replies, after it has sent entries, a commit index or a \
                 snapshot.";
@@ -51,7 +51,7 @@ impl World {
             packet.late = true;
         }
         if let Some(callee) = self.real.get_mut(&to) {
-            callee.give_up(stamp);
+            callee.mark_timed_out(stamp);
         }
         self.step(link.from, Input::Reply { from: to, req, rep: None, late: false }, None);
         Ok(())
@@ -61,11 +61,11 @@ impl World {
     /// replied yet.
     pub(super) fn can_be_answered(&self, call: &OpenCall) -> bool {
         self.packets.iter().any(|packet| packet.call == call.stamp)
-            || self.real.get(&call.to).is_some_and(|callee| callee.has_to_answer(call.stamp))
+            || self.real.get(&call.to).is_some_and(|callee| callee.owes_reply(call.stamp))
     }
 
     /// Disconnects or heals these links.
-    pub(super) fn set_cut(&mut self, way: Way, is_cut: bool) {
+    pub(super) fn set_cut(&mut self, way: LinkSet, is_cut: bool) {
         let servers = self.servers.clone();
         let all = servers.iter().flat_map(|from| servers.iter().map(|to| (*from, *to)));
         for link in all.filter(|(from, to)| from != to && way.includes(*from, *to)) {
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// Drops the messages on disconnected links.
-    pub(super) fn lose_cut_off(&mut self) {
+    pub(super) fn drop_on_cut_links(&mut self) {
         let cuts = &self.cuts;
         self.packets.retain(|packet| !cuts.contains(&(packet.from, packet.to)));
     }

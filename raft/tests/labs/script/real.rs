@@ -6,11 +6,11 @@ use super::world::Packet;
 use labrpc::schema::Stamp;
 use labrpc::{Host, decode, encode};
 use labrpc_sim::Sim;
-use raft::apart::{AnyCore, start_apart, start_here};
 use raft::core::{
     Call, ChangeError, Config, Durability, Durable, Effect, Index, Input, Membership, NotLeader, Req, Saved,
     Server, Term, Timer, Write,
 };
+use raft::isolated_core::{AnyCore, start_in_process, start_isolated};
 use raft::observe::{Observer, Step, sent, synced};
 use raft::release::Release;
 use raft::sanity;
@@ -18,7 +18,7 @@ use raft::storage::{Storage, apply};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-pub(super) struct Real {
+pub(super) struct RealServer {
     me: Server,
     sim: Sim,
     pub(super) host: Rc<dyn Host>,
@@ -29,28 +29,28 @@ pub(super) struct Real {
     storage: Storage,
     /// Writes that no `sync` line has covered: their numbers, and the durable state that results from them.
     unsynced: VecDeque<(u64, Durable, Write)>,
-    /// The state that would certainly survive a crash.
+    /// The state that is guaranteed to survive a crash.
     pub(super) disk: Saved,
-    /// The number of writes that a `sync` line with `writes=` covered, because the simulated disk can only sync all of
-    /// them.
-    synced_in_part: usize,
+    /// The number of writes covered by a `sync` line with `writes=`. It is tracked here because the simulated disk can
+    /// only sync all writes at once.
+    partially_synced: usize,
     pub(super) timers: BTreeSet<Timer>,
     /// The timers that the last step set.
     pub(super) armed: BTreeSet<Timer>,
     /// The last leader from which the server heard, and its term.
-    pub(super) heard: Option<(Server, Term)>,
+    pub(super) last_leader: Option<(Server, Term)>,
     /// The answer to the last proposal.
     pub(super) answered: Option<Result<(Index, Term), NotLeader>>,
     /// The answer to the last request for a membership change or leadership transfer.
     pub(super) settled: Option<Result<(), ChangeError>>,
     /// Requests that the server has not replied to.
-    calls: BTreeMap<Call, Asked>,
-    /// Messages about the log that are waiting for a reply; oldest first.
+    calls: BTreeMap<Call, PendingRequest>,
+    /// Replication messages that are awaiting a reply, oldest first.
     pub(super) awaited: Vec<OpenCall>,
 }
 
 /// A request that the server has received.
-struct Asked {
+struct PendingRequest {
     from: Server,
     req: Req,
     /// The trace record of the request.
@@ -59,8 +59,8 @@ struct Asked {
     late: bool,
 }
 
-impl Real {
-    /// Starts a server with `saved` on its disk, or with the disk's existing content. Its messages are added to
+impl RealServer {
+    /// Starts a server with `saved` on its disk, or with the disk's existing contents. Its messages are added to
     /// `packets`.
     pub(super) async fn start(
         sim: &Sim,
@@ -68,7 +68,7 @@ impl Real {
         config: Config,
         saved: Option<Saved>,
         packets: &mut Vec<Packet>,
-    ) -> Real {
+    ) -> RealServer {
         let host = sim.start(me.into());
         let mut storage = Storage::open(host.disk()).expect("the disk contains what the server wrote");
         if let Some(saved) = saved {
@@ -78,15 +78,15 @@ impl Real {
             }
         }
         let disk = storage.image().clone();
-        let (core, effects) = sim.on_at_once(me.into(), || match scenario::connect(sim.seed()) {
-            Some(core) => start_apart(me, &config, &disk, true, core),
-            None => start_here(me, config.clone(), disk.clone()),
+        let (core, effects) = sim.on_sync(me.into(), || match scenario::connect(sim.seed()) {
+            Some(core) => start_isolated(me, &config, &disk, true, core),
+            None => start_in_process(me, config.clone(), disk.clone()),
         });
         let observer = Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &disk, &effects, host.recorder());
         let (release, unsynced, timers, armed, calls, awaited) = Default::default();
         let (sim, synced_in_part, answered, settled, heard) = (sim.clone(), 0, None, None, None);
-        let mut real = Real {
+        let mut real = RealServer {
             me,
             sim,
             host,
@@ -97,10 +97,10 @@ impl Real {
             storage,
             unsynced,
             disk,
-            synced_in_part,
+            partially_synced: synced_in_part,
             timers,
             armed,
-            heard,
+            last_leader: heard,
             answered,
             settled,
             calls,
@@ -113,25 +113,25 @@ impl Real {
     /// Passes a request to the server, which will reply with this call number.
     pub(super) fn ask(&mut self, number: Call, packet: &Packet, req: Req, packets: &mut Vec<Packet>) {
         let Packet { from, stamp, call, late, .. } = *packet;
-        if packet.message.is_about_logs() {
-            self.heard = Some((from, req.term()));
+        if packet.message.is_replication() {
+            self.last_leader = Some((from, req.term()));
         }
-        self.calls.insert(number, Asked { from, req: req.clone(), call, late });
+        self.calls.insert(number, PendingRequest { from, req: req.clone(), call, late });
         self.step(Input::Request { from, call: number, req }, stamp, packets);
     }
 
     /// Returns whether the server has received the request but not replied yet.
-    pub(super) fn has_to_answer(&self, call: Option<Stamp>) -> bool {
+    pub(super) fn owes_reply(&self, call: Option<Stamp>) -> bool {
         self.calls.values().any(|asked| asked.call == call)
     }
 
     /// Marks a request as timed out at its caller.
-    pub(super) fn give_up(&mut self, call: Option<Stamp>) {
+    pub(super) fn mark_timed_out(&mut self, call: Option<Stamp>) {
         self.calls.values_mut().filter(|asked| asked.call == call).for_each(|asked| asked.late = true);
     }
 
-    /// Ends the wait for the reply to a message.
-    pub(super) fn conclude(&mut self, call: Option<Stamp>) {
+    /// Stops waiting for the reply to a message.
+    pub(super) fn finish_call(&mut self, call: Option<Stamp>) {
         self.awaited.retain(|open| open.stamp != call);
     }
 
@@ -143,12 +143,12 @@ impl Real {
         // A leader may send a message to a server in the same step in which it removes that server.
         let mut known = self.core.membership().others(self.me);
         let mut effects = Vec::new();
-        self.sim.on_at_once(self.me.into(), || self.core.step(&input, &mut effects));
+        self.sim.on_sync(self.me.into(), || self.core.step(&input, &mut effects));
         let effects: Vec<Effect> = decode(&encode(&effects)).expect("effects can be serialized");
         let asked = |call: Call| self.calls.get(&call).map(|asked| &asked.req);
         known.extend(self.core.membership().others(self.me));
         if let Err(what) = sanity::check(self.me, &effects, |to| known.contains(&to), asked) {
-            panic!("the core of {} made no sense: {what}", self.me);
+            panic!("the core of {} returned invalid output: {what}", self.me);
         }
         let after = self.core.state();
         let (membership, log) = (self.core.membership(), self.core.log());
@@ -198,7 +198,7 @@ impl Real {
                 let message = Message::Request(req);
                 packets.push(Packet { from, to, stamp, call: stamp, message, late: false });
             }
-            (Effect::Reply { rep, .. }, Some(Asked { from: to, req, call, late })) => {
+            (Effect::Reply { rep, .. }, Some(PendingRequest { from: to, req, call, late })) => {
                 packets.push(Packet { from, to, stamp, call, message: Message::Reply(req, rep), late });
             }
             (Effect::Answer { result, .. }, _) => self.answered = Some(result),
@@ -208,11 +208,11 @@ impl Real {
     }
 
     /// Returns the writes that are not durable.
-    pub(super) fn open_writes(&self) -> impl Iterator<Item = &Write> {
+    pub(super) fn pending_writes(&self) -> impl Iterator<Item = &Write> {
         self.unsynced.iter().map(|(_, _, write)| write)
     }
 
-    /// Returns how many writes a sync must cover until this state is durable, and the number of all pending writes.
+    /// Returns how many writes a sync must cover to make this state durable, and the total number of pending writes.
     pub(super) fn writes_until(&self, durable: &Durable) -> Option<(usize, usize)> {
         let place = self.unsynced.iter().rposition(|(_, reached, _)| reached == durable)?;
         Some((place + 1, self.unsynced.len()))
@@ -234,9 +234,9 @@ impl Real {
         let Some((upto, durable)) = last else { return };
         if self.unsynced.is_empty() {
             self.storage.sync().await.expect("the simulated disk does not fail");
-            self.synced_in_part = 0;
+            self.partially_synced = 0;
         } else {
-            self.synced_in_part += count;
+            self.partially_synced += count;
         }
         self.release.synced(upto);
         self.host.recorder().record(synced(&durable), None, None);
@@ -246,11 +246,11 @@ impl Real {
         }
     }
 
-    /// Crashes the server. Of the writes that are not durable, the first `keep` survive, or a random number.
+    /// Crashes the server. The first `keep` unsynced writes survive, or a random number of them if `keep` is `None`.
     pub(super) fn crash(self, keep: Option<usize>) {
         match keep {
             None => self.sim.crash(self.me.into()),
-            Some(keep) => self.sim.crash_keeping(self.me.into(), (self.synced_in_part + keep) as u64),
+            Some(keep) => self.sim.crash_keeping(self.me.into(), (self.partially_synced + keep) as u64),
         }
     }
 }

@@ -6,13 +6,13 @@ use super::mismatch::Mismatch;
 use super::step::{Expected, Selector};
 use super::world::{Packet, World};
 use raft::core::{AppendReply, Index, Rep, Req, Server};
-use scenario::{Done, Expectation, list};
+use scenario::{Expectation, ScenarioResult, list};
 
-/// The maximum number of messages that one line of a script delivers. More than this means an endless exchange.
+/// The maximum number of messages that one script line delivers. A longer exchange is considered endless.
 const MAX_DELIVERIES: usize = 1_000;
 
 impl World {
-    /// Delivers everything that is in flight on a link now, but not the resulting messages.
+    /// Delivers everything currently in flight on a link, but not the messages sent in response.
     pub(super) fn deliver_all(&mut self, link: &Selector) {
         let now = std::mem::take(&mut self.packets);
         let (matching, rest) = now.into_iter().partition(|packet| packet.matches(link));
@@ -21,7 +21,7 @@ impl World {
     }
 
     /// Delivers all messages between these real servers, or between all of them, until none are in flight.
-    pub(super) fn settle(&mut self, among: &[Server]) -> Done {
+    pub(super) fn settle(&mut self, among: &[Server]) -> ScenarioResult {
         let real: Vec<Server> = self.real.keys().copied().collect();
         let among = if among.is_empty() { &real[..] } else { among };
         let theirs = |packet: &Packet| among.contains(&packet.from) && among.contains(&packet.to);
@@ -36,7 +36,7 @@ impl World {
         (one, two): (Server, Server),
         until: Option<&(Server, Expected)>,
         why: &str,
-    ) -> Done {
+    ) -> ScenarioResult {
         let theirs =
             |packet: &Packet| !packet.late && [(one, two), (two, one)].contains(&(packet.from, packet.to));
         let mismatch = |world: &World| {
@@ -46,15 +46,15 @@ impl World {
         self.deliver_until(theirs, |world| until.is_some() && mismatch(world).is_none())?;
         match mismatch(self) {
             Some((server, mismatch)) => {
-                Err(self.silent(server, if server == one { two } else { one }, mismatch, why))
+                Err(self.stalled_exchange(server, if server == one { two } else { one }, mismatch, why))
             }
             None => Ok(()),
         }
     }
 
-    /// Creates the failure for a server that does not meet the expectation although no more messages are in flight: the
-    /// other server has not sent what it needs.
-    fn silent(&self, server: Server, other: Server, mismatch: Mismatch, why: &str) -> Expectation {
+    /// Creates the failure for a server that still does not meet the expectation when no more messages are in flight,
+    /// which means that the other server has not sent what it needs.
+    fn stalled_exchange(&self, server: Server, other: Server, mismatch: Mismatch, why: &str) -> Expectation {
         let sentence = format!("{other} sends {server} no further messages, but {}", mismatch.sentence);
         self.unmet(sentence, why, other, "its last event")
     }
@@ -64,11 +64,11 @@ impl World {
         &mut self,
         wanted: impl Fn(&Packet) -> bool,
         over: impl Fn(&World) -> bool,
-    ) -> Done {
+    ) -> ScenarioResult {
         let mut refused = None;
         for _ in 0..MAX_DELIVERIES {
             let arrives = |Packet { to, message, .. }: &Packet| {
-                self.real.contains_key(to) || self.played.contains_key(to) && message.is_about_logs()
+                self.real.contains_key(to) || self.scripted.contains_key(to) && message.is_replication()
             };
             let next = self.packets.iter().position(|packet| wanted(packet) && arrives(packet));
             let Some(next) = next.filter(|_| !over(self)) else { return Ok(()) };
@@ -80,12 +80,12 @@ impl World {
             }
             self.deliver(packet);
         }
-        Err(self.endless(refused))
+        Err(self.endless_exchange(refused))
     }
 
     /// Creates the failure for an endless exchange. `refused` describes the last rejected AppendEntries message: its
     /// leader, its follower, and the index of the entry before the new ones.
-    fn endless(&self, refused: Option<(Server, Server, Index)>) -> Expectation {
+    fn endless_exchange(&self, refused: Option<(Server, Server, Index)>) -> Expectation {
         if let Some((leader, follower, index)) = refused {
             let sentence = format!(
                 "{leader} repeatedly sends {follower} the entries after index {index}, and {follower} \

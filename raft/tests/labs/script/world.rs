@@ -2,17 +2,17 @@
 
 use super::message::{Message, Topic};
 use super::moment::Moment;
-use super::played::Played;
-use super::real::Real;
+use super::real::RealServer;
+use super::scripted_server::ScriptedServer;
 use super::step::{Script, Selector, Step};
 use super::words::{role_name, timer_word};
 use crate::harness::judged;
-use crate::properties::{View, Watch};
+use crate::properties::{PropertyMonitor, View};
 use crate::setup::Setup;
 use labrpc::schema::Stamp;
 use labrpc_sim::{Options, Sim};
 use raft::core::{Call, Config, Durability, Hard, Input, Role, Saved, Server, Timer, UnsafeMode};
-use scenario::{Done, Expectation, Run, unmet};
+use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tracecheck::Witness;
@@ -41,7 +41,7 @@ pub(crate) fn run(
         max_entries: script.max_entries,
         max_chunk: script.max_chunk,
         voters: script.voters.as_ref().unwrap_or(&script.servers).len() as u8,
-        members: script.voters.is_some(),
+        membership_can_change: script.voters.is_some(),
         mode: script.mode,
         ..Setup::new(name, script.servers.len() as u8)
     };
@@ -49,15 +49,15 @@ pub(crate) fn run(
     judged(0, setup, move |sim, tally| async move {
         let mut world = World::new(sim, &script, config, source).await;
         let printed = tally.take_printed();
-        scenario::tell_moment(0, 0, || Moment::of(&world, &printed));
+        scenario::report_moment(0, 0, || Moment::capture(&world, &printed));
         for (number, line) in (1..).zip(&script.steps) {
-            // One millisecond per step distinguishes the steps in the trace.
+            // Advance the clock by 1 ms per step, so that steps can be told apart in the trace.
             world.sim.sleep(Duration::from_millis(1)).await;
             let played = world.play(&line.text, &line.step).await;
             let printed = tally.take_printed();
-            scenario::tell_moment(number, line.number, || Moment::of(&world, &printed));
+            scenario::report_moment(number, line.number, || Moment::capture(&world, &printed));
             // Steps that are possible in an unsafe mode may be impossible in the safe one.
-            let played = if script.skips { Ok(()) } else { played };
+            let played = if script.skip_impossible { Ok(()) } else { played };
             played.and_then(|()| world.check_properties()).map_err(|unmet| {
                 let at = file.map_or_else(|| "line ".to_owned(), |file| format!("{file}:"));
                 Expectation { line: Some(format!("{at}{}: {}", line.number, line.text).into()), ..unmet }
@@ -73,9 +73,9 @@ pub(super) struct World {
     pub(super) source: &'static str,
     pub(super) config: Config,
     /// The servers that run the code under test.
-    pub(super) real: BTreeMap<Server, Real>,
-    /// The servers that the script plays.
-    pub(super) played: BTreeMap<Server, Played>,
+    pub(super) real: BTreeMap<Server, RealServer>,
+    /// The scripted servers.
+    pub(super) scripted: BTreeMap<Server, ScriptedServer>,
     /// All servers, whether running or not.
     pub(super) servers: Vec<Server>,
     /// The messages in flight, in the order in which they were sent.
@@ -84,8 +84,8 @@ pub(super) struct World {
     pub(super) cuts: BTreeSet<(Server, Server)>,
     next_call: Call,
     /// Checks the properties of Figure 3 if the script requests it.
-    watch: Option<Watch>,
-    /// The step that membership changes leave out.
+    monitor: Option<PropertyMonitor>,
+    /// The step omitted from membership changes.
     pub(super) mode: Option<UnsafeMode>,
     /// The disks of crashed servers, where durability is assumed.
     disks: BTreeMap<Server, Saved>,
@@ -106,7 +106,7 @@ pub(super) struct Packet {
 
 impl Packet {
     pub(super) fn matches(&self, link: &Selector) -> bool {
-        let topic = Topic::of(self.message.request());
+        let topic = Topic::from_request(self.message.request());
         (self.from, self.to) == (link.from, link.to) && link.topic.is_none_or(|wanted| wanted.includes(topic))
     }
 }
@@ -115,20 +115,21 @@ impl World {
     pub(super) async fn new(sim: Sim, script: &Script, config: Config, source: &'static str) -> World {
         let (real, played, packets, cuts, disks) = Default::default();
         let servers = script.servers.clone();
-        let watch =
-            script.invariants.then(|| Watch::new(&script.disks, script.committed, script.voters.is_some()));
+        let watch = script
+            .invariants
+            .then(|| PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some()));
         let mode = script.mode;
         let mut world = World {
             sim,
             source,
             config,
             real,
-            played,
+            scripted: played,
             servers,
             packets,
             cuts,
             next_call: 0,
-            watch,
+            monitor: watch,
             mode,
             disks,
         };
@@ -138,19 +139,19 @@ impl World {
                 world.start(server, saved).await;
             } else {
                 let host = world.sim.start(server.into());
-                world.played.insert(server, Played::start(host, server, saved));
+                world.scripted.insert(server, ScriptedServer::start(host, server, saved));
             }
         }
         world
     }
 
-    /// Starts a real server with `saved` on its disk, or with the disk's existing content.
+    /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
     async fn start(&mut self, server: Server, saved: Option<Saved>) {
-        let real = Real::start(&self.sim, server, self.config.clone(), saved, &mut self.packets).await;
+        let real = RealServer::start(&self.sim, server, self.config.clone(), saved, &mut self.packets).await;
         self.real.insert(server, real);
     }
 
-    pub(super) async fn play(&mut self, text: &str, step: &Step) -> Done {
+    pub(super) async fn play(&mut self, text: &str, step: &Step) -> ScenarioResult {
         match step {
             Step::Timeout(server, timer) => self.timeout(*server, *timer)?,
             Step::Deliver(link) => {
@@ -178,10 +179,12 @@ impl World {
             Step::Settle(among) => self.settle(among)?,
             Step::Elect(candidate, others) => self.elect(*candidate, others)?,
             Step::Change(leader, members) => self.change(*leader, members)?,
-            Step::Transfer(leader, to) => self.ask_for(*leader, Input::Transfer { id: 0, to: Some(*to) })?,
+            Step::Transfer(leader, to) => {
+                self.send_admin_request(*leader, Input::Transfer { id: 0, to: Some(*to) })?
+            }
             Step::Exchange { between, until, why } => self.exchange(*between, until.as_ref(), why)?,
             Step::Propose(server, command) => {
-                self.must_run(*server)?;
+                self.require_running(*server)?;
                 let command = command.clone().into_bytes();
                 if let Some(real) = self.real.get_mut(server) {
                     real.answered = None;
@@ -223,7 +226,7 @@ impl World {
             Step::ExpectRequest { link, last, why } => self.expect_request(text, link, *last, why)?,
             Step::ExpectNothing { link, why } => self.expect_nothing(link, why)?,
         }
-        self.lose_cut_off();
+        self.drop_on_cut_links();
         Ok(())
     }
 
@@ -233,8 +236,8 @@ impl World {
         }
     }
 
-    pub(super) fn timeout(&mut self, server: Server, timer: Timer) -> Done {
-        self.must_run(server)?;
+    pub(super) fn timeout(&mut self, server: Server, timer: Timer) -> ScenarioResult {
+        self.require_running(server)?;
         let set = self.real.get_mut(&server).is_some_and(|real| real.timers.remove(&timer));
         if set {
             self.step(server, Input::Timer(timer), None);
@@ -254,14 +257,14 @@ impl World {
         ))
     }
 
-    /// Delivers a message. A scripted server replies to requests about its log. Other messages to it are dropped,
-    /// because the script defines its part in elections.
+    /// Delivers a message. A scripted server replies to replication requests. Any other message to it is dropped,
+    /// because the script controls its behaviour in elections.
     pub(super) fn deliver(&mut self, packet: Packet) {
         if self.cuts.contains(&(packet.from, packet.to)) {
             return;
         }
         let Some(real) = self.real.get_mut(&packet.to) else {
-            let played = self.played.get_mut(&packet.to).filter(|_| packet.message.is_about_logs());
+            let played = self.scripted.get_mut(&packet.to).filter(|_| packet.message.is_replication());
             self.packets.extend(played.and_then(|played| played.answer(&packet, false, None)));
             return;
         };
@@ -272,14 +275,14 @@ impl World {
                 real.ask(call, &packet, req, &mut self.packets);
             }
             Message::Reply(req, rep) => {
-                real.conclude(packet.call);
+                real.finish_call(packet.call);
                 let reply = Input::Reply { from: packet.from, req, rep: Some(rep), late: packet.late };
                 real.step(reply, packet.stamp, &mut self.packets);
             }
         }
     }
 
-    /// Makes the call that this message belongs to fail at its caller.
+    /// Fails the call that this message belongs to, as seen by the caller.
     fn fail(&mut self, packet: usize) {
         let packet = &mut self.packets[packet];
         packet.late = true;
@@ -289,24 +292,25 @@ impl World {
         };
         let (call, req) = (packet.call, packet.message.request().clone());
         if let Some(real) = self.real.get_mut(&caller) {
-            real.conclude(call);
+            real.finish_call(call);
         }
         self.step(caller, Input::Reply { from: peer, req, rep: None, late: false }, None);
     }
 
-    fn check_properties(&mut self) -> Done {
-        let Some(watch) = &mut self.watch else { return Ok(()) };
-        let view =
-            |(server, real): (&Server, &Real)| (*server, View::of(&*real.core, &real.disk, &self.config));
+    fn check_properties(&mut self) -> ScenarioResult {
+        let Some(watch) = &mut self.monitor else { return Ok(()) };
+        let view = |(server, real): (&Server, &RealServer)| {
+            (*server, View::from_core(&*real.core, &real.disk, &self.config))
+        };
         let Err((server, broken)) = watch.update(self.real.iter().map(view).collect()) else { return Ok(()) };
-        let sentence = format!("{}.", broken.happened());
-        Err(unmet(broken.source, sentence, broken.should(), self.witness(server, "here")).losing_data())
+        let sentence = format!("{}.", broken.description());
+        Err(unmet(broken.source, sentence, broken.requirement(), self.witness(server, "here")).losing_data())
     }
 
     /// Returns the position of a message among those in flight.
     pub(super) fn find(&self, text: &str, link: &Selector) -> Result<usize, Expectation> {
         let mut alike = self.packets.iter().enumerate().filter(|(_, packet)| packet.matches(link));
-        let found = alike.nth(link.place).map(|(number, _)| number);
+        let found = alike.nth(link.position).map(|(number, _)| number);
         found.ok_or_else(|| self.no_such_message(text, link.from, link.to))
     }
 

@@ -1,4 +1,5 @@
-//! Crashes at every change to a disk. Data covered by a sync must survive, and nothing else may appear.
+//! Injects a crash at every change to the disk. Synced data must survive, and no data may appear that was never
+//! written.
 
 use super::disk::TestDisk;
 use super::server::TestServer;
@@ -34,8 +35,8 @@ fn a_crash_at_any_change_loses_no_synced_data() {
     }
 }
 
-/// Lets a server run and crash several times.
-fn survive(seed: u64, fsync: bool) {
+/// Runs a server through several crashes and restarts.
+fn run_with_crashes(seed: u64, fsync: bool) {
     let disk = TestDisk::new(seed);
     let mut server: Option<TestServer> = None;
     for life in 0..8 {
@@ -50,7 +51,7 @@ fn survive(seed: u64, fsync: bool) {
             Err(error) => assert!(disk.has_crashed(), "seed {seed}, run {life}: {error}"),
         }
         if (seed + life).is_multiple_of(4) {
-            // Only the process has ended. The operating system still returns data that is not on the disk.
+            // Only the process has crashed, so the page cache still returns data that is not on disk.
             disk.state().crash_at = u64::MAX;
         } else {
             disk.restart();
@@ -60,10 +61,10 @@ fn survive(seed: u64, fsync: bool) {
 
 #[test]
 fn random_operations_survive_repeated_crashes() {
-    (0..300).for_each(|seed| survive(seed, true));
+    (0..300).for_each(|seed| run_with_crashes(seed, true));
 }
 
 #[test]
 fn without_syncs_a_crash_loses_only_the_latest_writes() {
-    (0..300).for_each(|seed| survive(seed, false));
+    (0..300).for_each(|seed| run_with_crashes(seed, false));
 }

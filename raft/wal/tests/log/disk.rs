@@ -1,4 +1,4 @@
-//! A disk in memory that can crash before or after every change.
+//! An in-memory disk that can crash before or after any change.
 //!
 //! Unsynced data is randomly lost, kept, or torn at sector boundaries. Unsynced file names may revert to their previous
 //! state. After a failed sync, the simulated operating system considers the data written although it is not on the
@@ -26,7 +26,7 @@ struct Content {
 
 /// A change to the file names.
 #[derive(Clone)]
-enum Naming {
+enum NameChange {
     Create(String, usize),
     Rename(String, String),
     Remove(String),
@@ -36,7 +36,7 @@ pub(crate) struct State {
     files: Vec<Content>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    unsynced: Vec<Naming>,
+    unsynced: Vec<NameChange>,
     random: Pcg64Mcg,
     /// The number of changes so far.
     pub(crate) changes: u64,
@@ -45,12 +45,12 @@ pub(crate) struct State {
     /// Whether the next sync of a file fails.
     pub(crate) fail_sync: bool,
     /// The maximum total size of all files in bytes.
-    pub(crate) room: u64,
-    /// Whether that limit is a quota, which is not reported before it is exceeded.
+    pub(crate) capacity: u64,
+    /// Whether that limit is a quota, which stays invisible until it is exceeded.
     pub(crate) quota: bool,
 }
 
-/// The disk. Clones share the same contents.
+/// The simulated disk. Clones share the same contents.
 #[derive(Clone)]
 pub(crate) struct TestDisk(Arc<Mutex<State>>);
 
@@ -65,7 +65,7 @@ impl TestDisk {
             changes: 0,
             crash_at: u64::MAX,
             fail_sync: false,
-            room: u64::MAX,
+            capacity: u64::MAX,
             quota: false,
         })))
     }
@@ -93,7 +93,7 @@ impl TestDisk {
         for file in &mut state.files {
             for sector in std::mem::take(&mut file.dirty) {
                 if chance(&mut state.random) {
-                    file.store(sector);
+                    file.persist_sector(sector);
                 }
             }
             file.cached = file.durable.clone();
@@ -101,7 +101,7 @@ impl TestDisk {
         state.crash_at = u64::MAX;
     }
 
-    /// Flips one bit of a file, both on the disk and for readers.
+    /// Flips one bit of a file, in both its durable and its cached contents.
     pub(crate) fn flip(&self, name: &str, byte: usize, bit: u8) {
         let state = &mut *self.state();
         let file = &mut state.files[state.names[name]];
@@ -136,7 +136,7 @@ impl TestDisk {
 
 impl Content {
     /// Makes one sector durable.
-    fn store(&mut self, sector: usize) {
+    fn persist_sector(&mut self, sector: usize) {
         let (begin, end) = (sector * SECTOR, self.cached.len().min((sector + 1) * SECTOR));
         if self.durable.len() < end {
             self.durable.resize(end, 0);
@@ -145,19 +145,19 @@ impl Content {
     }
 }
 
-impl Naming {
+impl NameChange {
     fn apply(self, names: &mut BTreeMap<String, usize>) {
         match self {
-            Naming::Create(name, file) => {
+            NameChange::Create(name, file) => {
                 names.insert(name, file);
             }
             // If an earlier change to this name was lost, so is this one.
-            Naming::Rename(from, to) => {
+            NameChange::Rename(from, to) => {
                 if let Some(file) = names.remove(&from) {
                     names.insert(to, file);
                 }
             }
-            Naming::Remove(name) => {
+            NameChange::Remove(name) => {
                 names.remove(&name);
             }
         }
@@ -171,18 +171,18 @@ fn power_failed() -> io::Error {
 impl State {
     fn free_bytes(&self) -> u64 {
         let used: usize = self.names.values().map(|file| self.files[*file].cached.len()).sum();
-        self.room.saturating_sub(used as u64)
+        self.capacity.saturating_sub(used as u64)
     }
 
     /// Counts a change. Returns `false` for the change at which the power fails: it may still take effect, but the
     /// caller receives an error.
-    fn change(&mut self) -> io::Result<bool> {
+    fn count_change(&mut self) -> io::Result<bool> {
         self.changes += 1;
         if self.changes > self.crash_at { Err(power_failed()) } else { Ok(self.changes < self.crash_at) }
     }
 
-    fn name(&mut self, naming: Naming) -> io::Result<()> {
-        let heard = self.change()?;
+    fn change_name(&mut self, naming: NameChange) -> io::Result<()> {
+        let heard = self.count_change()?;
         naming.clone().apply(&mut self.names);
         self.unsynced.push(naming);
         if heard { Ok(()) } else { Err(power_failed()) }
@@ -203,25 +203,25 @@ impl Folder for TestDisk {
         let state = &mut *self.state();
         state.files.push(Content::default());
         let file = state.files.len() - 1;
-        state.name(Naming::Create(name.to_owned(), file))?;
+        state.change_name(NameChange::Create(name.to_owned(), file))?;
         Ok(Box::new(TestFile { disk: self.clone(), file }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
         state.names.get(from).ok_or(io::ErrorKind::NotFound)?;
-        state.name(Naming::Rename(from.to_owned(), to.to_owned()))
+        state.change_name(NameChange::Rename(from.to_owned(), to.to_owned()))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut state = self.state();
         state.names.get(name).ok_or(io::ErrorKind::NotFound)?;
-        state.name(Naming::Remove(name.to_owned()))
+        state.change_name(NameChange::Remove(name.to_owned()))
     }
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.state();
-        if !state.change()? {
+        if !state.count_change()? {
             return Err(power_failed());
         }
         state.unsynced.clear();
@@ -234,7 +234,7 @@ impl Folder for TestDisk {
         Ok(if state.quota { u64::MAX } else { state.free_bytes() })
     }
 
-    fn draw(&self) -> io::Result<u64> {
+    fn random_u64(&self) -> io::Result<u64> {
         Ok(self.state().random.random())
     }
 
@@ -264,7 +264,7 @@ impl Blob for TestFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.disk.state();
         let free = state.free_bytes();
-        let heard = state.change()?;
+        let heard = state.count_change()?;
         let file = &mut state.files[self.file];
         let (begin, end) = (offset as usize, offset as usize + bytes.len());
         if end.saturating_sub(file.cached.len()) as u64 > free {
@@ -281,14 +281,14 @@ impl Blob for TestFile {
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.disk.state();
-        if !state.change()? {
+        if !state.count_change()? {
             return Err(power_failed());
         }
         let failed = std::mem::take(&mut state.fail_sync);
         let file = &mut state.files[self.file];
         for sector in std::mem::take(&mut file.dirty) {
             if !failed {
-                file.store(sector);
+                file.persist_sector(sector);
             }
         }
         if failed { Err(io::Error::other("input/output error")) } else { Ok(()) }

@@ -1,7 +1,7 @@
-//! Tests a disk that fails, is full, or has lost a snapshot.
+//! Tests with a disk that fails, is full, or has lost a snapshot.
 
 use super::disk::TestDisk;
-use super::server::{Direct, TestServer, options, state_at};
+use super::server::{TestServer, UnthreadedLog, options, state_at};
 use crate::files::Folder;
 use crate::thread::Request;
 use crate::{Descriptor, Options};
@@ -20,17 +20,17 @@ fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
             server.step().expect("the disk works");
         }
         server.sync().expect("the disk works");
-        let confirmed = server.now.clone();
+        let confirmed = server.current.clone();
         server.write_entries(3);
         disk.state().fail_sync = true;
         server.sync().expect_err("the disk fails");
-        // Only the process ends. The operating system continues and returns data that is not on the disk.
+        // Only the process crashes, so the page cache still returns data that is not on disk.
         let again = TestServer::start_after(&disk, seed, Some(&server)).expect("the disk works again");
-        kept_more += u32::from(again.now.log != confirmed.log);
+        kept_more += u32::from(again.current.log != confirmed.log);
         // Now the power fails.
         disk.restart();
         let last = TestServer::start_after(&disk, seed, Some(&again)).expect("the disk works again");
-        assert_eq!(last.now, again.now);
+        assert_eq!(last.current, again.current);
     }
     assert!(kept_more > 100, "data was readable after a failed sync in only {kept_more} runs");
 }
@@ -38,7 +38,7 @@ fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
 #[test]
 fn every_sync_fails_after_a_failed_one() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     let (requests, to_log) = mpsc::channel();
     disk.state().fail_sync = true;
     let thread = std::thread::spawn(move || direct.log.run(&to_log));
@@ -62,12 +62,12 @@ fn every_sync_fails_after_a_failed_one() {
 #[test]
 fn rejecting_writes_at_low_space_prevents_a_full_disk() {
     let disk = TestDisk::new(1);
-    disk.state().room = 100_000;
+    disk.state().capacity = 100_000;
     let options = Options { reserve_bytes: Some(30_000), ..options() };
-    let (mut direct, _) = Direct::open(&disk, &options).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options).expect("an empty disk opens");
     let (mut index, mut refused, mut snap) = (0, 0, 0);
     for _ in 0..2000 {
-        direct.tidy().expect("the disk has space for the required files");
+        direct.maintain().expect("the disk has space for the required files");
         if direct.keeper.space_gauge.space().low {
             refused += 1;
             // The service takes snapshots, which free disk space.
@@ -87,7 +87,7 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
             direct.write_buffer.write(&entry(index, 500));
         }
         direct.sync().expect("the disk has space");
-        direct.log.turn().expect("the disk has space");
+        direct.log.rotate().expect("the disk has space");
     }
     assert!((10..1000).contains(&refused), "writes were rejected {refused} times");
 }
@@ -95,29 +95,29 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
 #[test]
 fn a_segment_grows_if_there_is_no_space_for_another() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     let more = 2 * options().segment_bytes - 1;
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
-    disk.state().room = used + more / 2;
+    disk.state().capacity = used + more / 2;
     for index in 1..=60 {
         direct.write_buffer.write(&entry(index, 50));
         direct.sync().expect("the disk has space for one more batch");
-        direct.log.turn().expect("the segment can grow");
+        direct.log.rotate().expect("the segment can grow");
     }
     let segments = disk.names().expect("the file names can be read");
     assert_eq!(segments.iter().filter(|name| name.ends_with(".segment")).count(), 1);
-    assert_eq!(Direct::open(&disk, &options()).expect("the disk has space").1.log.last_index(), 60);
+    assert_eq!(UnthreadedLog::open(&disk, &options()).expect("the disk has space").1.log.last_index(), 60);
 }
 
 #[test]
 fn an_exceeded_quota_is_handled_like_a_full_disk() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
     // Enough space for half a segment.
-    (disk.state().room, disk.state().quota) = (used + options().segment_bytes / 2, true);
+    (disk.state().capacity, disk.state().quota) = (used + options().segment_bytes / 2, true);
     assert!(!direct.keeper.space_gauge.space().low);
-    assert_eq!(direct.tidy().map_err(|why| why.kind()), Err(io::ErrorKind::QuotaExceeded));
+    assert_eq!(direct.maintain().map_err(|why| why.kind()), Err(io::ErrorKind::QuotaExceeded));
     assert!(
         direct.keeper.space_gauge.space().low,
         "clients' writes must be rejected before the log needs the space"
@@ -125,21 +125,21 @@ fn an_exceeded_quota_is_handled_like_a_full_disk() {
     for index in 1..=30 {
         direct.write_buffer.write(&entry(index, 50));
         direct.sync().expect("the segment can grow");
-        direct.log.turn().expect("the log continues in the same segment");
+        direct.log.rotate().expect("the log continues in the same segment");
     }
-    assert_eq!(Direct::open(&disk, &options()).expect("the log opens").1.log.last_index(), 30);
+    assert_eq!(UnthreadedLog::open(&disk, &options()).expect("the log opens").1.log.last_index(), 30);
 }
 
 #[test]
 fn a_server_starts_on_a_full_disk() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     direct.write_buffer.write(&entry(1, 50));
     direct.sync().expect("the disk has space");
-    direct.tidy().expect("the disk has space for the next segment");
-    disk.state().room = u64::MAX - disk.free_bytes().expect("the free space is known");
+    direct.maintain().expect("the disk has space for the next segment");
+    disk.state().capacity = u64::MAX - disk.free_bytes().expect("the free space is known");
     assert_eq!(disk.free_bytes().expect("the free space is known"), 0);
-    let (mut direct, saved) = Direct::open(&disk, &options()).expect("the next segment frees space");
+    let (mut direct, saved) = UnthreadedLog::open(&disk, &options()).expect("the next segment frees space");
     assert_eq!(saved.log.last_index(), 1);
     direct.write_buffer.write(&entry(2, 50));
     direct.sync().expect("the disk has space again");
@@ -149,7 +149,7 @@ fn a_server_starts_on_a_full_disk() {
 fn a_server_restarts_after_its_disk_was_full() {
     for seed in 0..50 {
         let disk = TestDisk::new(seed);
-        disk.state().room = 60_000 + seed * 1000;
+        disk.state().capacity = 60_000 + seed * 1000;
         let mut server = TestServer::start(&disk, seed).expect("an empty disk opens");
         let error = loop {
             if let Err(error) = server.step() {
@@ -157,7 +157,7 @@ fn a_server_restarts_after_its_disk_was_full() {
             }
         };
         assert_eq!(error.kind(), io::ErrorKind::StorageFull, "{error}");
-        disk.state().room = u64::MAX;
+        disk.state().capacity = u64::MAX;
         if seed % 2 == 0 {
             disk.restart();
         }
@@ -173,20 +173,20 @@ fn entry(index: u64, bytes: usize) -> Write {
 /// Returns a disk with entries 1 to 90 and snapshots at indexes 30 and 60, and the snapshots' file names.
 fn two_snapshots() -> (TestDisk, Vec<String>) {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     let mut names = Vec::new();
     for index in 1..=90 {
         direct.write_buffer.write(&entry(index, 200));
         if index == 30 || index == 60 {
             let written = direct.snapshots.write(index, 1, |out| out.write_all(&state_at(index)));
             let descriptor = written.expect("the disk works");
-            names.push(descriptor.file());
+            names.push(descriptor.file_name());
             direct.write_buffer.write(&Write::Snapshot(descriptor.to_snap()));
             direct.write_buffer.write(&Write::Compact { upto: index });
         }
         direct.sync().expect("the disk works");
-        direct.log.turn().expect("the disk works");
-        direct.tidy().expect("the disk works");
+        direct.log.rotate().expect("the disk works");
+        direct.maintain().expect("the disk works");
     }
     (disk, names)
 }
@@ -196,17 +196,18 @@ fn the_older_snapshot_and_the_log_replace_a_damaged_snapshot() {
     let (disk, names) = two_snapshots();
     disk.flip(&names[1], 5000, 3);
     for life in 0..3 {
-        let (mut direct, saved) = Direct::open(&disk, &options()).expect("the older snapshot is valid");
+        let (mut direct, saved) =
+            UnthreadedLog::open(&disk, &options()).expect("the older snapshot is valid");
         assert_eq!(saved.log.base(), (30, 1));
         assert_eq!(saved.log.last_index(), 90 + life);
-        let snap =
-            Descriptor::of(&saved.snap.expect("there is a snapshot")).expect("the descriptor is valid");
+        let snap = Descriptor::from_snap(&saved.snap.expect("there is a snapshot"))
+            .expect("the descriptor is valid");
         assert_eq!(direct.snapshots.read(&snap).expect("the snapshot is valid"), state_at(30));
         direct.write_buffer.write(&entry(91 + life, 200));
         direct.sync().expect("the disk works");
     }
     disk.flip(&names[0], 5000, 3);
-    let error = Direct::open(&disk, &options()).err().expect("no snapshot is valid").to_string();
+    let error = UnthreadedLog::open(&disk, &options()).err().expect("no snapshot is valid").to_string();
     assert!(error.contains(&names[0]), "{error}");
 }
 
@@ -214,23 +215,23 @@ fn the_older_snapshot_and_the_log_replace_a_damaged_snapshot() {
 fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
     for damaged in [false, true] {
         let (disk, names) = two_snapshots();
-        let (mut direct, _) = Direct::open(&disk, &options()).expect("the log opens");
-        direct.tidy().expect("the disk works");
+        let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("the log opens");
+        direct.maintain().expect("the disk works");
         let held = |disk: &TestDisk| disk.names().expect("the file names can be read");
         let before = held(&disk).len();
         if damaged {
             disk.flip(&names[1], 5000, 3);
         }
         let used = u64::MAX - disk.free_bytes().expect("the free space is known");
-        disk.state().room = used + options().segment_bytes;
+        disk.state().capacity = used + options().segment_bytes;
         for _ in 0..3 {
             // The first call detects that the disk is nearly full.
-            direct.tidy().expect("the disk works");
+            direct.maintain().expect("the disk works");
         }
         assert_eq!(held(&disk).contains(&names[0]), damaged, "{:?}", held(&disk));
         assert_eq!(held(&disk).len() == before, damaged, "{:?}", held(&disk));
         drop(direct);
-        let (_, saved) = Direct::open(&disk, &options()).expect("one snapshot is valid");
+        let (_, saved) = UnthreadedLog::open(&disk, &options()).expect("one snapshot is valid");
         assert_eq!((saved.log.base().0, saved.log.last_index()), (if damaged { 30 } else { 60 }, 90));
     }
 }
@@ -238,23 +239,23 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
 #[test]
 fn a_missing_snapshot_is_rejected() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     let descriptor = Descriptor { index: 5, term: 1, length: 10, checksum: 1, members: None };
     direct.write_buffer.write(&Write::Snapshot(descriptor.to_snap()));
     let error = direct.sync().expect_err("the snapshot was never written").to_string();
     assert!(error.contains("must be written or received"), "{error}");
-    let (_, saved) = Direct::open(&disk, &options()).expect("the log does not refer to the snapshot");
+    let (_, saved) = UnthreadedLog::open(&disk, &options()).expect("the log does not refer to the snapshot");
     assert_eq!(saved.snap, None);
 }
 
 #[test]
 fn an_interrupted_transfer_resumes() {
     let disk = TestDisk::new(1);
-    let (direct, _) = Direct::open(&disk, &options()).expect("an empty disk opens");
+    let (direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
     let state: Vec<u8> = (0..300_000_u32).map(|number| (number / 7) as u8).collect();
     let sent = direct.snapshots.write(9, 2, |out| out.write_all(&state)).expect("the disk works");
     let other = TestDisk::new(2);
-    let (receiver, _) = Direct::open(&other, &options()).expect("an empty disk opens");
+    let (receiver, _) = UnthreadedLog::open(&other, &options()).expect("an empty disk opens");
     for part in 1..=3 {
         // The connection breaks after every 100,000 bytes.
         let mut receiving = receiver.snapshots.receive(&sent).expect("the disk works");
@@ -279,7 +280,7 @@ fn an_interrupted_transfer_resumes() {
 
     // The same applies to a file that could not be synced: it may be readable now but missing after a power failure.
     let third = TestDisk::new(3);
-    let (receiver, _) = Direct::open(&third, &options()).expect("an empty disk opens");
+    let (receiver, _) = UnthreadedLog::open(&third, &options()).expect("an empty disk opens");
     let mut receiving = receiver.snapshots.receive(&sent).expect("the disk works");
     receiving.append(&state).expect("the disk works");
     third.state().fail_sync = true;

@@ -1,48 +1,48 @@
-//! Tests the file formats: data that was written can be read again, and no input makes a decoder panic.
+//! Tests the file formats: data round-trips, and no input makes a decoder panic.
 
 use crate::record::{KeptSnapshots, Record, Records};
 use crate::recover::recover;
 use crate::recovery::Recovery;
 use crate::replay::Replay;
-use crate::segment::{BATCH_HEAD, Batch, HEAD, Segment, SegmentHead, seal};
+use crate::segment::{BATCH_HEADER_BYTES, Batch, HEAD, Segment, SegmentHeader, seal};
 use crate::{Descriptor, Fault};
 use raft::core::{Hard, Membership, Server};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
-fn number(random: &mut Pcg64Mcg) -> u64 {
+fn random_number(random: &mut Pcg64Mcg) -> u64 {
     // Small numbers and the largest ones are most likely to reveal bugs.
     [random.random_range(0..5), random.random(), u64::MAX - random.random_range(0..2)]
         [random.random_range(0..3)]
 }
 
-fn record<'a>(random: &mut Pcg64Mcg, command: &'a [u8]) -> Record<'a> {
-    let (index, term) = (number(random), number(random));
+fn random_record<'a>(random: &mut Pcg64Mcg, command: &'a [u8]) -> Record<'a> {
+    let (index, term) = (random_number(random), random_number(random));
     let members = (0..random.random_range(1..6)).map(Server);
     let members = random.random_bool(0.5).then(|| Membership::of(members).into());
-    let (length, checksum) = (number(random), random.random());
+    let (length, checksum) = (random_number(random), random.random());
     let descriptor = Descriptor { index, term, length, checksum, members };
     match random.random_range(0..8) {
-        0 => Record::Starts { index, term },
+        0 => Record::SegmentStart { index, term },
         1 => Record::Hard(Hard { term, vote: random.random_bool(0.5).then_some(Server(random.random())) }),
         2 => Record::Entry { index, term, command: Some(command) },
         3 => Record::Entry { index, term, command: None },
-        4 => Record::Cut { from: index },
+        4 => Record::Truncate { from: index },
         5 => Record::Snapshots(KeptSnapshots {
             newest: Some(descriptor.clone()),
             older: random.random_bool(0.5).then_some(descriptor),
         }),
-        6 => Record::Anew { index, term },
+        6 => Record::Reset { index, term },
         _ => Record::Continues,
     }
 }
 
 #[test]
-fn records_survive_encoding_and_decoding() {
+fn records_round_trip() {
     let random = &mut Pcg64Mcg::seed_from_u64(1);
     for _ in 0..2000 {
         let command = vec![7; random.random_range(0..50)];
-        let records: Vec<_> = (0..5).map(|_| record(random, &command)).collect();
+        let records: Vec<_> = (0..5).map(|_| random_record(random, &command)).collect();
         let mut bytes = Vec::new();
         records.iter().for_each(|record| record.encode(&mut bytes));
         assert_eq!(Records(&bytes).collect::<Result<Vec<_>, _>>().as_ref(), Ok(&records));
@@ -51,7 +51,7 @@ fn records_survive_encoding_and_decoding() {
         assert!(part < records.len());
         // Records with a valid checksum may still be inconsistent.
         let mut replay = Replay::default();
-        if records.into_iter().try_for_each(|record| replay.take(record)).is_ok() {
+        if records.into_iter().try_for_each(|record| replay.apply(record)).is_ok() {
             let _ = replay.finish(|_| Ok(()), |_| {});
         }
     }
@@ -60,14 +60,14 @@ fn records_survive_encoding_and_decoding() {
 #[test]
 fn inconsistent_records_are_rejected() {
     let entry = |index| Record::Entry { index, term: 1, command: None };
-    let starts = |index| Record::Starts { index, term: 1 };
+    let starts = |index| Record::SegmentStart { index, term: 1 };
     let refused = |records: &[Record<'_>]| {
         let mut replay = Replay::default();
-        records.iter().position(|record| replay.take(record.clone()).is_err())
+        records.iter().position(|record| replay.apply(record.clone()).is_err())
     };
     assert_eq!(refused(&[starts(5), entry(6), entry(7), entry(6), entry(3), entry(4), starts(4)]), None);
     assert_eq!(refused(&[starts(5), entry(6), entry(8)]), Some(2));
-    assert_eq!(refused(&[starts(5), entry(6), Record::Cut { from: 8 }]), Some(2));
+    assert_eq!(refused(&[starts(5), entry(6), Record::Truncate { from: 8 }]), Some(2));
     assert_eq!(refused(&[starts(5), entry(6), starts(7)]), Some(2));
     assert_eq!(refused(&[starts(5), entry(0)]), Some(1));
 }
@@ -86,23 +86,23 @@ fn random_bytes_are_rejected_without_a_panic() {
         let salt = random.random();
         let mut segment = Segment { number: 1, salt, bytes: vec![0; HEAD + 2000] };
         random.fill_bytes(&mut segment.bytes);
-        let _ = SegmentHead::decode(&segment.bytes);
+        let _ = SegmentHeader::decode(&segment.bytes);
         for place in [0, 8, 160, 1992] {
-            // Data that starts with the salt of a batch must pass all further checks.
+            // Data that starts with the right salt must still pass all the other checks.
             segment.bytes[HEAD + place..HEAD + place + 8].copy_from_slice(&salt.to_le_bytes());
         }
         let length = [0, 100, u64::MAX][random.random_range(0..3)];
         segment.bytes[HEAD + 32..HEAD + 40].copy_from_slice(&u64::to_le_bytes(length));
         assert!(recover([segment.clone()].into_iter(), &mut Recovery::new(&mut |_, _| Ok(()))).is_err());
         // Random records with a correct checksum are either rejected or valid.
-        let mut batch = vec![0; BATCH_HEAD + random.random_range(0..100)];
+        let mut batch = vec![0; BATCH_HEADER_BYTES + random.random_range(0..100)];
         random.fill_bytes(&mut batch);
         seal(&mut batch, salt, 1, 0, 0);
         segment.bytes[HEAD..HEAD + batch.len()].copy_from_slice(&batch);
         let mut replay = Replay::default();
         let mut take = |_: &Segment, batch: &Batch<'_>| {
             batches += 1;
-            Records(batch.records).try_for_each(|record| replay.take(record?))
+            Records(batch.records).try_for_each(|record| replay.apply(record?))
         };
         let mut log = Recovery::new(&mut take);
         assert!(recover([segment].into_iter(), &mut log).is_err() || log.tail.next == 2);

@@ -1,7 +1,7 @@
-//! Tests the log on disks that crash, decay and fill up, and on real files.
+//! Tests the log on simulated disks that crash, suffer bit rot and fill up, and on real files.
 //!
-//! The log's sources are compiled into this program again, because the tests replace the file system, and students
-//! receive neither these tests nor their dependencies.
+//! The log's sources are compiled directly into this test program, because the tests replace the file system, and
+//! students receive neither these tests nor their dependencies.
 
 #![allow(dead_code, unreachable_pub, unused_imports, reason = "the tests use only part of the sources")]
 

@@ -10,12 +10,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-fn small() -> Options {
+fn small_segments() -> Options {
     Options { segment_bytes: 16 * 1024, ..Options::default() }
 }
 
 fn open(folder: &Path) -> Wal {
-    Wal::open(folder, &identity(), small()).expect("the directory can be opened")
+    Wal::open(folder, &identity(), small_segments()).expect("the directory can be opened")
 }
 
 /// Waits for a sync on this thread.
@@ -30,7 +30,7 @@ fn entry(index: u64) -> Write {
 }
 
 #[test]
-fn a_restarted_server_finds_its_data() {
+fn a_restarted_server_recovers_its_data() {
     let folder = tempfile::tempdir().expect("the disk has space");
     let path = folder.path().join("deep/in/data");
     for life in 0..4 {
@@ -40,9 +40,9 @@ fn a_restarted_server_finds_its_data() {
         let first = saved.log.last_index() + 1;
         assert_eq!(first, u64::from(life) * 500 + 1);
         assert_eq!(saved.hard.term, u64::from(life));
-        assert_eq!(wal.committed_before(), first - 1);
+        assert_eq!(wal.committed_at_open(), first - 1);
         if let Some(snap) = &saved.snap {
-            let descriptor = Descriptor::of(snap).expect("the descriptor is valid");
+            let descriptor = Descriptor::from_snap(snap).expect("the descriptor is valid");
             assert_eq!(wal.snapshots().read(&descriptor).expect("it exists"), b"the state");
         }
         wal.write(Write::Hard(Hard { term: u64::from(life) + 1, vote: Some(Server(2)) }));
@@ -77,7 +77,7 @@ fn a_reader_returns_only_committed_and_stored_entries() {
     }
     sync(&mut wal).expect("the disk works");
     assert_eq!(last(&wal), 0);
-    // Another leader has replaced the last entries, but not on the disk yet.
+    // Another leader has replaced the last entries, but the change is not on disk yet.
     let entries = vec![Entry { term: 2, command: None }; 4];
     wal.write(Write::Log(Change { from: 7, entries }));
     wal.committed(8);
@@ -92,19 +92,19 @@ fn the_directory_of_another_server_is_rejected_and_unchanged() {
     let folder = tempfile::tempdir().expect("the disk has space");
     let path = folder.path().join("data");
     let first = open(&path);
-    assert!(matches!(Wal::open(&path, &identity(), small()), Err(OpenError::InUse(_))));
+    assert!(matches!(Wal::open(&path, &identity(), small_segments()), Err(OpenError::InUse(_))));
     drop(first);
     let before = fs::read(path.join("identity")).expect("it exists");
     let server = Identity { server: Server(2), ..identity() };
-    assert!(matches!(Wal::open(&path, &server, small()), Err(OpenError::OtherServer { .. })));
+    assert!(matches!(Wal::open(&path, &server, small_segments()), Err(OpenError::OtherServer { .. })));
     let cluster = Identity { cluster: "other".to_owned(), ..identity() };
-    assert!(matches!(Wal::open(&path, &cluster, small()), Err(OpenError::OtherCluster { .. })));
+    assert!(matches!(Wal::open(&path, &cluster, small_segments()), Err(OpenError::OtherCluster { .. })));
     assert_eq!(fs::read(path.join("identity")).expect("it exists"), before);
 
     let old = folder.path().join("old");
     fs::create_dir(&old).expect("the disk has space");
     fs::write(old.join("journal"), "").expect("the disk has space");
-    assert!(matches!(Wal::open(&old, &identity(), small()), Err(OpenError::Journal(_))));
+    assert!(matches!(Wal::open(&old, &identity(), small_segments()), Err(OpenError::Journal(_))));
     assert_eq!(fs::read_dir(&old).expect("it exists").count(), 1);
 }
 
@@ -114,18 +114,19 @@ fn a_segment_from_another_disk_is_rejected() {
     let (one, other) = (folder.path().join("one"), folder.path().join("other"));
     drop((open(&one), open(&other)));
     fs::copy(one.join("0000000001.segment"), other.join("0000000001.segment")).expect("the disk has space");
-    let error = Wal::open(&other, &identity(), small()).err().expect("the segment belongs to another disk");
+    let error =
+        Wal::open(&other, &identity(), small_segments()).err().expect("the segment belongs to another disk");
     assert!(error.to_string().contains("another disk"), "{error}");
 }
 
-/// The environment variable that contains the directory for the process that is killed.
-const FOLDER: &str = "RAFT_WAL_TEST_FOLDER";
+/// The environment variable that passes the data directory to the child process.
+const FOLDER_VAR: &str = "RAFT_WAL_TEST_FOLDER";
 
 /// Does nothing when run as a normal test. In a separate process, it writes until it is killed, and prints the index of
 /// each durable entry.
 #[test]
 fn process_that_writes_until_it_is_killed() {
-    let Ok(path) = env::var(FOLDER) else { return };
+    let Ok(path) = env::var(FOLDER_VAR) else { return };
     let mut wal = open(Path::new(&path));
     let first = wal.load().log.last_index() + 1;
     for index in first.. {
@@ -143,7 +144,7 @@ fn a_killed_server_keeps_acknowledged_entries() {
     for life in 1..=5 {
         let mut child = Command::new(&program)
             .args(["--exact", "real::process_that_writes_until_it_is_killed", "--nocapture"])
-            .env(FOLDER, folder.path())
+            .env(FOLDER_VAR, folder.path())
             .stdout(Stdio::piped())
             .spawn()
             .expect("this program can be started");
@@ -155,7 +156,7 @@ fn a_killed_server_keeps_acknowledged_entries() {
         for (count, index) in told.enumerate() {
             last = index;
             if count == 37 * life {
-                // Output from before the signal is read as well.
+                // Also read the output that was printed before the kill.
                 child.kill().expect("the process is running");
             }
         }
@@ -199,8 +200,8 @@ fn damage_to_the_last_record_is_detected_after_the_log_was_idle() {
         bytes.windows(100).position(|part| part == [1; 100]).expect("the entry is in the first segment");
     bytes[command] = 2;
     fs::write(copy.join(name), bytes).expect("the disk has space");
-    let error = Wal::open(&copy, &identity(), small()).err().expect("a confirmed entry has changed");
-    assert!(error.to_string().contains("this server confirmed batch 2, and it is damaged"), "{error}");
+    let error = Wal::open(&copy, &identity(), small_segments()).err().expect("a confirmed entry has changed");
+    assert!(error.to_string().contains("batch 2 is damaged, but this server had acknowledged it"), "{error}");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! A simulated server that uses its log like Raft, with random operations, and tracks which states are possible after a
-//! crash.
+//! A simulated server that performs random operations on its log, as Raft would, and tracks which states are possible
+//! after a crash.
 
 use super::disk::TestDisk;
 use crate::files::Folder;
@@ -7,7 +7,7 @@ use crate::keeper::Keeper;
 use crate::open::{OpenLog, open};
 use crate::pool::{self, MIN_SEGMENT_BYTES};
 use crate::record::KeptSnapshots;
-use crate::segment::{HEAD, Segment, SegmentHead};
+use crate::segment::{HEAD, Segment, SegmentHeader};
 use crate::space::SpaceGauge;
 use crate::thread::LogThread;
 use crate::write_buffer::WriteBuffer;
@@ -30,7 +30,7 @@ pub(crate) fn options() -> Options {
 }
 
 /// Normalizes a state for comparison by removing the entries that the snapshot covers.
-fn settled(mut saved: Saved) -> Saved {
+fn normalize(mut saved: Saved) -> Saved {
     if let Some(snap) = &saved.snap {
         saved.log.compact((snap.index, snap.term));
     }
@@ -38,7 +38,7 @@ fn settled(mut saved: Saved) -> Saved {
 }
 
 /// A log without threads. The test triggers each step.
-pub(crate) struct Direct {
+pub(crate) struct UnthreadedLog {
     pub(crate) write_buffer: WriteBuffer,
     pub(crate) log: LogThread,
     pub(crate) keeper: Keeper,
@@ -46,8 +46,8 @@ pub(crate) struct Direct {
     pub(crate) snapshots: Snapshots,
 }
 
-impl Direct {
-    pub(crate) fn open(disk: &TestDisk, options: &Options) -> Result<(Direct, Saved), OpenError> {
+impl UnthreadedLog {
+    pub(crate) fn open(disk: &TestDisk, options: &Options) -> Result<(UnthreadedLog, Saved), OpenError> {
         let folder: Arc<dyn Folder> = Arc::new(disk.clone());
         let OpenLog { pool, writer, snapshots, saved, metadata, committed, .. } =
             open(&folder, &identity(), options)?;
@@ -56,22 +56,22 @@ impl Direct {
         let write_buffer = WriteBuffer::new(metadata, committed);
         let (space_gauge, reserve) = (Arc::new(SpaceGauge::default()), options.reserve_bytes);
         let keeper = Keeper::new(folder, pool, space_gauge, kept, reserve, snapshots.clone());
-        let (stored, unproven) = (Arc::new(AtomicU64::new(committed)), false);
+        let (shared_committed, unproven) = (Arc::new(AtomicU64::new(committed)), false);
         let log = LogThread {
             writer,
             snapshots: snapshots.clone(),
             keeper: sender,
             summary,
             committed,
-            stored,
+            shared_committed,
             unproven,
         };
-        Ok((Direct { write_buffer, log, keeper, news, snapshots }, saved))
+        Ok((UnthreadedLog { write_buffer, log, keeper, news, snapshots }, saved))
     }
 
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         let job = self.write_buffer.take()?;
-        self.log.perform(job)
+        self.log.write_job(job)
     }
 
     fn commit(&mut self, index: Index) {
@@ -80,20 +80,20 @@ impl Direct {
         }
     }
 
-    pub(crate) fn tidy(&mut self) -> io::Result<()> {
+    pub(crate) fn maintain(&mut self) -> io::Result<()> {
         if let Some(kept) = self.news.try_iter().last() {
             self.keeper.kept = kept;
         }
-        self.keeper.tidy()
+        self.keeper.maintain()
     }
 }
 
-/// A server with a log, and all states that a crash may leave.
+/// A server with a log, and all the states that it could recover to after a crash.
 pub(crate) struct TestServer {
-    pub(crate) direct: Direct,
+    pub(crate) direct: UnthreadedLog,
     pub(crate) random: Pcg64Mcg,
     /// The state after all writes.
-    pub(crate) now: Saved,
+    pub(crate) current: Saved,
     /// The state at the last completed sync (or at the start, without syncs) and after each write since.
     possible: Vec<Saved>,
     /// The committed entries, except those that came with a snapshot.
@@ -107,7 +107,7 @@ impl TestServer {
         TestServer::start_after(disk, seed, None)
     }
 
-    /// Restarts a server after a crash of `before` and checks the recovered state.
+    /// Restarts the crashed server `before` and checks the recovered state.
     pub(crate) fn start_after(
         disk: &TestDisk,
         seed: u64,
@@ -123,11 +123,11 @@ impl TestServer {
         before: Option<&TestServer>,
         fsync: bool,
     ) -> Result<TestServer, OpenError> {
-        let (direct, saved) = Direct::open(disk, &Options { fsync, ..options() })?;
+        let (direct, saved) = UnthreadedLog::open(disk, &Options { fsync, ..options() })?;
         let commit = direct.write_buffer.committed.max(saved.log.base().0);
         let mut committed = BTreeMap::new();
         if let Some(before) = before {
-            let possible = before.possible.iter().cloned().map(settled).collect::<Vec<_>>();
+            let possible = before.possible.iter().cloned().map(normalize).collect::<Vec<_>>();
             assert!(possible.contains(&saved), "recovered\n{saved:?}\nbut expected one of\n{possible:#?}");
             committed = before.committed.clone();
             committed.retain(|index, _| *index <= commit);
@@ -143,35 +143,36 @@ impl TestServer {
         assert_eq!(direct.write_buffer.metadata.durable(), durable(&saved));
         check_segments(disk);
         if let Some(snap) = &saved.snap {
-            let state = direct.snapshots.read(&crate::Descriptor::of(snap).expect("the descriptor is valid"));
+            let state =
+                direct.snapshots.read(&crate::Descriptor::from_snap(snap).expect("the descriptor is valid"));
             assert_eq!(state.expect("the snapshot was checked"), state_at(snap.index));
         }
         let term = saved.hard.term.max(saved.log.last_term()).max(1);
         let (now, possible) = (saved.clone(), vec![saved]);
         let random = Pcg64Mcg::seed_from_u64(seed);
-        Ok(TestServer { direct, random, now, possible, committed, commit, term })
+        Ok(TestServer { direct, random, current: now, possible, committed, commit, term })
     }
 
     fn write(&mut self, write: Write) {
-        apply(&mut self.now, &write);
+        apply(&mut self.current, &write);
         let told = self.direct.write_buffer.write(&write);
         if !matches!(write, Write::Snapshot(_)) {
-            assert_eq!(told, durable(&self.now), "after {write:?}");
+            assert_eq!(told, durable(&self.current), "after {write:?}");
         }
-        self.possible.push(self.now.clone());
+        self.possible.push(self.current.clone());
     }
 
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.direct.sync()?;
         if self.direct.log.writer.fsync {
-            self.possible = vec![self.now.clone()];
+            self.possible = vec![self.current.clone()];
         }
         Ok(())
     }
 
     /// Performs a random operation that Raft might perform.
     pub(crate) fn step(&mut self) -> io::Result<()> {
-        let last = self.now.log.last_index();
+        let last = self.current.log.last_index();
         match self.random.random_range(0..16) {
             0 => {
                 self.term += 1;
@@ -187,18 +188,18 @@ impl TestServer {
             7 => {
                 let commit = self.random.random_range(self.commit.min(last)..=last);
                 for index in self.commit + 1..=commit {
-                    self.committed.extend(self.now.log.entry(index).map(|entry| (index, entry.clone())));
+                    self.committed.extend(self.current.log.entry(index).map(|entry| (index, entry.clone())));
                 }
                 self.commit = commit;
                 self.direct.commit(commit);
             }
             8 => self.snapshot()?,
             9 => self.receive()?,
-            10 => self.direct.tidy()?,
-            11 => self.direct.log.prove()?,
+            10 => self.direct.maintain()?,
+            11 => self.direct.log.write_marker()?,
             _ => {
                 self.sync()?;
-                self.direct.log.turn()?;
+                self.direct.log.rotate()?;
             }
         }
         Ok(())
@@ -207,7 +208,7 @@ impl TestServer {
     /// Appends `count` entries.
     pub(crate) fn write_entries(&mut self, count: usize) {
         let entries = vec![Entry { term: self.term, command: Some(vec![1; 100]) }; count];
-        self.write(Write::Log(Change { from: self.now.log.last_index() + 1, entries }));
+        self.write(Write::Log(Change { from: self.current.log.last_index() + 1, entries }));
     }
 
     fn append(&mut self, from: Index) {
@@ -224,12 +225,12 @@ impl TestServer {
 
     /// Takes a snapshot of the server's own state.
     fn snapshot(&mut self) -> io::Result<()> {
-        let base = self.now.log.base().0;
+        let base = self.current.log.base().0;
         if self.commit <= base {
             return Ok(());
         }
         let index = self.random.random_range(base..self.commit) + 1;
-        let term = self.now.log.term_at(index).expect("the log contains the index");
+        let term = self.current.log.term_at(index).expect("the log contains the index");
         let state = state_at(index);
         let descriptor = self.direct.snapshots.write(index, term, |out| out.write_all(&state))?;
         self.write(Write::Snapshot(descriptor.to_snap()));
@@ -255,9 +256,11 @@ impl TestServer {
 
 /// Checks that no segment contains a batch that could later be mistaken for the continuation of the log.
 fn check_segments(disk: &TestDisk) {
-    for (name, number) in disk.names().iter().flatten().filter_map(|name| Some((name, pool::number(name)?))) {
+    for (name, number) in
+        disk.names().iter().flatten().filter_map(|name| Some((name, pool::parse_number(name)?)))
+    {
         let bytes = disk.bytes(name);
-        let salt = SegmentHead::decode(&bytes).expect("every segment has a head").salt;
+        let salt = SegmentHeader::decode(&bytes).expect("every segment has a head").salt;
         let segment = Segment { number, salt, bytes };
         let mut end = HEAD;
         while let Some(batch) = segment.batch_at(end) {

@@ -1,15 +1,15 @@
-//! `tracecheck check`: judges each file as a run, or all files as one run.
+//! `tracecheck check`: judges each file as a separate run, or all files together as one run.
 
 use crate::Status;
-use crate::files::{Files, Place, split};
+use crate::files::{Files, Location, split_location};
 use crate::input;
 use crate::output::{Output, print_error};
 use serde_json::json;
 use std::collections::BTreeMap;
 use tracecheck::schema::{Event, Header, Node, Record, Stamp};
 use tracecheck::{
-    ColumnOptions, Found, Offline, Overall, Verdict, Verdicts, Violation, explain_violation_with,
-    is_of_real_cluster,
+    ColumnOptions, LocatedViolation, Offline, Overall, Verdict, Verdicts, Violation, explain_violation_with,
+    is_from_real_cluster,
 };
 
 #[derive(clap::Args)]
@@ -17,8 +17,8 @@ pub(crate) struct Args {
     /// Traces to judge; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Judge all files as one run, with one file per process. The headers must match. If a process was killed, only
-    /// what depends on the missing end of its file is unknown.
+    /// Judge all files as one run, with one file per process. The headers must match. If a process was killed, only the
+    /// verdicts that depend on its missing records are unknown.
     #[arg(long)]
     merge: bool,
     /// Print one line per file.
@@ -33,7 +33,7 @@ pub(crate) struct Args {
 pub(crate) enum Format {
     /// A table.
     Human,
-    /// One JSON object per file, on one line each.
+    /// One line of JSON per file.
     Json,
 }
 
@@ -46,30 +46,31 @@ struct Report {
     notes: Vec<String>,
     /// Why the file could not be read completely.
     problem: Option<String>,
-    judged: Option<Judged>,
+    judged: Option<Judgement>,
     status: Status,
 }
 
 impl Report {
-    /// Returns the file and the line of a place.
-    fn at(&self, place: Place) -> (&str, u64) {
-        let (file, line) = split(place);
+    /// Returns the file name and line number of a location.
+    fn file_and_line(&self, place: Location) -> (&str, u64) {
+        let (file, line) = split_location(place);
         (self.paths.get(file).map_or("", |path| input::name(path)), line)
     }
 }
 
-struct Judged {
+struct Judgement {
     header: Header,
     records: u64,
     verdicts: Verdicts,
-    found: Vec<Found>,
-    /// The records that show violations, with their places. Empty for standard input, which cannot be read twice.
-    witnesses: BTreeMap<Stamp, (Place, Record)>,
+    found: Vec<LocatedViolation>,
+    /// The records that demonstrate violations, with their locations. Empty for standard input, which cannot be read
+    /// twice.
+    witnesses: BTreeMap<Stamp, (Location, Record)>,
 }
 
-impl Judged {
-    /// Returns the place where a violation was found.
-    fn place(&self, violation: &Violation) -> Option<Place> {
+impl Judgement {
+    /// Returns the location at which a violation was found.
+    fn location(&self, violation: &Violation) -> Option<Location> {
         let found = self.found.iter().find(|found| found.violation == *violation);
         let last = violation.witnesses.last().and_then(|witness| self.witnesses.get(&witness.at));
         found.map(|found| found.line).or(last.map(|(place, _)| *place))
@@ -87,8 +88,8 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         }
         match args.format {
             Format::Json => out.line(&as_json(&report).to_string())?,
-            Format::Human if args.quiet => summary(&report, out)?,
-            Format::Human => table(&report, out)?,
+            Format::Human if args.quiet => print_summary(&report, out)?,
+            Format::Human => print_table(&report, out)?,
         }
         out.flush()?;
     }
@@ -96,7 +97,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 }
 
 fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Status)> {
-    if merge { Files::merged(paths) } else { Files::one(paths.first().map_or("-", String::as_str)) }
+    if merge { Files::merged(paths) } else { Files::single(paths.first().map_or("-", String::as_str)) }
 }
 
 fn judge(paths: &[String], merge: bool) -> Report {
@@ -123,7 +124,7 @@ fn judge(paths: &[String], merge: bool) -> Report {
         match next {
             Ok((place, record)) => {
                 let has_ended = matches!(record.event, Event::RunEnd { .. });
-                last = Some((place, record.t_ns)).filter(|_| !has_ended && is_of_real_cluster(&record));
+                last = Some((place, record.t_ns)).filter(|_| !has_ended && is_from_real_cluster(&record));
                 offline.push(place, record);
             }
             Err(input_error) => {
@@ -134,12 +135,12 @@ fn judge(paths: &[String], merge: bool) -> Report {
         records += 1;
     }
     if records == 0 && problem.is_none() {
-        let why = "the file contains only a header: the run recorded no events, or was killed at the start";
+        let why = "the file contains only a header: the run recorded no events or was killed at startup";
         (report.problem, report.status) = (Some(format!("{}: {why}", report.path)), Status::Unknown);
         return report;
     }
-    // Real servers do not stop together. Each writes a record before the recorded action, so even the trace of a killed
-    // server contains everything that matters.
+    // Real servers do not all stop at the same time. Each writes a record before performing the action, so even a
+    // killed server's trace contains everything that matters.
     if let (true, None, Some((place, t_ns))) = (merge, &problem, last) {
         let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
         let event = Event::RunEnd { records, completed: false };
@@ -154,13 +155,13 @@ fn judge(paths: &[String], merge: bool) -> Report {
     };
     report.notes = std::mem::take(&mut files.notes);
     report.problem = problem.map(|(sentence, _)| sentence);
-    let witnesses = witnesses(paths, merge, &verdicts);
-    report.judged = Some(Judged { header, records, verdicts, found, witnesses });
+    let witnesses = find_witnesses(paths, merge, &verdicts);
+    report.judged = Some(Judgement { header, records, verdicts, found, witnesses });
     report
 }
 
 /// Reads the files again to find the records that show violations, because the judge does not store records.
-fn witnesses(paths: &[String], merge: bool, verdicts: &Verdicts) -> BTreeMap<Stamp, (Place, Record)> {
+fn find_witnesses(paths: &[String], merge: bool, verdicts: &Verdicts) -> BTreeMap<Stamp, (Location, Record)> {
     let all = verdicts.failed().flat_map(|violation| &violation.witnesses);
     let wanted: std::collections::BTreeSet<Stamp> = all.map(|witness| witness.at).collect();
     let mut found = BTreeMap::new();
@@ -180,7 +181,7 @@ fn witnesses(paths: &[String], merge: bool, verdicts: &Verdicts) -> BTreeMap<Sta
 }
 
 /// Prints one line per file.
-fn summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
+fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let first = report.judged.as_ref().and_then(|judged| judged.verdicts.failed().next());
     let why = match (first, &report.judged) {
         (Some(violation), _) => format!(": {violation}"),
@@ -194,15 +195,15 @@ fn summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
             .unwrap_or_default(),
         (None, None) => String::new(),
     };
-    out.line(&format!("{}: {}{why}", report.path, report.status.word()))
+    out.line(&format!("{}: {}{why}", report.path, report.status.label()))
 }
 
-fn table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
+fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     let Some(judged) = &report.judged else {
-        return out.line(&format!("{}: {}", report.path, report.status.word()));
+        return out.line(&format!("{}: {}", report.path, report.status.label()));
     };
     let Header { run, servers, .. } = &judged.header;
-    out.line(&format!("{}: {}", report.path, report.status.word().to_uppercase()))?;
+    out.line(&format!("{}: {}", report.path, report.status.label().to_uppercase()))?;
     out.line(&format!(
         "  run {}, seed {}, {} servers, {} records",
         run.name,
@@ -226,7 +227,7 @@ fn table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
         }
     }
     for violation in judged.verdicts.failed() {
-        let place = judged.place(violation).map(|place| report.at(place));
+        let place = judged.location(violation).map(|place| report.file_and_line(place));
         let place = place.map_or(report.path.clone(), |(path, line)| format!("{path}, line {line}"));
         out.line(&format!("\n{place}:"))?;
         let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
@@ -236,7 +237,7 @@ fn table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Shortens a text to `room` characters.
+/// Truncates `text` to `room` characters.
 fn shorten(text: &str, room: usize) -> String {
     if text.chars().count() <= room {
         return text.to_owned();
@@ -246,10 +247,10 @@ fn shorten(text: &str, room: usize) -> String {
 }
 
 fn as_json(report: &Report) -> serde_json::Value {
-    let mut value = json!({ "file": report.path, "overall": report.status.word(), "problem": report.problem, "notes": report.notes });
+    let mut value = json!({ "file": report.path, "overall": report.status.label(), "problem": report.problem, "notes": report.notes });
     let Some(judged) = &report.judged else { return value };
     let witness = |witness: &tracecheck::Witness| {
-        let place = judged.witnesses.get(&witness.at).map(|(place, _)| report.at(*place));
+        let place = judged.witnesses.get(&witness.at).map(|(place, _)| report.file_and_line(*place));
         let (file, line) = place.unzip();
         json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
     };
@@ -262,8 +263,8 @@ fn as_json(report: &Report) -> serde_json::Value {
             "verdict": "fail",
             "sentence": violation.sentence,
             "expected": violation.expected,
-            "file": judged.place(violation).map(|place| report.at(place).0),
-            "line": judged.place(violation).map(|place| report.at(place).1),
+            "file": judged.location(violation).map(|place| report.file_and_line(place).0),
+            "line": judged.location(violation).map(|place| report.file_and_line(place).1),
             "witnesses": violation.witnesses.iter().map(witness).collect::<Vec<_>>(),
         }),
     };

@@ -30,7 +30,7 @@ pub(crate) fn run(id: &str, out: &mut Output) -> anyhow::Result<Status> {
         Some(Verdict::Fail(violation)) => violation,
         other => anyhow::bail!("the example of {} should violate it, but the verdict is {other:?}", info.id),
     };
-    out.text(&example(info.example, violation, out)?)?;
+    out.text(&format_example(info.example, violation, out)?)?;
     out.line("")?;
     out.paragraph("Violation: ", &violation.to_string())?;
     if let Some(expected) = &violation.expected {
@@ -39,7 +39,7 @@ pub(crate) fn run(id: &str, out: &mut Output) -> anyhow::Result<Status> {
     Ok(Status::Pass)
 }
 
-fn example(text: &str, violation: &Violation, out: &Output) -> anyhow::Result<String> {
+fn format_example(text: &str, violation: &Violation, out: &Output) -> anyhow::Result<String> {
     let (header, mut reader) = Reader::open(text.as_bytes())?;
     let mut records: Vec<Record> = Vec::new();
     while let Some(next) = reader.next_record() {

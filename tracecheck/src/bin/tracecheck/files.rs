@@ -1,8 +1,8 @@
 //! Reads the records of one file, or of several files of one run.
 //!
-//! Each real process writes a separate file. The next record is always the one with the lowest time, so that few
-//! records have to wait for their causes. The processes do not share a clock, but the sequencer orders records by their
-//! causes alone. The file of a restarted process comes after the earlier files of the same process.
+//! Each real process writes a separate file. Records are merged in timestamp order, so that few of them have to wait
+//! for their causes. The processes do not share a clock, but this is harmless because the sequencer orders records only
+//! by their causes. After a restart, a process's new file is read after its earlier files.
 
 use crate::Status;
 use crate::input;
@@ -11,13 +11,13 @@ use tracecheck::read::{Problem, ReadError, Reader};
 use tracecheck::schema::{Header, Node, Record};
 
 /// The location of a record: the file number in the upper bits, the line in the lower ones.
-pub(crate) type Place = u64;
+pub(crate) type Location = u64;
 
-/// The number of bits for the line.
+/// The number of bits used for the line number.
 const LINE_BITS: u32 = 40;
 
-/// Returns the file number, starting at 0, and the line, starting at 1.
-pub(crate) fn split(place: Place) -> (usize, u64) {
+/// Splits a location into its file number (zero-based) and line number (one-based).
+pub(crate) fn split_location(place: Location) -> (usize, u64) {
     (usize::try_from(place >> LINE_BITS).unwrap_or(usize::MAX), place & ((1 << LINE_BITS) - 1))
 }
 
@@ -35,16 +35,16 @@ struct File {
 pub(crate) struct Files {
     merged: bool,
     files: Vec<File>,
-    /// A sentence for each file that ends early because its process was killed.
+    /// One note for each file that ends early because its process was killed.
     pub(crate) notes: Vec<String>,
 }
 
-/// The reason why a file cannot be read, and the resulting exit status.
+/// An error message for an unreadable file, and the resulting exit status.
 pub(crate) type InputError = (String, Status);
 
 impl Files {
     /// Opens one file.
-    pub(crate) fn one(path: &str) -> Result<(Header, Files), InputError> {
+    pub(crate) fn single(path: &str) -> Result<(Header, Files), InputError> {
         let mut files = Files { merged: false, files: Vec::new(), notes: Vec::new() };
         let header = files.open(0, path)?;
         Ok((header.expect("a file that is not merged has a header"), files))
@@ -59,7 +59,7 @@ impl Files {
             match &mut all {
                 None => all = Some((input::name(path), header)),
                 Some((first, common)) => {
-                    if let Some(what) = differs(common, &header) {
+                    if let Some(what) = header_mismatch(common, &header) {
                         let name = input::name(path);
                         let why = format!(
                             "{name}: its {what} differs from that of {first}; merge only files of the same \
@@ -95,16 +95,15 @@ impl Files {
                 Ok(Some(header))
             }
             Err(error) if self.merged && (error.is_cut() || matches!(error.problem, Problem::Empty)) => {
-                self.notes
-                    .push(format!("{name} has no complete header: its process was killed at the start"));
+                self.notes.push(format!("{name} has no complete header: its process was killed at startup"));
                 Ok(None)
             }
             Err(error) => Err(input_error(&name, &error)),
         }
     }
 
-    /// Returns the next record and its place, or `None` at the end. Nothing can be read after an error.
-    pub(crate) fn next_record(&mut self) -> Option<Result<(Place, Record), InputError>> {
+    /// Returns the next record and its location, or `None` at the end. Reading cannot continue after an error.
+    pub(crate) fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
         if !self.merged {
             let file = self.files.first_mut()?;
             return Some(match read(file, false) {
@@ -112,7 +111,7 @@ impl Files {
                 Err(input_error) => Err(input_error),
             });
         }
-        let chosen = (0..self.files.len()).filter(|index| self.is_next(*index)).min_by_key(|index| {
+        let chosen = (0..self.files.len()).filter(|index| self.is_ready(*index)).min_by_key(|index| {
             self.files[*index].next.as_ref().map_or(u64::MAX, |(_, record)| record.t_ns)
         })?;
         let file = &mut self.files[chosen];
@@ -128,8 +127,8 @@ impl Files {
         }
     }
 
-    /// Whether a file has a next record, and no file of an earlier incarnation of its node has one.
-    fn is_next(&self, index: usize) -> bool {
+    /// Whether this file has records left and the files from its node's earlier incarnations are exhausted.
+    fn is_ready(&self, index: usize) -> bool {
         let file = &self.files[index];
         let earlier = |other: &File| match (other.first, file.first) {
             (Some((node, inc)), Some((own, own_inc))) => node == own && inc < own_inc && other.next.is_some(),
@@ -139,11 +138,12 @@ impl Files {
     }
 }
 
-/// A record with its line, if there is one, and a note.
-type Read = (Option<(u64, Record)>, Option<String>);
+/// The next record and its line number, if any, and an optional note.
+type NextRecord = (Option<(u64, Record)>, Option<String>);
 
-/// Reads the next record of a file. A merged file that ends in the middle of a line ends there, with a note.
-fn read(file: &mut File, merged: bool) -> Result<Read, InputError> {
+/// Reads the next record from a file. When merging, an incomplete last line is treated as the end of the file and
+/// produces a note.
+fn read(file: &mut File, merged: bool) -> Result<NextRecord, InputError> {
     match file.reader.next_record() {
         None => Ok((None, None)),
         Some(Ok(next)) => Ok((Some(next), None)),
@@ -157,14 +157,14 @@ fn read(file: &mut File, merged: bool) -> Result<Read, InputError> {
     }
 }
 
-/// Creates the error for a file with this name.
+/// Converts a read error in the named file to an [`InputError`].
 pub(crate) fn input_error(name: &str, error: &ReadError) -> InputError {
     let status = if error.is_cut() { Status::Unknown } else { Status::Unreadable };
     (format!("{name}: {error}"), status)
 }
 
-/// Returns the property in which two headers differ although it must be the same for all files of a run.
-fn differs(one: &Header, other: &Header) -> Option<&'static str> {
+/// Returns the name of the first header field that must match across the files of a run but does not.
+fn header_mismatch(one: &Header, other: &Header) -> Option<&'static str> {
     if one.run != other.run {
         Some("run")
     } else if one.servers != other.servers {

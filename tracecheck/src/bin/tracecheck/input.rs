@@ -1,12 +1,12 @@
-//! Opens the inputs on the command line: files, or `-` for standard input.
+//! Opens the inputs named on the command line: files, or `-` for standard input.
 
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Returns the files that match a pattern such as `traces/*.jsonl`, because not every shell expands patterns. An
-/// argument that is not a pattern, or matches no file, is returned unchanged.
+/// Expands a glob such as `traces/*.jsonl`, because not every shell does. An argument that is not a glob, or matches no
+/// file, is returned unchanged.
 pub(crate) fn expand(argument: OsString) -> Vec<OsString> {
     let pattern = argument.to_str().filter(|text| !text.starts_with('-') && !Path::new(text).exists());
     let pattern = pattern.filter(|text| text.contains(['*', '?', '[']));
@@ -15,7 +15,7 @@ pub(crate) fn expand(argument: OsString) -> Vec<OsString> {
     if files.is_empty() { vec![argument] } else { files }
 }
 
-/// Returns the name of an input for messages.
+/// Returns the display name of an input.
 pub(crate) fn name(path: &str) -> &str {
     if path == "-" { "standard input" } else { path }
 }
@@ -32,7 +32,7 @@ pub(crate) fn open(path: &str) -> Result<Box<dyn BufRead>, String> {
     match File::open(path) {
         Ok(file) => Ok(Box::new(BufReader::with_capacity(1 << 16, file))),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            Err(format!("{path} does not exist; check the path, and whether the run was recorded"))
+            Err(format!("{path} does not exist; check the path and make sure that the run was recorded"))
         }
         Err(error) => Err(format!("cannot open {path}: {error}")),
     }

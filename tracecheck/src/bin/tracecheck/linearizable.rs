@@ -16,14 +16,14 @@ pub(crate) struct Args {
     /// Histories to judge; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Format of the files; by default, it is determined from the first line.
+    /// Input format; detected from the first line by default.
     #[arg(long, value_enum)]
-    format: Option<Source>,
+    format: Option<InputFormat>,
     /// Value of every key before the first operation, for example 0; empty by default.
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
-    /// Maximum number of search steps per key; beyond it, the verdict is unknown. A million steps take about a second
-    /// and 100 MB.
+    /// Maximum number of search steps per key; if it is exceeded, the verdict is unknown. A million steps take about a
+    /// second and 100 MB.
     #[arg(long, value_name = "STEPS", default_value_t = Budget::default().steps)]
     budget: u64,
     /// Print one line per file, without searching for the operations that show a violation.
@@ -35,7 +35,7 @@ pub(crate) struct Args {
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
-enum Source {
+enum InputFormat {
     /// A raftlab trace.
     Raftlab,
     /// Maps of :process, :type, :f, :key and :value, for example Jepsen's history.edn.
@@ -48,14 +48,14 @@ enum Source {
     Tracing,
 }
 
-impl From<Source> for Format {
-    fn from(source: Source) -> Format {
+impl From<InputFormat> for Format {
+    fn from(source: InputFormat) -> Format {
         match source {
-            Source::Raftlab => Format::Raftlab,
-            Source::Edn => Format::Edn,
-            Source::Json => Format::Json,
-            Source::Jepsen => Format::Jepsen,
-            Source::Tracing => Format::Tracing,
+            InputFormat::Raftlab => Format::Raftlab,
+            InputFormat::Edn => Format::Edn,
+            InputFormat::Json => Format::Json,
+            InputFormat::Jepsen => Format::Jepsen,
+            InputFormat::Tracing => Format::Tracing,
         }
     }
 }
@@ -66,15 +66,15 @@ struct Report<'a> {
     status: Status,
     format: Option<Format>,
     operations: usize,
-    /// The verdict, or the reason why there is none, in one sentence.
+    /// One sentence with the verdict, or with the reason that no verdict was reached.
     sentence: String,
     explanation: Option<Box<Explanation>>,
     /// Additional information for the reader, one sentence each.
     notes: Vec<String>,
 }
 
-/// Explaining a violation may take seconds if the history has more operations than this.
-const LONG: usize = 5_000;
+/// Above this number of operations, explaining a violation can take several seconds.
+const LONG_HISTORY_OPERATIONS: usize = 5_000;
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
@@ -83,7 +83,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         status = status.worst(report.status);
         match args.output {
             Style::Json => out.line(&as_json(&report).to_string())?,
-            Style::Human => table(&report, args.quiet, out)?,
+            Style::Human => print_report(&report, args.quiet, out)?,
         }
         out.flush()?;
     }
@@ -113,7 +113,7 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
         }
     };
     if let Some(initial) = &args.initial {
-        loaded.history.begin_with(&value(initial));
+        loaded.history.set_initial_value(&value(initial));
     }
     (report.format, report.operations) = (Some(loaded.format), loaded.history.len());
     if loaded.is_sorted {
@@ -122,22 +122,22 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
             .push("The lines are not in the order of their :time, so they were sorted by time.".to_owned());
     }
     let budget = Budget { steps: args.budget, ..Budget::default() };
-    // Vector clocks order only some events, and a last line may be incomplete. Then the verdict depends on which
-    // operations show the violation.
+    // Vector clocks give only a partial order, and the last line may be incomplete. In both cases, the verdict depends
+    // on which operations are involved in the violation.
     let explains = !args.quiet || loaded.causality.is_some() || loaded.open_line.is_some();
-    if explains && loaded.history.len() > LONG {
-        say_verdict_first(&loaded, budget, name);
+    if explains && loaded.history.len() > LONG_HISTORY_OPERATIONS {
+        print_early_verdict(&loaded, budget, name);
     }
     let verdict =
         check(&loaded.history, Budget { explaining: if explains { budget.explaining } else { 0 }, ..budget });
     (report.status, report.sentence) = match (verdict, &loaded.cut) {
-        (Verdict::Violation(why), _) if !rests_on_causes(&why, loaded.causality.as_ref()) => (
+        (Verdict::Violation(why), _) if !holds_in_causal_order(&why, loaded.causality.as_ref()) => (
             Status::Unknown,
             "the history is not linearizable in the order of its lines, but the vector clocks do not \
              confirm that order"
                 .to_owned(),
         ),
-        (Verdict::Violation(why), _) if rests_on(&why, loaded.open_line) => (
+        (Verdict::Violation(why), _) if depends_on_line(&why, loaded.open_line) => (
             Status::Unknown,
             "the history is not linearizable if its last line is complete, but that line has no newline; \
              add one if nothing is missing"
@@ -146,8 +146,8 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
         (Verdict::Violation(why), _) => {
             let sentence = why.sentence.clone();
             if !args.quiet {
-                report.notes.extend(names(&why, &loaded));
-                report.notes.extend(origin(&why, &mut loaded, args));
+                report.notes.extend(client_names_note(&why, &loaded));
+                report.notes.extend(value_origin_note(&why, &mut loaded, args));
             }
             report.explanation = Some(why);
             (Status::Fail, sentence)
@@ -172,9 +172,9 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     report
 }
 
-/// Reports that a history is not linearizable before the search for an explanation, which may take seconds. Prints
-/// nothing if the verdict depends on the explanation.
-fn say_verdict_first(loaded: &Loaded, budget: Budget, name: &str) {
+/// Reports that a history is not linearizable before starting the search for an explanation, which can take several
+/// seconds. Prints nothing if the verdict depends on the explanation.
+fn print_early_verdict(loaded: &Loaded, budget: Budget, name: &str) {
     let is_certain = loaded.causality.is_none() && loaded.open_line.is_none();
     if is_certain
         && matches!(check(&loaded.history, Budget { explaining: 0, ..budget }), Verdict::Violation(_))
@@ -183,8 +183,8 @@ fn say_verdict_first(loaded: &Loaded, budget: Budget, name: &str) {
     }
 }
 
-/// Lists the original names of clients that have numbers only here.
-fn names(why: &Explanation, loaded: &Loaded) -> Option<String> {
+/// Maps the client numbers that this tool assigned back to the clients' original names.
+fn client_names_note(why: &Explanation, loaded: &Loaded) -> Option<String> {
     let clients: BTreeSet<u64> = why.operations.iter().map(|operation| operation.client).collect();
     let names =
         clients.iter().filter_map(|client| Some(format!("c{client} is {:?}", loaded.names.get(client)?)));
@@ -192,9 +192,9 @@ fn names(why: &Explanation, loaded: &Loaded) -> Option<String> {
     (!names.is_empty()).then(|| format!("{}.", names.join(", ")))
 }
 
-/// Explains where an unexpected value may come from: a failed operation, or the initial value, with which the history
-/// is linearizable.
-fn origin(why: &Explanation, loaded: &mut Loaded, args: &Args) -> Option<String> {
+/// Suggests where an unexpected value came from: a failed operation, or an initial value that would make the history
+/// linearizable.
+fn value_origin_note(why: &Explanation, loaded: &mut Loaded, args: &Args) -> Option<String> {
     let found = |operation: &Operation| match (&operation.call, &operation.outcome) {
         (_, KvOutcome::Value { value }) => Some(value.clone()),
         (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from.clone()),
@@ -222,7 +222,7 @@ fn origin(why: &Explanation, loaded: &mut Loaded, args: &Args) -> Option<String>
         ));
     }
     let value = values.into_iter().filter(|value| !value.is_empty()).find(|value| {
-        loaded.history.begin_with(value);
+        loaded.history.set_initial_value(value);
         matches!(check(&loaded.history, budget), Verdict::Linearizable { .. })
     })?;
     Some(format!(
@@ -231,14 +231,14 @@ fn origin(why: &Explanation, loaded: &mut Loaded, args: &Args) -> Option<String>
     ))
 }
 
-/// Whether a violation depends on the contents of that line.
-fn rests_on(why: &Explanation, line: Option<u64>) -> bool {
+/// Whether a violation depends on the contents of `line`.
+fn depends_on_line(why: &Explanation, line: Option<u64>) -> bool {
     let mut operations = why.operations.iter().zip(&why.needed).filter(|(_, needed)| **needed);
     line.is_some() && operations.any(|(operation, _)| line == Some(operation.returned_at))
 }
 
-/// Whether a violation remains if events are ordered only by vector clocks, as in a history with `causality`.
-fn rests_on_causes(why: &Explanation, causality: Option<&Causality>) -> bool {
+/// Whether a violation still holds when events are ordered only by the vector clocks in `causality`.
+fn holds_in_causal_order(why: &Explanation, causality: Option<&Causality>) -> bool {
     let Some(causality) = causality else { return true };
     let agrees = |first: &Operation, second: &Operation| {
         first.returned.is_none_or(|returned| returned > second.invoked)
@@ -248,16 +248,16 @@ fn rests_on_causes(why: &Explanation, causality: Option<&Causality>) -> bool {
     all.iter().all(|first| all.iter().all(|second| agrees(first, second)))
 }
 
-fn table(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::Result<()> {
+fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::Result<()> {
     let Report { name, status, sentence, explanation, .. } = report;
     if *status == Status::Unreadable {
         print_error(sentence);
     }
     if quiet || *status == Status::Unreadable {
         let why = if *status == Status::Unreadable { String::new() } else { format!(": {sentence}") };
-        return out.line(&format!("{name}: {}{why}", status.word()));
+        return out.line(&format!("{name}: {}{why}", status.label()));
     }
-    out.line(&format!("{name}: {}", status.word().to_uppercase()))?;
+    out.line(&format!("{name}: {}", status.label().to_uppercase()))?;
     out.paragraph("  ", sentence)?;
     for note in &report.notes {
         out.paragraph("  ", note)?;
@@ -305,7 +305,7 @@ fn as_json(report: &Report<'_>) -> serde_json::Value {
     });
     json!({
         "file": report.name,
-        "overall": report.status.word(),
+        "overall": report.status.label(),
         "format": report.format.map(Format::name),
         "operations": report.operations,
         "sentence": report.sentence,

@@ -22,19 +22,19 @@ pub(crate) struct Args {
           value_parser = ["strace", "ctrace", "etrace", "ltrace", "ktrace", "ntrace"])]
     trace: Vec<String>,
     /// Start at this time.
-    #[arg(long, value_name = "SECONDS", value_parser = nanoseconds)]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
     /// Stop at this time.
-    #[arg(long, value_name = "SECONDS", value_parser = nanoseconds)]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     to: Option<u64>,
-    /// Include heartbeats: AppendEntries without entries, and their messages.
+    /// Include heartbeats (empty AppendEntries) and their messages.
     #[arg(long)]
     all: bool,
 }
 
-pub(crate) fn nanoseconds(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
     match text.parse::<f64>() {
-        // The cast saturates, which is correct for a time after all records.
+        // The cast saturates, so a huge value correctly sorts after every record.
         Ok(seconds) if seconds >= 0.0 && seconds.is_finite() => Ok((seconds * 1e9) as u64),
         _ => Err("expected the seconds since the start of the run, for example 1.5".to_owned()),
     }
@@ -44,7 +44,7 @@ pub(crate) fn nanoseconds(text: &str) -> Result<u64, String> {
 struct Filter<'a> {
     args: &'a Args,
     nodes: BTreeSet<Node>,
-    /// The last confirmation of each server. The reply to a heartbeat repeats it.
+    /// Each server's last acknowledgement, which a heartbeat reply repeats.
     confirmed: BTreeMap<Node, (Server, Term, Index)>,
     hidden: u64,
 }
@@ -57,7 +57,7 @@ impl Filter<'_> {
         let in_time = from.is_none_or(|from| record.t_ns >= from) && to.is_none_or(|to| record.t_ns <= to);
         let involved = match &record.event {
             Event::Cut { from, to } | Event::Heal { from, to } | Event::Lost { from, to, .. } => {
-                self.has(*from) && self.has(*to)
+                self.includes(*from) && self.includes(*to)
             }
             _ => true,
         };
@@ -71,11 +71,11 @@ impl Filter<'_> {
         false
     }
 
-    fn has(&self, server: Server) -> bool {
+    fn includes(&self, server: Server) -> bool {
         self.args.node.is_empty() || self.nodes.contains(&server.into())
     }
 
-    /// Whether a record belongs to a heartbeat, judged by this record alone.
+    /// Whether a record is part of a heartbeat, as far as this record alone shows.
     fn is_heartbeat(&mut self, record: &Record) -> bool {
         match &record.event {
             Event::Send { kind, .. } | Event::Recv { kind, .. } => {
@@ -94,7 +94,7 @@ impl Filter<'_> {
 }
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
-    let (header, mut files) = match Files::one(&args.file) {
+    let (header, mut files) = match Files::single(&args.file) {
         Ok(opened) => opened,
         Err((problem, status)) => {
             print_error(&problem);

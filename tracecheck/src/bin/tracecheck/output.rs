@@ -34,7 +34,7 @@ impl Output {
             return Ok(());
         }
         let written = self.inner.write_all(text.as_bytes());
-        self.tolerate(written)
+        self.ignore_broken_pipe(written)
     }
 
     pub(crate) fn line(&mut self, text: &str) -> anyhow::Result<()> {
@@ -42,8 +42,8 @@ impl Output {
         self.text("\n")
     }
 
-    /// Writes a text in lines of at most `width` characters. The first line starts with `head`, and the others are
-    /// indented by the same width.
+    /// Wraps `text` to `width` characters. The first line starts with `head`, and the remaining lines are indented to
+    /// match.
     pub(crate) fn paragraph(&mut self, head: &str, text: &str) -> anyhow::Result<()> {
         let indent = head.chars().count();
         for (index, part) in wrap(text, self.width.saturating_sub(indent).max(20)).iter().enumerate() {
@@ -63,10 +63,10 @@ impl Output {
             return Ok(());
         }
         let flushed = self.inner.flush();
-        self.tolerate(flushed)
+        self.ignore_broken_pipe(flushed)
     }
 
-    fn tolerate(&mut self, outcome: io::Result<()>) -> anyhow::Result<()> {
+    fn ignore_broken_pipe(&mut self, outcome: io::Result<()>) -> anyhow::Result<()> {
         match outcome {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 self.closed = true;

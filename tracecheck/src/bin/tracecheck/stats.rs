@@ -1,4 +1,4 @@
-//! `tracecheck stats`: prints statistics of runs.
+//! `tracecheck stats`: prints run statistics.
 
 use crate::Status;
 use crate::check::Format;
@@ -12,7 +12,7 @@ use tracecheck::stats::{Gap, Operations, Reign, Stats};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Traces to count; `-` is standard input.
+    /// Traces to analyze; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Output format: text, or one JSON object per line.
@@ -20,14 +20,14 @@ pub(crate) struct Args {
     format: Format,
 }
 
-/// The maximum number of leaders in a table. JSON output has all of them.
-const LEADERS: usize = 12;
+/// The maximum number of leaders listed in a table. JSON output includes all of them.
+const MAX_LEADERS_SHOWN: usize = 12;
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
     for path in &args.files {
         let name = input::name(path);
-        let (stats, input_error) = count(path);
+        let (stats, input_error) = collect_stats(path);
         let (problem, file_status) = input_error.unzip();
         status = status.worst(file_status.unwrap_or(Status::Pass));
         if let Some(problem) = problem.as_ref().filter(|_| args.format == Format::Human) {
@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
                 let value = json!({ "file": name, "problem": problem, "stats": numbers });
                 out.line(&value.to_string())?;
             }
-            (Format::Human, Some(stats)) => table(name, &stats, out)?,
+            (Format::Human, Some(stats)) => print_table(name, &stats, out)?,
             (Format::Human, None) => {}
         }
         out.flush()?;
@@ -47,9 +47,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(status)
 }
 
-/// Counts the records of a file as far as it can be read. Also returns the reason if it could not be read completely.
-fn count(path: &str) -> (Option<Stats>, Option<InputError>) {
-    let (header, mut files) = match Files::one(path) {
+/// Collects statistics from as much of a file as can be read. Also returns the error if reading stopped early.
+fn collect_stats(path: &str) -> (Option<Stats>, Option<InputError>) {
+    let (header, mut files) = match Files::single(path) {
         Ok(opened) => opened,
         Err(input_error) => return (None, Some(input_error)),
     };
@@ -67,22 +67,27 @@ fn count(path: &str) -> (Option<Stats>, Option<InputError>) {
     (Some(stats), input_error)
 }
 
-fn seconds(ns: u64) -> String {
+fn format_seconds(ns: u64) -> String {
     format!("{}.{:03} s", ns / 1_000_000_000, ns / 1_000_000 % 1_000)
 }
 
-fn gap((from, to): Gap) -> String {
-    format!("{} (from {} to {})", seconds(to.saturating_sub(from)), seconds(from), seconds(to))
+fn format_gap((from, to): Gap) -> String {
+    format!(
+        "{} (from {} to {})",
+        format_seconds(to.saturating_sub(from)),
+        format_seconds(from),
+        format_seconds(to)
+    )
 }
 
-fn table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let header = &stats.header;
     out.paragraph("", &format!("{name}: run {}, seed {}", header.run.name, header.run.seed))?;
     let ended = if stats.ended { "" } else { "; the trace has no RunEnd" };
     let size = format!(
         "{} records in {} of {} servers{ended}",
         stats.records,
-        seconds(stats.end_ns),
+        format_seconds(stats.end_ns),
         header.servers.len()
     );
     out.paragraph("  ", &size)?;
@@ -101,16 +106,16 @@ fn table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
             format!("{} taken, {} installed", of(Action::SnapshotTaken), of(Action::SnapshotInstalled)),
         ),
         ("crashes", of(Action::Crash).to_string()),
-        ("no leader", format!("longest for {}", gap(stats.leaderless()))),
-        ("no commit", format!("longest for {}", gap(stats.commitless()))),
+        ("no leader", format!("longest for {}", format_gap(stats.leaderless()))),
+        ("no commit", format!("longest for {}", format_gap(stats.longest_commit_gap()))),
     ];
     for (what, text) in rows {
         let text = if text.is_empty() { "nothing" } else { &text };
         out.paragraph(&format!("  {what:<11}"), text)?;
     }
-    clients(stats, out)?;
-    leaders(stats, out)?;
-    messages(stats, out)?;
+    print_clients(stats, out)?;
+    print_leaders(stats, out)?;
+    print_messages(stats, out)?;
     let by_node: Vec<String> = stats.nodes.iter().map(|(node, count)| format!("{node} {count}")).collect();
     out.line("")?;
     out.paragraph("  by node    ", &by_node.join(", "))?;
@@ -121,7 +126,7 @@ fn table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
 }
 
 /// Prints the client operations, or nothing for a run without clients.
-fn clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+fn print_clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     let Operations { invoked, answered, failed, unknown } = stats.operations;
     let of = |action: Action| stats.count_of(action);
     let count = stats.nodes.keys().filter(|node| matches!(node, Node::Client(_))).count();
@@ -135,22 +140,26 @@ fn clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     out.paragraph("  executed   ", &text)
 }
 
-fn leaders(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+fn print_leaders(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     if stats.leaders.is_empty() {
         return Ok(());
     }
     out.line("\n  leader     term        from       until")?;
-    for Reign { server, term, from_ns, until_ns } in stats.leaders.iter().take(LEADERS) {
-        let until = until_ns.map_or("the end".to_owned(), seconds);
-        out.line(&format!("  {:<7}{term:>8}{:>12}{until:>12}", server.to_string(), seconds(*from_ns)))?;
+    for Reign { server, term, from_ns, until_ns } in stats.leaders.iter().take(MAX_LEADERS_SHOWN) {
+        let until = until_ns.map_or("the end".to_owned(), format_seconds);
+        out.line(&format!(
+            "  {:<7}{term:>8}{:>12}{until:>12}",
+            server.to_string(),
+            format_seconds(*from_ns)
+        ))?;
     }
     match stats.leaders.len() {
-        shown if shown > LEADERS => out.line(&format!("  and {} more", shown - LEADERS)),
+        shown if shown > MAX_LEADERS_SHOWN => out.line(&format!("  and {} more", shown - MAX_LEADERS_SHOWN)),
         _ => Ok(()),
     }
 }
 
-fn messages(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
+fn print_messages(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     if stats.messages.is_empty() && stats.kv_messages.is_empty() && stats.lost_unknown == 0 {
         return Ok(());
     }
@@ -207,7 +216,7 @@ fn as_json(stats: &Stats) -> serde_json::Value {
         },
         "crashes": stats.count_of(Action::Crash),
         "leaderless": gap(stats.leaderless()),
-        "commitless": gap(stats.commitless()),
+        "commitless": gap(stats.longest_commit_gap()),
         "operations": { "invoked": invoked, "answered": answered, "failed": failed, "unknown": unknown },
         "kvMessages": kv_messages.collect::<serde_json::Map<_, _>>(),
         "messages": messages.collect::<serde_json::Map<_, _>>(),

@@ -1,4 +1,4 @@
-//! A trace that can be read several times: a page needs it once for the verdict and once for the events.
+//! A trace that can be read more than once. Building a page takes one pass for the verdict and another for the events.
 
 use crate::Status;
 use crate::files::{Files, InputError, input_error};
@@ -11,14 +11,14 @@ use tracecheck::read::Reader;
 use tracecheck::schema::{Header, Record};
 use tracecheck::sequence::Sequencer;
 
-/// One file, or the files of several processes of one run.
+/// A single file, or the per-process files of one run.
 pub(crate) struct Trace<'a> {
     path: &'a str,
     others: &'a [String],
     /// See [`Files`]. Empty until the files have been read.
     pub(crate) notes: RefCell<Vec<String>>,
     /// The contents of standard input, which can be read only once.
-    kept: Option<Vec<u8>>,
+    stdin_bytes: Option<Vec<u8>>,
 }
 
 impl<'a> Trace<'a> {
@@ -31,9 +31,9 @@ impl<'a> Trace<'a> {
     /// Panics if `paths` is empty, which the command line prevents.
     pub(crate) fn new(paths: &'a [String]) -> Result<Trace<'a>, InputError> {
         let (path, others) = paths.split_first().expect("the command line requires a file");
-        let mut trace = Trace { path, others, notes: RefCell::default(), kept: None };
+        let mut trace = Trace { path, others, notes: RefCell::default(), stdin_bytes: None };
         if path == "-" && others.is_empty() {
-            let kept = trace.kept.insert(Vec::new());
+            let kept = trace.stdin_bytes.insert(Vec::new());
             let read = std::io::stdin().read_to_end(kept);
             read.map_err(|why| (format!("cannot read standard input: {why}"), Status::Unreadable))?;
         }
@@ -56,7 +56,7 @@ impl<'a> Trace<'a> {
     }
 
     fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {
-        Ok(match &self.kept {
+        Ok(match &self.stdin_bytes {
             Some(bytes) => Box::new(Cursor::new(bytes)),
             None => input::open(self.path).map_err(|problem| (problem, Status::Unreadable))?,
         })
@@ -66,7 +66,7 @@ impl<'a> Trace<'a> {
         Reader::open(self.input()?).map_err(|error| input_error(self.name(), &error))
     }
 
-    /// Loads the history if the file has the format of another program.
+    /// Loads the history if the file is in a third-party format.
     pub(crate) fn history(&self) -> Option<Result<Loaded, InputError>> {
         if !self.others.is_empty() {
             return None;
@@ -93,7 +93,10 @@ impl<'a> Trace<'a> {
 
     /// Calls `take` with each record and its line, in file order. Returns a message if the file ends in the middle of a
     /// line.
-    pub(crate) fn each(&self, mut take: impl FnMut(u64, Record)) -> Result<Option<String>, InputError> {
+    pub(crate) fn for_each_record(
+        &self,
+        mut take: impl FnMut(u64, Record),
+    ) -> Result<Option<String>, InputError> {
         if let Some(merged) = self.merged() {
             let (_, mut files) = merged?;
             while let Some(next) = files.next_record() {
@@ -114,10 +117,13 @@ impl<'a> Trace<'a> {
         Ok(None)
     }
 
-    /// Like [`Trace::each`], but in causal order.
-    pub(crate) fn in_order(&self, mut take: impl FnMut(Record)) -> Result<Option<String>, InputError> {
+    /// Like [`Trace::for_each_record`], but in causal order.
+    pub(crate) fn for_each_in_causal_order(
+        &self,
+        mut take: impl FnMut(Record),
+    ) -> Result<Option<String>, InputError> {
         let mut sequencer = Sequencer::new();
-        let cut = self.each(|_, record| sequencer.push((), record, |(), record| take(record)))?;
+        let cut = self.for_each_record(|_, record| sequencer.push((), record, |(), record| take(record)))?;
         sequencer.finish(|(), record| take(record));
         Ok(cut)
     }

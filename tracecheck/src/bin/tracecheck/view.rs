@@ -2,7 +2,7 @@
 
 use crate::Status;
 use crate::files::InputError;
-use crate::log::nanoseconds;
+use crate::log::parse_time;
 use crate::output::{Output, print_error};
 use crate::trace::Trace;
 use anyhow::{Context, bail};
@@ -21,16 +21,17 @@ pub(crate) struct Args {
     /// run, with one file per process.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Output file; by default, next to the trace.
+    /// Output file; written next to the trace by default.
     #[arg(short, long, value_name = "HTML")]
     output: Option<PathBuf>,
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this second, or at this line of a history. Useful for runs with more events than a page shows.
-    #[arg(long, value_name = "SECONDS", value_parser = nanoseconds)]
+    /// Start at this time in seconds, or at this line of a history. Useful for runs with more events than fit on a
+    /// page.
+    #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
-    /// Maximum number of events on the page; browsers become slow with far more than the default.
+    /// Maximum number of events on the page; values far above the default slow down the browser.
     #[arg(long, value_name = "EVENTS", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
 }
@@ -40,32 +41,32 @@ pub(crate) struct ExportArgs {
     /// Trace to export; `-` is standard input. Several traces are exported as one run, with one file per process.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Format of the output.
+    /// Output format.
     #[arg(long, value_name = "TOOL", default_value = "shiviz")]
-    r#for: Reader,
-    /// Output file; by default, next to the trace.
+    r#for: ExportFormat,
+    /// Output file; written next to the trace by default.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Reader {
+enum ExportFormat {
     /// ShiViz: every event, with vector clocks.
     Shiviz,
-    /// OpenTelemetry spans: each operation from its client to every disk.
+    /// OpenTelemetry spans that follow each operation from its client to every disk.
     Otlp,
 }
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
-    let target = target(&args.files, args.output.as_deref(), "html")?;
-    let (page, verdicts, cut) = match page(args) {
+    let target = output_path(&args.files, args.output.as_deref(), "html")?;
+    let (page, verdicts, cut) = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
             print_error(&problem);
             return Ok(status);
         }
     };
-    fs::write(&target, &page.html).with_context(|| unwritten(&target))?;
+    fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
     let shown = target.display();
     let verdict = match (verdicts.overall(), verdicts.failed().next()) {
         (_, Some(violation)) if tracecheck::rule(violation.rule.id).is_none() => "the run failed".to_owned(),
@@ -74,7 +75,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         (_, None) => "some rules could not be judged".to_owned(),
     };
     out.line(&format!("{shown}: {} events, {verdict}", page.events))?;
-    if let Some(left_out) = left_out(&page) {
+    if let Some(left_out) = omitted_events_note(&page) {
         out.paragraph("", &left_out)?;
     }
     if let Some(cut) = &cut {
@@ -90,18 +91,18 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 }
 
 /// Judges the trace, then reads it again for the page.
-fn page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputError> {
+fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputError> {
     let trace = Trace::new(&args.files)?;
     let options = Options { limit: args.limit as usize, from: args.from, lines: false };
     let header = match trace.header() {
         Ok(header) => header,
         Err(input_error) => {
             let loaded = trace.history().unwrap_or(Err(input_error))?;
-            return Ok(page_of_history(trace.name(), &loaded, options));
+            return Ok(build_history_page(trace.name(), &loaded, options));
         }
     };
     let mut judge = trace.judge(&header);
-    let cut = trace.each(|line, record| judge.push(line, record))?;
+    let cut = trace.for_each_record(|line, record| judge.push(line, record))?;
     trace.notes.borrow().iter().for_each(|note| print_error(note));
     let (verdicts, found) = judge.finish(cut.is_some());
     // The first violation may have caused the others.
@@ -112,12 +113,12 @@ fn page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputError> {
         }
     }
     let mut view = View::new(&header, verdicts.clone(), violations, options);
-    trace.in_order(|record| view.push(record))?;
+    trace.for_each_in_causal_order(|record| view.push(record))?;
     Ok((view.page(trace.name(), cut.as_deref()), verdicts, cut))
 }
 
-/// Creates the page for a history in another format.
-fn page_of_history(name: &str, loaded: &Loaded, options: Options) -> (Page, Verdicts, Option<String>) {
+/// Creates the page for a history in a third-party format.
+fn build_history_page(name: &str, loaded: &Loaded, options: Options) -> (Page, Verdicts, Option<String>) {
     let (header, records) = history::records(name, &loaded.history);
     let verdicts = history::judge(&header, &records, loaded.cut.is_none());
     let violations = verdicts.failed().cloned().collect();
@@ -129,7 +130,7 @@ fn page_of_history(name: &str, loaded: &Loaded, options: Options) -> (Page, Verd
     (view.page(name, loaded.cut.as_deref()), verdicts, loaded.cut.clone())
 }
 
-fn left_out(page: &Page) -> Option<String> {
+fn omitted_events_note(page: &Page) -> Option<String> {
     let (before, after) = page.left_out;
     let parts = match (before, after) {
         (0, 0) => return None,
@@ -143,9 +144,9 @@ fn left_out(page: &Page) -> Option<String> {
 }
 
 pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Status> {
-    let for_otlp = args.r#for == Reader::Otlp;
+    let for_otlp = args.r#for == ExportFormat::Otlp;
     let ending = if for_otlp { "otlp.json" } else { "shiviz.log" };
-    let target = target(&args.files, args.output.as_deref(), ending)?;
+    let target = output_path(&args.files, args.output.as_deref(), ending)?;
     let trace = match Trace::new(&args.files).and_then(|trace| trace.header().map(|_| trace)) {
         Ok(trace) => trace,
         Err((problem, status)) => {
@@ -156,16 +157,16 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
     if for_otlp {
         return export_spans(&trace, &target, out);
     }
-    let mut log = BufWriter::new(File::create(&target).with_context(|| unwritten(&target))?);
+    let mut log = BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
     let mut written = log.write_all(Shiviz::head().as_bytes());
     let (mut shiviz, mut records) = (Shiviz::default(), 0_u64);
-    let read = trace.in_order(|record| {
+    let read = trace.for_each_in_causal_order(|record| {
         records += 1;
         if written.is_ok() {
             written = log.write_all(shiviz.record(&record).as_bytes());
         }
     });
-    written.and_then(|()| log.flush()).with_context(|| unwritten(&target))?;
+    written.and_then(|()| log.flush()).with_context(|| write_error_message(&target))?;
     out.line(&format!("{}: {records} events for ShiViz", target.display()))?;
     out.paragraph(
         "",
@@ -177,9 +178,9 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
 
 fn export_spans(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::Result<Status> {
     let mut spans = Spans::default();
-    let read = trace.in_order(|record| spans.record(&record));
+    let read = trace.for_each_in_causal_order(|record| spans.record(&record));
     let (message, count) = spans.finish();
-    fs::write(target, message).with_context(|| unwritten(target))?;
+    fs::write(target, message).with_context(|| write_error_message(target))?;
     let shown = target.display();
     out.line(&format!("{shown}: {count} spans"))?;
     out.paragraph(
@@ -203,12 +204,12 @@ fn report_truncation(trace: &Trace<'_>, read: Result<Option<String>, (String, St
     status
 }
 
-fn unwritten(target: &Path) -> String {
+fn write_error_message(target: &Path) -> String {
     format!("cannot write {}; choose another file with --output", target.display())
 }
 
-/// Returns the output path, which is never the trace itself.
-fn target(files: &[String], output: Option<&Path>, ending: &str) -> anyhow::Result<PathBuf> {
+/// Returns the output path, refusing to overwrite the trace itself.
+fn output_path(files: &[String], output: Option<&Path>, ending: &str) -> anyhow::Result<PathBuf> {
     let file = files.first().map_or("-", String::as_str);
     let beside = if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(ending);
     let target = output.map_or(beside, Path::to_owned);

@@ -2,8 +2,7 @@
 //!
 //! Supports the complete format and Clojure's extensions: records, namespaced maps, metadata, `#"…"` and `##NaN`.
 //!
-//! `clojure-reader` was rejected because it does not decode escapes in strings, and `edn-rs` because it is
-//! unmaintained.
+//! Existing crates do not fit: `clojure-reader` does not decode string escapes, and `edn-rs` is unmaintained.
 
 use std::fmt::{self, Write};
 
@@ -16,11 +15,11 @@ pub(super) enum Edn {
     /// A number, a symbol, `true` or `false`.
     Word(String),
     Text(String),
-    /// A list or a vector, which are equal in Clojure as well.
+    /// A list or a vector. Clojure also treats the two as equal.
     List(Vec<Edn>),
-    /// Sorted, because the order has no meaning.
+    /// Sorted, because the order is not significant.
     Set(Vec<Edn>),
-    /// Sorted, because the order has no meaning.
+    /// Sorted, because the order is not significant.
     Map(Vec<(Edn, Edn)>),
     Tagged(String, Box<Edn>),
 }
@@ -78,23 +77,23 @@ impl fmt::Display for Edn {
     }
 }
 
-/// The reason why a text is not valid EDN, to follow `line 7 `.
+/// An EDN syntax error, worded to follow a prefix such as `line 7 `.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum EdnError {
     /// The text ends inside a value.
-    Ends,
+    UnexpectedEnd,
     Wrong(String),
 }
 
-fn wrong<T>(problem: impl Into<String>) -> Result<T, EdnError> {
+fn syntax_error<T>(problem: impl Into<String>) -> Result<T, EdnError> {
     Err(EdnError::Wrong(problem.into()))
 }
 
-/// Parses one value after the other.
+/// Parses a sequence of values.
 pub(super) struct Parser<'a> {
     text: &'a str,
     /// The current byte offset in the text.
-    pub(super) place: usize,
+    pub(super) offset: usize,
     depth: usize,
 }
 
@@ -108,17 +107,17 @@ fn ends_word(letter: char) -> bool {
 
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str, place: usize) -> Parser<'a> {
-        Parser { text, place, depth: 0 }
+        Parser { text, offset: place, depth: 0 }
     }
 
     pub(super) fn rest(&self) -> &'a str {
-        &self.text[self.place..]
+        &self.text[self.offset..]
     }
 
-    /// Skips this string if it comes next.
-    pub(super) fn take(&mut self, expected: &str) -> bool {
+    /// Consumes `expected` if it comes next.
+    pub(super) fn eat(&mut self, expected: &str) -> bool {
         let is_next = self.rest().starts_with(expected);
-        self.place += if is_next { expected.len() } else { 0 };
+        self.offset += if is_next { expected.len() } else { 0 };
         is_next
     }
 
@@ -127,10 +126,10 @@ impl<'a> Parser<'a> {
         loop {
             let rest = self.rest();
             let left = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || c == '\u{feff}');
-            self.place += rest.len() - left.len();
+            self.offset += rest.len() - left.len();
             if left.starts_with(';') || left.starts_with("#!") {
-                self.place += left.find('\n').unwrap_or(left.len());
-            } else if self.take("#_") {
+                self.offset += left.find('\n').unwrap_or(left.len());
+            } else if self.eat("#_") {
                 self.value()?;
             } else {
                 return Ok(());
@@ -142,37 +141,37 @@ impl<'a> Parser<'a> {
     pub(super) fn value(&mut self) -> Result<Edn, EdnError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return wrong("is nested too deeply for an event");
+            return syntax_error("is nested too deeply for an event");
         }
         self.skip()?;
-        let value = self.any()?;
+        let value = self.unchecked_value()?;
         self.depth -= 1;
         Ok(value)
     }
 
-    fn any(&mut self) -> Result<Edn, EdnError> {
-        let first = self.rest().chars().next().ok_or(EdnError::Ends)?;
+    fn unchecked_value(&mut self) -> Result<Edn, EdnError> {
+        let first = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
         match first {
             '"' => self.string().map(Edn::Text),
-            '\\' => self.letter(),
+            '\\' => self.character(),
             '{' => self.map(""),
-            '[' => self.all(']').map(Edn::List),
-            '(' => self.all(')').map(Edn::List),
-            '}' | ']' | ')' => wrong(format!("has an unmatched `{first}`")),
+            '[' => self.values_until(']').map(Edn::List),
+            '(' => self.values_until(')').map(Edn::List),
+            '}' | ']' | ')' => syntax_error(format!("has an unmatched `{first}`")),
             '#' => self.dispatch(),
             '^' => {
                 // Metadata describes the value and is not part of it.
-                self.place += 1;
+                self.offset += 1;
                 self.value()?;
                 self.value()
             }
             _ => {
                 let word = self.word();
                 Ok(match word.strip_prefix(':') {
-                    Some("") => return wrong("has a colon without a name after it"),
+                    Some("") => return syntax_error("has a colon without a name after it"),
                     Some(name) => Edn::Keyword(name.trim_start_matches(':').to_owned()),
                     None if word == "nil" => Edn::Nil,
-                    None => Edn::Word(number(word).unwrap_or_else(|| word.to_owned())),
+                    None => Edn::Word(normalize_integer(word).unwrap_or_else(|| word.to_owned())),
                 })
             }
         }
@@ -180,16 +179,16 @@ impl<'a> Parser<'a> {
 
     /// Parses a value that starts with `#`: a set, a Clojure extension or a tag.
     fn dispatch(&mut self) -> Result<Edn, EdnError> {
-        self.place += 1;
-        match self.rest().chars().next().ok_or(EdnError::Ends)? {
+        self.offset += 1;
+        match self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)? {
             '{' => {
-                let mut values = self.all('}')?;
+                let mut values = self.values_until('}')?;
                 values.sort();
                 Ok(Edn::Set(values))
             }
             '"' => self.string().map(Edn::Text),
             '#' => {
-                self.place += 1;
+                self.offset += 1;
                 Ok(Edn::Word(self.word().to_owned()))
             }
             ':' => {
@@ -202,29 +201,29 @@ impl<'a> Parser<'a> {
                 let tag = self.word().to_owned();
                 Ok(Edn::Tagged(tag, Box::new(self.value()?)))
             }
-            other => wrong(format!("has `#{other}`, which is not valid EDN")),
+            other => syntax_error(format!("has `#{other}`, which is not valid EDN")),
         }
     }
 
     fn word(&mut self) -> &'a str {
         let rest = self.rest();
         let word = &rest[..rest.find(ends_word).unwrap_or(rest.len())];
-        self.place += word.len();
+        self.offset += word.len();
         word
     }
 
     fn map(&mut self, namespace: &str) -> Result<Edn, EdnError> {
         if !self.rest().starts_with('{') {
             return if self.rest().is_empty() {
-                Err(EdnError::Ends)
+                Err(EdnError::UnexpectedEnd)
             } else {
-                wrong("has a namespace without its map")
+                syntax_error("has a namespace that is not followed by a map")
             };
         }
-        let mut values = self.all('}')?.into_iter();
+        let mut values = self.values_until('}')?.into_iter();
         let mut pairs = Vec::with_capacity(values.len() / 2);
         while let Some(key) = values.next() {
-            let Some(value) = values.next() else { return wrong("has a key without a value") };
+            let Some(value) = values.next() else { return syntax_error("has a key without a value") };
             let key = match key {
                 Edn::Keyword(name) if !namespace.is_empty() && !name.contains('/') => {
                     Edn::Keyword(format!("{namespace}/{name}"))
@@ -238,13 +237,13 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses all values up to the closing bracket.
-    fn all(&mut self, close: char) -> Result<Vec<Edn>, EdnError> {
-        self.place += 1;
+    fn values_until(&mut self, close: char) -> Result<Vec<Edn>, EdnError> {
+        self.offset += 1;
         let mut items = Vec::new();
         loop {
             self.skip()?;
             if self.rest().starts_with(close) {
-                self.place += 1;
+                self.offset += 1;
                 return Ok(items);
             }
             items.push(self.value()?);
@@ -252,62 +251,62 @@ impl<'a> Parser<'a> {
     }
 
     fn string(&mut self) -> Result<String, EdnError> {
-        self.place += 1;
+        self.offset += 1;
         let mut text = String::new();
         loop {
             let rest = self.rest();
-            let end = rest.find(['"', '\\']).ok_or(EdnError::Ends)?;
+            let end = rest.find(['"', '\\']).ok_or(EdnError::UnexpectedEnd)?;
             text.push_str(&rest[..end]);
-            self.place += end + 1;
+            self.offset += end + 1;
             if rest[end..].starts_with('"') {
                 return Ok(text);
             }
-            let escaped = self.rest().chars().next().ok_or(EdnError::Ends)?;
-            self.place += escaped.len_utf8();
+            let escaped = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
+            self.offset += escaped.len_utf8();
             match escaped {
                 'n' => text.push('\n'),
                 't' => text.push('\t'),
                 'r' => text.push('\r'),
                 'b' => text.push('\u{8}'),
                 'f' => text.push('\u{c}'),
-                'u' => text.push(self.code()?),
+                'u' => text.push(self.unicode_escape()?),
                 '"' | '\\' | '/' | '\'' => text.push(escaped),
-                other => return wrong(format!("has a string with the unknown escape `\\{other}`")),
+                other => return syntax_error(format!("has a string with an unknown escape `\\{other}`")),
             }
         }
     }
 
-    /// Parses the character of a `\u` escape. A character beyond the first 65,536 consists of two escapes.
-    fn code(&mut self) -> Result<char, EdnError> {
-        let mut units = vec![self.unit()?];
-        if (0xd800..0xdc00).contains(&units[0]) && self.take("\\u") {
-            units.push(self.unit()?);
+    /// Parses a `\u` escape, or two of them if they form a surrogate pair.
+    fn unicode_escape(&mut self) -> Result<char, EdnError> {
+        let mut units = vec![self.code_unit()?];
+        if (0xd800..0xdc00).contains(&units[0]) && self.eat("\\u") {
+            units.push(self.code_unit()?);
         }
         match char::decode_utf16(units).next() {
             Some(Ok(letter)) => Ok(letter),
-            _ => wrong("has a string with an incomplete surrogate pair after `\\u`"),
+            _ => syntax_error("has a string with an incomplete surrogate pair after `\\u`"),
         }
     }
 
     /// Parses four hexadecimal digits.
-    fn unit(&mut self) -> Result<u16, EdnError> {
+    fn code_unit(&mut self) -> Result<u16, EdnError> {
         let rest = self.rest();
         let digits = rest.get(..4).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         match digits.and_then(|digits| u16::from_str_radix(digits, 16).ok()) {
             Some(unit) => {
-                self.place += 4;
+                self.offset += 4;
                 Ok(unit)
             }
-            None if rest.len() < 4 && !rest.contains('"') => Err(EdnError::Ends),
-            None => wrong("has a string with `\\u` that is not followed by four hexadecimal digits"),
+            None if rest.len() < 4 && !rest.contains('"') => Err(EdnError::UnexpectedEnd),
+            None => syntax_error("has a string with `\\u` that is not followed by four hexadecimal digits"),
         }
     }
 
     /// Parses a character such as `\a`, `\newline` or `\u00e9`, which is treated as a string.
-    fn letter(&mut self) -> Result<Edn, EdnError> {
-        self.place += 1;
-        let first = self.rest().chars().next().ok_or(EdnError::Ends)?;
-        self.place += first.len_utf8();
+    fn character(&mut self) -> Result<Edn, EdnError> {
+        self.offset += 1;
+        let first = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
+        self.offset += first.len_utf8();
         let name = format!("{first}{}", self.word());
         let code = || u32::from_str_radix(name.strip_prefix('u')?, 16).ok().and_then(char::from_u32);
         let letter = match name.as_str() {
@@ -320,15 +319,15 @@ impl<'a> Parser<'a> {
             _ if name.chars().count() == 1 => first,
             _ => match code() {
                 Some(letter) => letter,
-                None => return wrong(format!("has `\\{name}`, which is not a valid character")),
+                None => return syntax_error(format!("has `\\{name}`, which is not a valid character")),
             },
         };
         Ok(Edn::Text(letter.to_string()))
     }
 }
 
-/// Returns an integer in its shortest form: `+7` and `7N` become `7`.
-fn number(word: &str) -> Option<String> {
+/// Normalizes an integer: `+7` and `7N` both become `7`.
+fn normalize_integer(word: &str) -> Option<String> {
     let digits = word.strip_suffix('N').unwrap_or(word);
     let (sign, digits) = match digits.strip_prefix('-') {
         Some(digits) => ("-", digits),

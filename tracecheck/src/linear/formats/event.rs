@@ -1,4 +1,4 @@
-//! An event in a history from another program: its process, operation, key and time.
+//! An event in a third-party history: its process, operation, key and time.
 
 use super::edn::Edn;
 
@@ -16,7 +16,7 @@ pub(super) enum Type {
 
 impl Type {
     /// Returns the type with this name, without the colon.
-    pub(super) fn named(name: &str) -> Option<Type> {
+    pub(super) fn from_name(name: &str) -> Option<Type> {
         Some(match name {
             "invoke" => Type::Invoke,
             "ok" => Type::Ok,
@@ -42,8 +42,8 @@ pub(super) struct Event {
 }
 
 impl Event {
-    /// Converts a map to an event. Returns `None` if it does not concern a client.
-    pub(super) fn of_map(map: &Edn) -> Result<Option<Event>, String> {
+    /// Converts a map to an event. Returns `None` if it is not a client event.
+    pub(super) fn from_map(map: &Edn) -> Result<Option<Event>, String> {
         if !matches!(map, Edn::Map(_)) {
             return Err("is not a map such as {:process 0, :type :invoke, …}".to_owned());
         }
@@ -63,11 +63,11 @@ impl Event {
             return Ok(None);
         }
         let kind = word("type")?;
-        let kind = Type::named(&kind).ok_or_else(|| {
-            format!("has the unknown :type `:{kind}`; expected :invoke, :ok, :fail or :info")
+        let kind = Type::from_name(&kind).ok_or_else(|| {
+            format!("has an unknown :type `:{kind}`; expected :invoke, :ok, :fail or :info")
         })?;
         let key = map.get("key").filter(|key| **key != Edn::Nil).cloned();
-        let (value, time) = (map.get("value").cloned(), map.get("time").and_then(time));
+        let (value, time) = (map.get("value").cloned(), map.get("time").and_then(parse_time));
         Ok(Some(Event { process, kind, function: word("f")?, key, value, time }))
     }
 }
@@ -77,13 +77,13 @@ pub(super) fn is_nemesis(process: &str) -> bool {
     process.trim_start_matches(':').eq_ignore_ascii_case("nemesis")
 }
 
-/// Converts a number, or a date with a UTC time, to a number that increases with time.
-fn time(value: &Edn) -> Option<i128> {
+/// Converts a number or a UTC timestamp to a number that sorts chronologically.
+fn parse_time(value: &Edn) -> Option<i128> {
     let value = if let Edn::Tagged(_, value) = value { value } else { value };
     let text = match value {
         Edn::Word(text) => text.clone(),
         Edn::Text(text) => {
-            // The digits of `2024-03-01T10:00:00.5Z` increase with time, because the year comes first.
+            // The digits of `2024-03-01T10:00:00.5Z` sort chronologically, because the year comes first.
             let (date, clock) = text.split_once(['T', ' '])?;
             let utc = ["Z", "-00:00", "+00:00"].iter().find_map(|zone| clock.strip_suffix(zone));
             let digits = format!("{date}{}", utc.unwrap_or(clock).replace(',', "."));

@@ -5,24 +5,24 @@
 
 use super::edn::{EdnError, Parser};
 use super::event::{Event, Type, is_nemesis};
-use super::{Each, LoadError};
+use super::{EventSink, LoadError};
 
-/// The first words of the lines in a log, apart from a date.
+/// The log levels. Every log line starts with one, after an optional date.
 const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
 
 /// Whether a line is from a log rather than a plain history.
-pub(super) fn is_logged(line: &str) -> bool {
+pub(super) fn is_log_line(line: &str) -> bool {
     let digits =
         |range| line.get(range).is_some_and(|part: &str| part.bytes().all(|byte| byte.is_ascii_digit()));
     LEVELS.iter().any(|level| line.starts_with(level))
         || digits(0..4) && line[4..].starts_with('-') && digits(5..7)
 }
 
-/// Splits a line at the type of its event and returns the parts before and after it.
+/// Splits a line at its event type and returns the parts before and after it.
 pub(super) fn split(line: &str) -> Option<(&str, Type, &str)> {
     let mut place = 0;
     for word in line.split(char::is_whitespace) {
-        if let Some(kind) = word.strip_prefix(':').and_then(Type::named) {
+        if let Some(kind) = word.strip_prefix(':').and_then(Type::from_name) {
             return Some((line[..place].trim_end(), kind, line[place + word.len()..].trim()));
         }
         place += word.len() + line[place + word.len()..].chars().next().map_or(0, char::len_utf8);
@@ -30,12 +30,12 @@ pub(super) fn split(line: &str) -> Option<(&str, Type, &str)> {
     None
 }
 
-/// Calls `each` with every event and its line. Returns the last line if the text is cut off there.
-pub(super) fn events(text: &str, each: Each<'_>) -> Result<Option<u64>, LoadError> {
-    // Other log messages of Jepsen may have several lines, for example stack traces and results.
+/// Calls `each` with every event and its line number. Returns the number of the last line if that line is truncated.
+pub(super) fn read_events(text: &str, each: EventSink<'_>) -> Result<Option<u64>, LoadError> {
+    // Jepsen's other log messages, such as stack traces and results, can span several lines.
     let mut goes_on = false;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        let is_logged = is_logged(line);
+        let is_logged = is_log_line(line);
         if line.trim().is_empty() || goes_on && !is_logged {
             continue;
         }
@@ -52,7 +52,7 @@ pub(super) fn events(text: &str, each: Each<'_>) -> Result<Option<u64>, LoadErro
             continue;
         };
         goes_on = false;
-        match event(before, kind, after) {
+        match parse_event(before, kind, after) {
             Ok(event) => event.map_or(Ok(()), |event| each(number, event))?,
             Err(_) if is_last => return Ok(Some(number)),
             Err(problem) => return Err(LoadError::new(number, problem)),
@@ -61,7 +61,7 @@ pub(super) fn events(text: &str, each: Each<'_>) -> Result<Option<u64>, LoadErro
     Ok(None)
 }
 
-fn event(before: &str, kind: Type, after: &str) -> Result<Option<Event>, String> {
+fn parse_event(before: &str, kind: Type, after: &str) -> Result<Option<Event>, String> {
     let process = before.rsplit(char::is_whitespace).next().unwrap_or_default();
     if is_nemesis(process) {
         return Ok(None);
@@ -73,7 +73,7 @@ fn event(before: &str, kind: Type, after: &str) -> Result<Option<Event>, String>
     let function = after.split(char::is_whitespace).next().unwrap_or_default();
     let name = function.strip_prefix(':').ok_or("ends before the name of the operation")?;
     let mut parser = Parser::new(after, function.len());
-    // A failure may be followed by an error in any form.
+    // A failure can be followed by a free-form error message.
     let value = match kind {
         Type::Fail | Type::Info => None,
         Type::Invoke | Type::Ok if parser.rest().is_empty() => None,
@@ -85,7 +85,7 @@ fn event(before: &str, kind: Type, after: &str) -> Result<Option<Event>, String>
                     return Err(format!("has `{rest}`, which is more than one value; put strings in quotes"));
                 }
                 Ok(value) => Some(value),
-                Err(EdnError::Ends) => {
+                Err(EdnError::UnexpectedEnd) => {
                     return Err(format!("has `{rest}` with an unclosed bracket or quote"));
                 }
                 Err(EdnError::Wrong(problem)) => return Err(problem),

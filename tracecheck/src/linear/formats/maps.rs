@@ -2,85 +2,85 @@
 
 use super::edn::{Edn, EdnError, Parser};
 use super::event::Event;
-use super::{Each, LoadError};
+use super::{EventSink, LoadError};
 use serde_json::Value;
 
-/// Parses the value that starts at this offset, and returns it with its end.
-type Read = fn(&str, usize) -> Result<(Edn, usize), EdnError>;
+/// Parses the value that starts at this offset, and returns it along with its end offset.
+type ParseFn = fn(&str, usize) -> Result<(Edn, usize), EdnError>;
 
 /// Reads Jepsen's `history.edn` and Knossos' vectors.
-pub(super) fn edn(text: &str, each: Each<'_>) -> Result<Option<u64>, LoadError> {
-    let read: Read = |text, place| {
+pub(super) fn read_edn(text: &str, each: EventSink<'_>) -> Result<Option<u64>, LoadError> {
+    let read: ParseFn = |text, place| {
         let mut parser = Parser::new(text, place);
-        parser.value().map(|value| (value, parser.place))
+        parser.value().map(|value| (value, parser.offset))
     };
-    events(text, read, each)
+    read_events(text, read, each)
 }
 
 /// Reads the same maps as JSON objects.
-pub(super) fn json(text: &str, each: Each<'_>) -> Result<Option<u64>, LoadError> {
-    let read: Read = |text, place| {
+pub(super) fn read_json(text: &str, each: EventSink<'_>) -> Result<Option<u64>, LoadError> {
+    let read: ParseFn = |text, place| {
         let mut values = serde_json::Deserializer::from_str(&text[place..]).into_iter::<Value>();
         match values.next() {
-            Some(Ok(value)) => Ok((of_json(value), place + values.byte_offset())),
+            Some(Ok(value)) => Ok((json_to_edn(value), place + values.byte_offset())),
             Some(Err(error)) if !error.is_eof() => {
-                // Its position is relative to the start of the object.
+                // Strip the position from the error, because it is relative to the start of the object.
                 let why = error.to_string();
                 let why = why.split(" at line ").next().unwrap_or_default();
                 Err(EdnError::Wrong(format!("is not JSON: {why}")))
             }
-            _ => Err(EdnError::Ends),
+            _ => Err(EdnError::UnexpectedEnd),
         }
     };
-    events(text, read, each)
+    read_events(text, read, each)
 }
 
-fn of_json(value: Value) -> Edn {
+fn json_to_edn(value: Value) -> Edn {
     match value {
         Value::Null => Edn::Nil,
         Value::Bool(is) => Edn::Word(is.to_string()),
         Value::Number(number) => Edn::Word(number.to_string()),
         Value::String(text) => Edn::Text(text),
-        Value::Array(values) => Edn::List(values.into_iter().map(of_json).collect()),
+        Value::Array(values) => Edn::List(values.into_iter().map(json_to_edn).collect()),
         Value::Object(fields) => {
-            let pairs = fields.into_iter().map(|(name, value)| (Edn::Keyword(name), of_json(value)));
+            let pairs = fields.into_iter().map(|(name, value)| (Edn::Keyword(name), json_to_edn(value)));
             Edn::Map(pairs.collect())
         }
     }
 }
 
-/// Calls `each` with every event and its line. Returns the last line if the text is cut off there.
-fn events(text: &str, read: Read, each: Each<'_>) -> Result<Option<u64>, LoadError> {
+/// Calls `each` with every event and its line number. Returns the number of the last line if that line is truncated.
+fn read_events(text: &str, read: ParseFn, each: EventSink<'_>) -> Result<Option<u64>, LoadError> {
     let mut parser = Parser::new(text, 0);
     let (mut line, mut counted, mut around) = (1, 0, None);
     loop {
         let skipped = parser.skip();
-        line += text[counted..parser.place].bytes().filter(|byte| *byte == b'\n').count() as u64;
-        counted = parser.place;
-        skipped.map_err(|error| LoadError::edn(line, &error))?;
+        line += text[counted..parser.offset].bytes().filter(|byte| *byte == b'\n').count() as u64;
+        counted = parser.offset;
+        skipped.map_err(|error| LoadError::from_edn_error(line, &error))?;
         if parser.rest().is_empty() {
             // The closing bracket of the vector is missing.
             return Ok(around.map(|_| line));
         }
         match around {
-            None if parser.take("[") => around = Some("]"),
-            None if parser.take("(") => around = Some(")"),
-            Some(close) if parser.take(close) => around = None,
-            _ => match read(text, parser.place) {
+            None if parser.eat("[") => around = Some("]"),
+            None if parser.eat("(") => around = Some(")"),
+            Some(close) if parser.eat(close) => around = None,
+            _ => match read(text, parser.offset) {
                 Ok((value, end)) => {
-                    let event = Event::of_map(&value.untagged());
+                    let event = Event::from_map(&value.untagged());
                     if let Some(event) = event.map_err(|problem| LoadError::new(line, problem))? {
                         each(line, event)?;
                     }
-                    parser.place = end;
+                    parser.offset = end;
                 }
-                // The last map may be cut off. If it includes further lines, a bracket is missing.
-                Err(EdnError::Ends)
+                // The last map may be truncated. But if more maps follow, a bracket is missing instead.
+                Err(EdnError::UnexpectedEnd)
                     if !["\n{", "\n #", "\n#"].iter().any(|next| parser.rest().contains(next)) =>
                 {
                     return Ok(Some(line));
                 }
-                Err(error) => return Err(LoadError::edn(line, &error)),
+                Err(error) => return Err(LoadError::from_edn_error(line, &error)),
             },
         }
     }

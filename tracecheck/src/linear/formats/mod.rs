@@ -1,8 +1,8 @@
-//! Reads histories from files: raftlab traces, and formats of other programs.
+//! Reads histories from files: raftlab traces and third-party formats.
 //!
-//! Any input yields either a history or one sentence that names the line with the error. A file that ends in the middle
-//! of a line is read up to there, and the result indicates this. An event that cannot be interpreted is an error and is
-//! never skipped.
+//! Any input yields either a history or a one-sentence error with a line number. A file that ends in the middle of a
+//! line is read up to that line, and the result is marked as truncated. An event that cannot be interpreted is an error
+//! and is never skipped.
 
 mod edn;
 mod event;
@@ -14,9 +14,9 @@ mod tracing;
 pub use tracing::Causality;
 
 use super::history::{History, HistoryError};
-use crate::read::{LONGEST, ReadError, Reader};
+use crate::read::{MAX_LINE_BYTES, ReadError, Reader};
 use crate::text::{NOT_TEXT, Text};
-use crate::words::visible;
+use crate::wording::escape_control;
 use edn::{EdnError, Parser};
 use event::Event;
 use processes::Processes;
@@ -40,7 +40,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns its name on the command line.
+    /// Returns the format's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Format::Raftlab => "raftlab",
@@ -76,7 +76,7 @@ impl Format {
         if begin.starts_with(['{', '[', '(', ';', '#', '^']) {
             Some(Format::Edn)
         } else {
-            (jepsen::is_logged(line) || jepsen::split(line).is_some()).then_some(Format::Jepsen)
+            (jepsen::is_log_line(line) || jepsen::split(line).is_some()).then_some(Format::Jepsen)
         }
     }
 }
@@ -88,20 +88,20 @@ pub struct Loaded {
     pub history: History,
     /// The format that was given or guessed.
     pub format: Format,
-    /// Why the history may continue after the last event that was read. A violation remains valid, but any other
-    /// verdict is unknown.
+    /// If the history may be truncated, the reason. A violation is still valid in that case, but any other verdict
+    /// becomes unknown.
     pub cut: Option<String>,
-    /// The order of the lines as far as vector clocks confirm it; `None` if the order of the lines is real time.
+    /// The partial order of the lines according to their vector clocks; `None` if the lines are in real-time order.
     pub causality: Option<Causality>,
-    /// The original names of clients that have numbers only in this history.
+    /// The original names of the clients that were assigned numbers during loading.
     pub names: BTreeMap<u64, String>,
     /// The last line, if it ends with a word that may be incomplete, such as `12` instead of `123`.
     pub open_line: Option<u64>,
-    /// Whether the lines were not in the order of their times and were sorted by time.
+    /// Whether the lines were out of time order and had to be sorted.
     pub is_sorted: bool,
 }
 
-/// The reason why a file cannot be read as a history.
+/// An error from loading a history.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A raftlab trace cannot be read.
@@ -112,7 +112,7 @@ pub enum LoadError {
     Line {
         /// The line number, starting at 1.
         line: u64,
-        /// The problem, to follow `line 7 `.
+        /// The problem, worded to follow a prefix such as `line 7 `.
         problem: String,
     },
     /// The file is empty.
@@ -132,38 +132,39 @@ pub enum LoadError {
 
 impl LoadError {
     fn new(line: u64, problem: impl Into<String>) -> LoadError {
-        LoadError::Line { line, problem: visible(&problem.into()) }
+        LoadError::Line { line, problem: escape_control(&problem.into()) }
     }
 
-    fn history(line: u64, error: &HistoryError) -> LoadError {
+    fn from_history_error(line: u64, error: &HistoryError) -> LoadError {
         LoadError::new(line, error.to_string())
     }
 
-    fn edn(line: u64, error: &EdnError) -> LoadError {
+    fn from_edn_error(line: u64, error: &EdnError) -> LoadError {
         match error {
-            EdnError::Ends => {
-                LoadError::new(line, "begins a value that does not end; check for a missing bracket or quote")
-            }
+            EdnError::UnexpectedEnd => LoadError::new(
+                line,
+                "starts a value that is never closed; check for a missing bracket or quote",
+            ),
             EdnError::Wrong(problem) => LoadError::new(line, problem.as_str()),
         }
     }
 }
 
-/// Receives an event and its line.
-type Each<'a> = &'a mut dyn FnMut(u64, Event) -> Result<(), LoadError>;
+/// A callback that receives an event and its line number.
+type EventSink<'a> = &'a mut dyn FnMut(u64, Event) -> Result<(), LoadError>;
 
 /// Reads a history. Guesses the format if `format` is `None`.
 ///
 /// # Errors
 ///
-/// Returns an error if the file is not text, does not have that format, contains no operations, or is inconsistent.
+/// Returns an error if the file is not text, is not in that format, contains no operations, or is inconsistent.
 pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadError> {
     let mut input = Text::new(input);
     let (skipped, first) = first_line(&mut input)?;
     let guessed = || Format::guess(&String::from_utf8_lossy(&first));
     if format.or_else(guessed) == Some(Format::Raftlab) {
         // Raftlab traces may be larger than memory.
-        return raftlab(first.chain(input), skipped);
+        return load_raftlab(first.chain(input), skipped);
     }
     let mut bytes = vec![b'\n'; usize::try_from(skipped).unwrap_or(0)];
     bytes.extend(first);
@@ -180,9 +181,9 @@ pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadE
         (history, cut)
     } else {
         let (processes, cut, sorted) = Processes::read(|each| match format {
-            Format::Json => maps::json(&text, each),
-            Format::Jepsen => jepsen::events(&text, each),
-            _ => maps::edn(&text, each),
+            Format::Json => maps::read_json(&text, each),
+            Format::Jepsen => jepsen::read_events(&text, each),
+            _ => maps::read_edn(&text, each),
         })?;
         (names, is_sorted) = (processes.names, sorted);
         (processes.history, cut)
@@ -210,7 +211,7 @@ pub fn value(typed: &str) -> String {
 fn first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError> {
     let (mut skipped, mut line) = (0, Vec::new());
     loop {
-        let read = input.take(LONGEST as u64 + 2).read_until(b'\n', &mut line);
+        let read = input.take(MAX_LINE_BYTES as u64 + 2).read_until(b'\n', &mut line);
         read.map_err(|error| LoadError::new(skipped + 1, format!("cannot be read: {error}")))?;
         if line.is_empty() {
             return Err(LoadError::Empty);
@@ -223,7 +224,7 @@ fn first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError> {
     }
 }
 
-fn raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> {
+fn load_raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> {
     let (_, mut reader) = Reader::open(input)?;
     let (mut history, mut cut, mut ended) = (History::new(), None, false);
     while let Some(next) = reader.next_record() {
@@ -231,7 +232,9 @@ fn raftlab(input: impl BufRead, skipped: u64) -> Result<Loaded, LoadError> {
             Ok((line, record)) => {
                 let line = line + skipped;
                 ended |= matches!(record.event, Recorded::RunEnd { .. });
-                history.observe(&record.event, line).map_err(|error| LoadError::history(line, &error))?;
+                history
+                    .observe(&record.event, line)
+                    .map_err(|error| LoadError::from_history_error(line, &error))?;
             }
             Err(error) if error.is_cut() => {
                 cut = Some(error.to_string());

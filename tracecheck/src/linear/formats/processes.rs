@@ -2,7 +2,7 @@
 
 use super::edn::Edn;
 use super::event::{Event, Type};
-use super::{Each, LoadError};
+use super::{EventSink, LoadError};
 use crate::linear::history::History;
 use std::collections::BTreeMap;
 use tracecheck_schema::{KvCall, KvOutcome};
@@ -15,28 +15,29 @@ const REGISTER: &str = "register";
 pub(super) struct Survey {
     /// The highest process number. Named processes get higher numbers.
     highest: Option<u64>,
-    /// The number of invoked operations, and of those with a value such as `[key value]`.
+    /// The number of invoked operations. `pairs` counts those whose value has the form `[key value]`.
     invoked: u64,
     pairs: u64,
-    /// Whether any of those values must be a key with its value: a read has one, or a cas has two values in it.
+    /// Whether any pair can only mean `[key value]`: it belongs to a read, or to a cas whose second element is itself a
+    /// pair.
     has_keys: bool,
-    /// The first invocation without such a pair.
-    alone: Option<u64>,
+    /// The line of the first invocation whose value is not a pair.
+    first_unpaired: Option<u64>,
     /// The latest time so far, and its line.
     latest: Option<(i128, u64)>,
-    /// The first line with an earlier time than a previous line, and that previous line.
-    backwards: Option<(u64, u64)>,
+    /// The first line whose time goes backwards, and the earlier line that it conflicts with.
+    first_out_of_order: Option<(u64, u64)>,
     /// The first line without a time.
-    timeless: Option<u64>,
+    first_untimed: Option<u64>,
 }
 
 impl Survey {
     pub(super) fn add(&mut self, line: u64, event: &Event) {
         self.highest = self.highest.max(event.process.parse().ok());
         match (event.time, self.latest) {
-            (None, _) => _ = self.timeless.get_or_insert(line),
+            (None, _) => _ = self.first_untimed.get_or_insert(line),
             (Some(time), Some((latest, earlier))) if time < latest => {
-                self.backwards.get_or_insert((line, earlier));
+                self.first_out_of_order.get_or_insert((line, earlier));
             }
             (Some(time), _) => self.latest = Some((time, line)),
         }
@@ -54,13 +55,13 @@ impl Survey {
         self.pairs += u64::from(has_key);
         self.has_keys |= has_key && (is_swap || is_read(&event.function));
         if !has_key {
-            self.alone.get_or_insert(line);
+            self.first_unpaired.get_or_insert(line);
         }
     }
 
     /// Whether the times contradict the order of the lines, so that the events must be sorted by time.
-    pub(super) fn is_disordered(&self) -> Result<bool, LoadError> {
-        match (self.backwards, self.timeless) {
+    pub(super) fn needs_sorting(&self) -> Result<bool, LoadError> {
+        match (self.first_out_of_order, self.first_untimed) {
             (Some((line, earlier)), Some(timeless)) => {
                 let problem = format!(
                     "has an earlier :time than line {earlier}, and line {timeless} has none; give every \
@@ -72,9 +73,9 @@ impl Survey {
         }
     }
 
-    /// Whether every value is a key with its value, as `jepsen.independent` writes them.
+    /// Whether every value is a `[key value]` pair, as written by `jepsen.independent`.
     fn is_independent(&self) -> Result<bool, LoadError> {
-        match self.alone {
+        match self.first_unpaired {
             Some(line) if self.has_keys && self.pairs * 2 > self.invoked => {
                 let problem = "has no value of the form [key value], unlike most operations in this file, so its key \
                      is unknown";
@@ -90,7 +91,7 @@ fn is_read(function: &str) -> bool {
 }
 
 /// A pending operation.
-struct Waiting {
+struct PendingOperation {
     function: String,
     key: String,
     number: u64,
@@ -104,16 +105,16 @@ pub(super) struct Processes {
     numbers: BTreeMap<String, u64>,
     next: u64,
     independent: bool,
-    waiting: BTreeMap<u64, Waiting>,
+    waiting: BTreeMap<u64, PendingOperation>,
     count: u64,
     /// The time of the last event, if events are sorted by time.
     now: Option<i128>,
 }
 
 impl Processes {
-    /// Reads the events twice, first to determine the properties that depend on all of them.
+    /// Reads the events in two passes. The first pass determines the properties that depend on the whole history.
     pub(super) fn read(
-        events: impl Fn(Each<'_>) -> Result<Option<u64>, LoadError>,
+        events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
     ) -> Result<(Processes, Option<u64>, bool), LoadError> {
         let mut survey = Survey::default();
         let cut = events(&mut |line, event| {
@@ -130,7 +131,7 @@ impl Processes {
             count: 0,
             now: None,
         };
-        let is_disordered = survey.is_disordered()?;
+        let is_disordered = survey.needs_sorting()?;
         if is_disordered {
             let mut sorted = Vec::new();
             events(&mut |line, event| {
@@ -141,7 +142,7 @@ impl Processes {
             sorted.sort_by_key(|(_, event)| event.time);
             for (line, event) in sorted {
                 if all.now.is_some() && all.now == event.time {
-                    all.history.at_the_same_time();
+                    all.history.mark_simultaneous();
                 }
                 all.now = event.time;
                 all.add(line, event)?;
@@ -152,7 +153,7 @@ impl Processes {
         Ok((all, cut, is_disordered))
     }
 
-    fn process(&mut self, name: &str) -> u64 {
+    fn process_number(&mut self, name: &str) -> u64 {
         if let Ok(number) = name.parse() {
             return number;
         }
@@ -165,7 +166,7 @@ impl Processes {
 
     fn add(&mut self, line: u64, event: Event) -> Result<(), LoadError> {
         let fail = |problem: String| LoadError::new(line, problem);
-        let process = self.process(&event.process);
+        let process = self.process_number(&event.process);
         let name = &event.process;
         let (kind, function) = (event.kind, event.function);
         let (key, value) = match (event.key, event.value) {
@@ -178,28 +179,29 @@ impl Processes {
         let key = key.as_ref().map(Edn::text);
         if kind == Type::Invoke {
             let key = key.unwrap_or_else(|| REGISTER.to_owned());
-            let call = call(&function, key.clone(), value).map_err(fail)?;
+            let call = parse_call(&function, key.clone(), value).map_err(fail)?;
             self.count += 1;
-            let waiting = Waiting { function, key, number: self.count };
+            let waiting = PendingOperation { function, key, number: self.count };
             if self.waiting.insert(process, waiting).is_some() {
-                let problem =
-                    format!("invokes an operation of process {name}, whose previous operation has not ended");
+                let problem = format!(
+                    "invokes an operation on process {name}, whose previous operation is still pending"
+                );
                 return Err(fail(problem));
             }
             let added = self.history.invoke(process, self.count, &call, line);
-            return added.map_err(|error| LoadError::history(line, &error));
+            return added.map_err(|error| LoadError::from_history_error(line, &error));
         }
         let Some(asked) = self.waiting.remove(&process) else {
             let problem = format!(
-                "ends an operation of process {name}, which had not invoked one; check whether \
-                    lines were removed"
+                "completes an operation on process {name}, which has no pending operation; check whether lines were \
+                 removed"
             );
             return Err(fail(problem));
         };
         if asked.function != function {
             let asked = asked.function;
             return Err(fail(format!(
-                "ends a :{function} operation of process {name}, which had invoked :{asked}"
+                "completes a :{function} operation on process {name}, which had invoked :{asked}"
             )));
         }
         let outcome = match kind {
@@ -219,12 +221,12 @@ impl Processes {
             Type::Ok if function == "cas" => KvOutcome::Swapped { swapped: true },
             Type::Ok => KvOutcome::Done {},
         };
-        let added = self.history.give(process, asked.number, &outcome, line);
-        added.map_err(|error| LoadError::history(line, &error))
+        let added = self.history.complete(process, asked.number, &outcome, line);
+        added.map_err(|error| LoadError::from_history_error(line, &error))
     }
 }
 
-fn call(function: &str, key: String, value: Option<Edn>) -> Result<KvCall, String> {
+fn parse_call(function: &str, key: String, value: Option<Edn>) -> Result<KvCall, String> {
     let text = |value: Option<Edn>| value.as_ref().map(Edn::text).unwrap_or_default();
     Ok(match (function, value) {
         ("get" | "read", _) => KvCall::Get { key },
@@ -237,8 +239,7 @@ fn call(function: &str, key: String, value: Option<Edn>) -> Result<KvCall, Strin
         ("cas", _) => return Err("has a :cas without its two values, for example [4 1]".to_owned()),
         (other, _) => {
             return Err(format!(
-                "has the unknown operation `:{other}`; expected :get, :read, :put, :write, :append, :cas or \
-                 :delete"
+                "has an unknown operation `:{other}`; expected :get, :read, :put, :write, :append, :cas or :delete"
             ));
         }
     })

@@ -4,9 +4,9 @@
 //! prefix `Kvslib` or `Kv`), and ends with the `…Result` or `…ResultRecvd` of the same tracer and `OpId`. All other
 //! events, in particular those of servers, are not part of a client's history.
 //!
-//! Lines are read in file order if that agrees with the vector clocks, and are otherwise sorted by them. Clocks do not
-//! order all events, so a violation counts only if they confirm the order of the returns and invocations on which it
-//! depends: see [`Causality`].
+//! Lines are read in file order if that is consistent with the vector clocks, and are otherwise sorted by clock. Vector
+//! clocks give only a partial order, so a violation counts only if they confirm the order of the invocations and
+//! returns that it depends on; see [`Causality`].
 
 use super::LoadError;
 use crate::linear::history::History;
@@ -23,13 +23,17 @@ struct Moment {
 
 impl Moment {
     /// Returns the tracer's own counter.
-    fn own(&self) -> u64 {
+    fn own_counter(&self) -> u64 {
         self.clock.get(&self.tracer).copied().unwrap_or(0)
     }
 
     fn happened_before(&self, later: &Moment) -> bool {
         let seen = later.clock.get(&self.tracer).copied().unwrap_or(0);
-        if self.tracer == later.tracer { self.own() < later.own() } else { self.own() <= seen }
+        if self.tracer == later.tracer {
+            self.own_counter() < later.own_counter()
+        } else {
+            self.own_counter() <= seen
+        }
     }
 }
 
@@ -42,7 +46,7 @@ pub struct Causality {
 }
 
 impl Causality {
-    /// Whether the event in one line happened before the event in another.
+    /// Whether the event on `line` happened before the event on `later`.
     pub fn happened_before(&self, line: u64, later: u64) -> bool {
         match (self.moments.get(&line), self.moments.get(&later)) {
             (Some(line), Some(later)) => line.happened_before(later),
@@ -51,7 +55,7 @@ impl Causality {
     }
 }
 
-/// An event of a client.
+/// A client event.
 #[derive(Debug)]
 struct Entry {
     line: u64,
@@ -71,11 +75,11 @@ enum Action {
     Result,
 }
 
-/// Returns the history, its causal order, and the last line if the text is cut off there.
+/// Returns the history, its causal order, and the number of the last line if that line is truncated.
 pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), LoadError> {
-    let (mut entries, mut order, mut cut) = (Vec::new(), InOrder::default(), None);
+    let (mut entries, mut order, mut cut) = (Vec::new(), OrderChecker::default(), None);
     for (number, line) in (1..).zip(text.split_inclusive('\n')).filter(|(_, line)| !line.trim().is_empty()) {
-        match entry(number, line) {
+        match parse_entry(number, line) {
             Ok((moment, entry)) => {
                 order.add(&moment);
                 entries.extend(entry);
@@ -85,8 +89,7 @@ pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), Load
         }
     }
     if order.broken {
-        // If one event happened before another, no entry of its clock is higher, so the sum of the entries is not
-        // higher either.
+        // If one event happened before another, none of its clock entries is higher, so neither is their sum.
         entries.sort_by_key(|entry: &Entry| (entry.moment.clock.values().sum::<u64>(), entry.line));
     }
     let mut causality = Causality { moments: BTreeMap::new(), sorted: order.broken };
@@ -101,15 +104,15 @@ pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), Load
 
 /// Detects lines whose order contradicts their clocks.
 #[derive(Debug, Default)]
-struct InOrder {
+struct OrderChecker {
     /// The highest counter of each tracer in any clock so far.
     known: BTreeMap<String, u64>,
     broken: bool,
 }
 
-impl InOrder {
+impl OrderChecker {
     fn add(&mut self, moment: &Moment) {
-        self.broken |= self.known.get(&moment.tracer).is_some_and(|known| *known >= moment.own());
+        self.broken |= self.known.get(&moment.tracer).is_some_and(|known| *known >= moment.own_counter());
         for (tracer, count) in &moment.clock {
             let known = self.known.entry(tracer.clone()).or_insert(0);
             *known = (*known).max(*count);
@@ -118,7 +121,7 @@ impl InOrder {
 }
 
 /// Parses a line. Returns its clock, and the event if it may belong to a client.
-fn entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), String> {
+fn parse_entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), String> {
     let value: Value = serde_json::from_str(text).map_err(|error| format!("is not JSON: {error}"))?;
     let Value::Object(mut fields) = value else { return Err("is not a JSON object".to_owned()) };
     let string = |name: &str| match fields.get(name) {
@@ -143,7 +146,7 @@ fn entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), String> {
         return Err(format!("has a VectorClock without an entry for its own tracer, {tracer}"));
     }
     let moment = Moment { tracer, clock };
-    let Some(action) = action(&tag) else { return Ok((moment, None)) };
+    let Some(action) = parse_action(&tag) else { return Ok((moment, None)) };
     let body = match fields.remove("Body") {
         Some(Value::Object(body)) => body,
         None | Some(Value::Null) => Map::new(),
@@ -153,8 +156,8 @@ fn entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), String> {
     Ok((moment.clone(), Some(Entry { line, moment, action, operation, body })))
 }
 
-/// Returns the meaning of a tag for a client.
-fn action(tag: &str) -> Option<Action> {
+/// Maps a tag to a client action.
+fn parse_action(tag: &str) -> Option<Action> {
     let tag = tag.rsplit('.').next().unwrap_or(tag).to_ascii_lowercase();
     let tag = tag.strip_prefix("kvslib").or(tag.strip_prefix("kv")).unwrap_or(&tag);
     Some(match tag {
@@ -206,7 +209,7 @@ impl Clients {
         let next = self.numbers.len() as u64 + 1;
         let who = (tracer.clone(), operation.clone());
         if *action == Action::Result {
-            // A server's response is recorded by a different tracer than the client's.
+            // A server's response is recorded by the server's tracer, not the client's.
             let Some((asked, number)) = self.waiting.remove(&who) else { return Ok(false) };
             let outcome = match asked {
                 // The client received an error, so it is unknown what the servers did.
@@ -219,8 +222,8 @@ impl Clients {
                 _ => KvOutcome::Done {},
             };
             let client = self.numbers.get(&tracer).copied().unwrap_or(next);
-            let added = self.history.give(client, number, &outcome, *line);
-            return added.map(|()| true).map_err(|error| LoadError::history(*line, &error));
+            let added = self.history.complete(client, number, &outcome, *line);
+            return added.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error));
         }
         let key = field(body, "Key").ok_or_else(|| fail("is an operation without a Key"))?;
         let value = || field(body, "Value").ok_or_else(|| fail("is a write without a Value"));
@@ -236,6 +239,6 @@ impl Clients {
             return Err(fail("begins an operation with the same tracer and OpId as a pending one"));
         }
         let added = self.history.invoke(client, self.count, &call, *line);
-        added.map(|()| true).map_err(|error| LoadError::history(*line, &error))
+        added.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error))
     }
 }

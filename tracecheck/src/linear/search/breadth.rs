@@ -1,14 +1,14 @@
-//! Breadth-first search: visits all configurations at one return before those at the next, without the dominated ones.
+//! Breadth-first search: visits all configurations at one return before moving on to the next, skipping dominated ones.
 
 use super::Outcome;
-use super::configuration::{Configuration, Seen};
+use super::configuration::{Configuration, VisitedSet};
 use super::moves::{Arrival, Moves, advance, apply, start};
 use super::timeline::Timeline;
 use std::collections::BTreeMap;
 
 /// The configurations at one return.
 struct Level<const W: usize> {
-    seen: Seen<W>,
+    seen: VisitedSet<W>,
     queue: Vec<Configuration<W>>,
 }
 
@@ -50,12 +50,12 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             }
         }
     }
-    Outcome::Nothing(None, timeline.returning(furthest))
+    Outcome::NoOrder(None, timeline.returning(furthest))
 }
 
 fn add<const W: usize>(levels: &mut BTreeMap<u32, Level<W>>, closed: u32, at: Configuration<W>) {
     let level =
-        levels.entry(at.level).or_insert_with(|| Level { seen: Seen::new(closed), queue: Vec::new() });
+        levels.entry(at.level).or_insert_with(|| Level { seen: VisitedSet::new(closed), queue: Vec::new() });
     if level.seen.insert(&at) {
         level.queue.push(at);
     }

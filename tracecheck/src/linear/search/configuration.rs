@@ -1,4 +1,4 @@
-//! The configurations of a search, and a memory of those that were visited.
+//! Search configurations and the visited set.
 
 use crate::linear::step::Symbol;
 use rustc_hash::FxHashMap;
@@ -10,7 +10,7 @@ pub(super) struct Mask<const W: usize>([u64; W]);
 impl<const W: usize> Mask<W> {
     pub(super) const EMPTY: Self = Mask([0; W]);
 
-    pub(super) fn has(&self, slot: u32) -> bool {
+    pub(super) fn contains(&self, slot: u32) -> bool {
         self.0[(slot / 64) as usize] >> (slot % 64) & 1 == 1
     }
 
@@ -22,7 +22,7 @@ impl<const W: usize> Mask<W> {
         self.0[(slot / 64) as usize] &= !(1 << (slot % 64));
     }
 
-    /// Returns the slots below `slots`.
+    /// Returns the subset of slots numbered below `slots`.
     fn below(&self, slots: u32) -> Self {
         let mut part = *self;
         for (word, from) in part.0.iter_mut().zip((0_u32..).step_by(64)) {
@@ -35,12 +35,12 @@ impl<const W: usize> Mask<W> {
         part
     }
 
-    fn within(&self, other: &Self) -> bool {
+    fn is_subset(&self, other: &Self) -> bool {
         self.0.iter().zip(other.0).all(|(own, other)| own & !other == 0)
     }
 }
 
-/// The position of a search.
+/// A search state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Configuration<const W: usize> {
     /// The pending operations that have taken effect.
@@ -51,29 +51,30 @@ pub(super) struct Configuration<const W: usize> {
     pub(super) state: Symbol,
 }
 
-/// The configurations that a search has visited. One *dominates* another if the two differ only in operations with
-/// unknown outcomes, and it has used fewer of them: every continuation of the other one is also possible from it.
-pub(super) struct Seen<const W: usize> {
-    /// The slots below this belong to operations that return.
+/// The visited set. Configuration A *dominates* B if they differ only in operations with unknown outcomes and A has
+/// used a subset of B's, so that every continuation from B is also possible from A.
+pub(super) struct VisitedSet<const W: usize> {
+    /// Slots below this number belong to operations that return.
     closed: u32,
-    /// The last configuration that is equal except for operations with unknown outcomes, as an index in `masks`.
+    /// The head of each chain in `masks`. A chain links configurations that differ only in operations with unknown
+    /// outcomes.
     heads: FxHashMap<(Mask<W>, u32, Symbol), u32>,
-    /// The masks of all configurations, each with the index of the previous one that is equal in this sense.
+    /// The mask of each configuration, with the index of the previous mask in its chain.
     masks: Vec<(Mask<W>, u32)>,
 }
 
-const END: u32 = u32::MAX;
+const END_OF_CHAIN: u32 = u32::MAX;
 
-impl<const W: usize> Seen<W> {
+impl<const W: usize> VisitedSet<W> {
     pub(super) fn new(closed: u32) -> Self {
-        Seen { closed, heads: FxHashMap::default(), masks: Vec::new() }
+        VisitedSet { closed, heads: FxHashMap::default(), masks: Vec::new() }
     }
 
     fn key(&self, found: &Configuration<W>) -> (Mask<W>, u32, Symbol) {
         (found.mask.below(self.closed), found.level, found.state)
     }
 
-    /// Iterates over the masks that are equal except for operations with unknown outcomes, starting at an index.
+    /// Iterates over the masks in a chain, starting at this index.
     fn masks_from(&self, mut place: u32) -> impl Iterator<Item = &Mask<W>> {
         std::iter::from_fn(move || {
             let (mask, next) = self.masks.get(place as usize)?;
@@ -85,8 +86,8 @@ impl<const W: usize> Seen<W> {
     /// Adds a configuration. Returns `false` if a previous one dominates it.
     pub(super) fn insert(&mut self, found: &Configuration<W>) -> bool {
         let key = self.key(found);
-        let head = self.heads.get(&key).copied().unwrap_or(END);
-        if self.masks_from(head).any(|mask| mask.within(&found.mask)) {
+        let head = self.heads.get(&key).copied().unwrap_or(END_OF_CHAIN);
+        if self.masks_from(head).any(|mask| mask.is_subset(&found.mask)) {
             return false;
         }
         self.heads.insert(key, self.masks.len() as u32);
@@ -96,7 +97,7 @@ impl<const W: usize> Seen<W> {
 
     /// Whether a configuration that was inserted later dominates this one.
     pub(super) fn is_dominated(&self, found: &Configuration<W>) -> bool {
-        let head = self.heads.get(&self.key(found)).copied().unwrap_or(END);
-        self.masks_from(head).any(|mask| *mask != found.mask && mask.within(&found.mask))
+        let head = self.heads.get(&self.key(found)).copied().unwrap_or(END_OF_CHAIN);
+        self.masks_from(head).any(|mask| *mask != found.mask && mask.is_subset(&found.mask))
     }
 }

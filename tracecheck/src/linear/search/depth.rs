@@ -1,7 +1,7 @@
 //! Depth-first search: tries the returning operation first, and backtracks from dead ends.
 
 use super::Outcome;
-use super::configuration::{Configuration, Seen};
+use super::configuration::{Configuration, VisitedSet};
 use super::moves::{Arrival, Moves, advance, apply, start};
 use super::timeline::Timeline;
 
@@ -19,7 +19,7 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
         Arrival::Goal => return Outcome::Found(Some(replay::<W>(timeline, &[]))),
         Arrival::At(first) => first,
     };
-    let mut seen = Seen::new(timeline.closed);
+    let mut seen = VisitedSet::new(timeline.closed);
     seen.insert(&first);
     let mut moves = Moves::new(timeline);
     let (mut candidates, mut stack) = (Vec::new(), vec![0_u32]);
@@ -40,7 +40,7 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             let Some(to) = apply(timeline, &at, *step, |_| {}) else { continue };
             match advance(timeline, to, |_| {}) {
                 Arrival::Goal => {
-                    let mut way = way(&nodes, here);
+                    let mut way = path_to(&nodes, here);
                     way.push(*step);
                     return Outcome::Found(Some(replay::<W>(timeline, &way)));
                 }
@@ -54,13 +54,13 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             }
         }
     }
-    let way = way(&nodes, furthest);
+    let way = path_to(&nodes, furthest);
     let stuck = timeline.returning(nodes[furthest as usize].at.level);
-    Outcome::Nothing(Some(replay::<W>(timeline, &way)), stuck)
+    Outcome::NoOrder(Some(replay::<W>(timeline, &way)), stuck)
 }
 
 /// Returns the steps that were chosen on the path to a node.
-fn way<const W: usize>(nodes: &[Node<W>], mut node: u32) -> Vec<u32> {
+fn path_to<const W: usize>(nodes: &[Node<W>], mut node: u32) -> Vec<u32> {
     let mut way = Vec::new();
     while let Some(Node { parent, step, .. }) = nodes.get(node as usize).filter(|node| node.step != ROOT) {
         way.push(*step);
@@ -70,8 +70,8 @@ fn way<const W: usize>(nodes: &[Node<W>], mut node: u32) -> Vec<u32> {
     way
 }
 
-/// Repeats the path and records every step that took effect, including reads. Once nothing is observed any more, the
-/// remaining steps take effect in invocation order.
+/// Replays the path and records every step that took effect, including reads. After the last observation, the remaining
+/// steps take effect in invocation order.
 fn replay<const W: usize>(timeline: &mut Timeline<'_>, way: &[u32]) -> Vec<u32> {
     let mut order = Vec::new();
     let mut arrival = advance(timeline, start::<W>(timeline), |step| order.push(step));

@@ -1,4 +1,4 @@
-//! The transitions from one configuration to the next, and the conditions under which a configuration is abandoned.
+//! Transitions between configurations, and the rules for pruning them.
 //!
 //! Three rules keep the search small:
 //! - A read takes effect as soon as the key has its value, because this does not affect other operations.
@@ -7,11 +7,11 @@
 
 use super::configuration::{Configuration, Mask};
 use super::timeline::Timeline;
-use super::upcoming::Count;
+use super::upcoming::UseCounts;
 use crate::linear::step::{Effect, Symbol, UNOBSERVABLE};
 use crate::linear::values::BeforeAppend;
 
-/// The position of the search after all returns that it can pass.
+/// Where the search ends up after advancing past as many returns as possible.
 #[derive(Debug)]
 pub(super) enum Arrival<const W: usize> {
     /// The remaining operations can always be ordered.
@@ -20,9 +20,10 @@ pub(super) enum Arrival<const W: usize> {
     At(Configuration<W>),
 }
 
-/// Finds the steps to try. Its memory is reused for each configuration.
+/// Generates the steps to try. Its buffers are reused across configurations.
 pub(super) struct Moves {
-    /// For each class of equal effects, the last round in which a step of it was found. Each configuration is a round.
+    /// For each class of equal effects, the last round in which a step of that class was found. Each configuration is
+    /// one round.
     rounds: Vec<u64>,
     round: u64,
 }
@@ -48,7 +49,7 @@ impl Moves {
             } else {
                 timeline.open(from.level)[place - closed]
             };
-            if from.mask.has(timeline.slots[step as usize])
+            if from.mask.contains(timeline.slots[step as usize])
                 || matches!(timeline.step(step).effect, Effect::Read(_) | Effect::ReadOther(_))
             {
                 continue;
@@ -69,8 +70,8 @@ pub(super) fn start<const W: usize>(timeline: &Timeline<'_>) -> Configuration<W>
     Configuration { mask: Mask::EMPTY, level: 0, state: timeline.problem.values.initial() }
 }
 
-/// Applies possible reads, and passes every return whose operation has taken effect. Calls `note` with each step that
-/// takes effect.
+/// Applies every possible read, and advances past every return whose operation has taken effect. Calls `note` with each
+/// step that takes effect.
 pub(super) fn advance<const W: usize>(
     timeline: &Timeline<'_>,
     mut at: Configuration<W>,
@@ -84,14 +85,14 @@ pub(super) fn advance<const W: usize>(
         let mut waiting = time < timeline.upcoming.last_observer;
         for step in timeline.pending(at.level) {
             let slot = timeline.slots[*step as usize];
-            if at.mask.has(slot) {
+            if at.mask.contains(slot) {
                 continue;
             }
             let effect = timeline.step(*step).effect;
             let at_once = match effect {
                 Effect::Read(symbol) => symbol == at.state,
                 Effect::ReadOther(symbol) => symbol != at.state,
-                Effect::Write(_) | Effect::Append(_) => free && is_unseen(timeline, effect, time),
+                Effect::Write(_) | Effect::Append(_) => free && is_unobservable(timeline, effect, time),
                 Effect::Swap(..) => false,
             };
             if at_once {
@@ -105,7 +106,7 @@ pub(super) fn advance<const W: usize>(
             return Arrival::Goal;
         }
         let slot = timeline.slots[*returning as usize];
-        if !at.mask.has(slot) {
+        if !at.mask.contains(slot) {
             return Arrival::At(at);
         }
         at.mask.clear(slot);
@@ -113,16 +114,16 @@ pub(super) fn advance<const W: usize>(
     }
 }
 
-/// Returns the value as the search represents it at this time: `UNOBSERVABLE` once no operation observes it any more.
+/// Returns the search's representation of a value at this time: `UNOBSERVABLE` once no remaining operation observes it.
 fn value_at(timeline: &Timeline<'_>, symbol: Symbol, time: u32) -> Symbol {
     if timeline.problem.values.observed_until(symbol) < time { UNOBSERVABLE } else { symbol }
 }
 
 /// Whether the effect of a write cannot be observed, regardless of the previous value.
-fn is_unseen(timeline: &Timeline<'_>, effect: Effect, time: u32) -> bool {
+fn is_unobservable(timeline: &Timeline<'_>, effect: Effect, time: u32) -> bool {
     match effect {
         Effect::Write(symbol) => value_at(timeline, symbol, time) == UNOBSERVABLE,
-        Effect::Append(text) => timeline.upcoming.is_unseen(text, time),
+        Effect::Append(text) => timeline.upcoming.is_unobservable(text, time),
         _ => false,
     }
 }
@@ -136,15 +137,15 @@ pub(super) fn apply<const W: usize>(
     mut note: impl FnMut(u32),
 ) -> Option<Configuration<W>> {
     let effect = timeline.step(step).effect;
-    let state = result(timeline, from.state, effect)?;
+    let state = value_after(timeline, from.state, effect)?;
     let mut to = Configuration { state, ..*from };
     to.mask.set(timeline.slots[step as usize]);
     let time = timeline.time(from.level);
     if let (Effect::Write(_), false) = (effect, timeline.problem.has_failed_cas) {
-        // Writes that cannot be observed may take effect directly before this step.
+        // Unobservable writes can take effect immediately before this step.
         for other in timeline.pending(from.level) {
             let slot = timeline.slots[*other as usize];
-            if !to.mask.has(slot) && is_unseen(timeline, timeline.step(*other).effect, time) {
+            if !to.mask.contains(slot) && is_unobservable(timeline, timeline.step(*other).effect, time) {
                 to.mask.set(slot);
                 note(*other);
             }
@@ -153,13 +154,13 @@ pub(super) fn apply<const W: usize>(
     note(step);
     let hopeless = (from.state != state && has_too_few_writers(timeline, &to, from.state))
         || has_too_few_writers(timeline, &to, state)
-        || (matches!(effect, Effect::Append(_)) && is_appended_past(timeline, &to))
+        || (matches!(effect, Effect::Append(_)) && has_diverged(timeline, &to))
         || lacks_appends(timeline, &to);
     (!hopeless).then_some(to)
 }
 
 /// Returns the value after a step, or `None` if the step contradicts the current value.
-fn result(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Option<Symbol> {
+fn value_after(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Option<Symbol> {
     match effect {
         Effect::Read(symbol) => (symbol == state).then_some(state),
         Effect::ReadOther(symbol) => (symbol != state).then_some(state),
@@ -169,13 +170,14 @@ fn result(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Option<
     }
 }
 
-/// Iterates over the pending steps that have not taken effect, and whether they must.
+/// Iterates over the effects of the pending steps that have not been applied yet, each with a flag that says whether it
+/// is mandatory.
 fn remaining<'b, const W: usize>(
     timeline: &'b Timeline<'_>,
     at: &'b Configuration<W>,
 ) -> impl Iterator<Item = (Effect, bool)> + 'b {
     let steps = timeline.pending(at.level).iter().chain(timeline.open(at.level));
-    steps.filter(|step| !at.mask.has(timeline.slots[**step as usize])).map(|step| {
+    steps.filter(|step| !at.mask.contains(timeline.slots[**step as usize])).map(|step| {
         let step = timeline.step(*step);
         (step.effect, step.returns())
     })
@@ -191,7 +193,7 @@ fn has_too_few_writers<const W: usize>(
     let Some(position) = values.position(value) else { return false };
     let mut count = timeline.upcoming.uses_later(position, timeline.time(at.level));
     for (effect, must) in remaining(timeline, at) {
-        let Count { reads, takes, writers } = &mut count;
+        let UseCounts { reads, takes, writers } = &mut count;
         match effect {
             Effect::Read(symbol) if symbol == value => *reads += 1,
             Effect::Swap(from, _) if from == value && must => *takes += 1,
@@ -206,7 +208,7 @@ fn has_too_few_writers<const W: usize>(
 }
 
 /// Whether only appends remain, but an operation still needs a value that does not start with the current one.
-fn is_appended_past<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) -> bool {
+fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) -> bool {
     let time = timeline.time(at.level);
     let replaces = |effect: Effect| matches!(effect, Effect::Write(_) | Effect::Swap(..));
     if timeline.upcoming.last_overwriter > time || remaining(timeline, at).any(|(effect, _)| replaces(effect))
@@ -225,8 +227,8 @@ fn is_appended_past<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<
     !(later && pending)
 }
 
-/// Whether an operation will soon need a value that the remaining writes and appends cannot produce. For keys whose
-/// values are both replaced and appended to.
+/// Whether an operation will soon need a value that the remaining writes and appends cannot produce. Applies to keys
+/// that are both overwritten and appended to.
 fn lacks_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configuration<W>) -> bool {
     let time = timeline.time(at.level);
     if !timeline.upcoming.has_appends() {
@@ -246,7 +248,7 @@ fn lacks_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configuration
         }
     }
     if timeline.upcoming.last_overwriter < time && writes.is_empty() {
-        // Only appends remain, which `is_appended_past` handles.
+        // Only appends remain, which `has_diverged` handles.
         return false;
     }
     wanted.extend(timeline.upcoming.next_observed(time));
@@ -264,7 +266,7 @@ fn lacks_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configuration
             if count(&used) > count(&appends) + timeline.upcoming.appends_later(text, time) {
                 return true;
             }
-            if used.len() > MAX_CHAIN {
+            if used.len() > MAX_APPEND_CHAIN {
                 return false;
             }
             symbol = before;
@@ -274,12 +276,12 @@ fn lacks_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configuration
 }
 
 /// The maximum number of appends to one value that `lacks_appends` follows.
-const MAX_CHAIN: usize = 64;
+const MAX_APPEND_CHAIN: usize = 64;
 
-/// Whether a pending operation needs the effect of this one, which may never have happened.
+/// Whether a pending operation needs the effect of `step`, whose outcome is unknown.
 fn is_needed<const W: usize>(timeline: &mut Timeline<'_>, from: &Configuration<W>, step: u32) -> bool {
     let effect = timeline.step(step).effect;
-    let Some(state) = result(timeline, from.state, effect) else { return false };
+    let Some(state) = value_after(timeline, from.state, effect) else { return false };
     if state == from.state {
         return false;
     }
@@ -287,7 +289,7 @@ fn is_needed<const W: usize>(timeline: &mut Timeline<'_>, from: &Configuration<W
     let mut others = Vec::new();
     for other in timeline.pending(from.level).iter().chain(timeline.open(from.level)) {
         let other_slot = timeline.slots[*other as usize];
-        if other_slot != slot && !from.mask.has(other_slot) {
+        if other_slot != slot && !from.mask.contains(other_slot) {
             others.push(timeline.step(*other).effect);
         }
     }

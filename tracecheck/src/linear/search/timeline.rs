@@ -1,4 +1,4 @@
-//! The operations of one key in real time: when each returns, and which are pending then.
+//! One key's operations in real time: when each returns, and which others are pending at that point.
 
 use super::upcoming::Upcoming;
 use crate::linear::model::Problem;
@@ -7,14 +7,12 @@ use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// A problem divided at its returns. A *level* is the number of a return. Steps are referred to by their indexes in the
-/// problem.
+/// A problem divided into *levels*, one per return. Steps are identified by their indexes in the problem.
 pub(super) struct Timeline<'a> {
     pub(super) problem: Problem<'a>,
     /// The steps that return, in the order of their returns: one for each level.
     pub(super) order: Vec<u32>,
-    /// The bit of each step in a mask. Steps that return use the lowest free slot; the others have permanent slots
-    /// after those.
+    /// Each step's bit in a mask. Steps that return use the lowest free slot; the rest get permanent slots above them.
     pub(super) slots: Vec<u32>,
     /// The number of slots for steps that return.
     pub(super) closed: u32,
@@ -24,7 +22,7 @@ pub(super) struct Timeline<'a> {
     starts: Vec<usize>,
     /// The steps that never return, in invocation order.
     open: Vec<u32>,
-    /// The number of those that were invoked before each level's return.
+    /// For each level, the number of steps in `open` that were invoked before its return.
     open_counts: Vec<u32>,
     /// The class of each step. Steps with equal effects have the same class.
     pub(super) classes: Vec<u32>,
@@ -38,7 +36,7 @@ impl<'a> Timeline<'a> {
         let (mut order, open): (Vec<u32>, Vec<u32>) =
             (0..steps.len() as u32).partition(|step| steps[*step as usize].returns());
         order.sort_unstable_by_key(|step| steps[*step as usize].returned);
-        let (mut slots, closed) = closed_slots(steps, &order);
+        let (mut slots, closed) = assign_slots(steps, &order);
         for (slot, step) in (closed..).zip(&open) {
             slots[*step as usize] = slot;
         }
@@ -100,8 +98,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// Assigns to every step that returns the lowest slot that is free at its invocation. Also returns the number of slots.
-fn closed_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
+/// Assigns each returning step the lowest slot that is free at its invocation. Also returns the number of slots.
+fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
     let mut slots = vec![0; steps.len()];
     let (mut free, mut used, mut returned) = (BinaryHeap::new(), 0, 0);
     for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.returns()) {
@@ -132,7 +130,7 @@ fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
         }
         pending.extend_from_slice(&now);
         starts.push(pending.len());
-        // The first one is the step that returns at this level.
+        // The first element is the step that returns at this level.
         now.remove(0);
     }
     (pending, starts)

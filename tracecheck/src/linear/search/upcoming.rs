@@ -1,7 +1,8 @@
-//! The remaining part of a search: the values that operations still need, and the writes that can produce them.
+//! Lookahead for a search: the values that later operations still need, and the writes that can produce them.
 //!
-//! This allows a search to abandon a configuration early. Only what every order needs counts as needed, and everything
-//! that may produce a value counts as producing it, so a configuration that leads to a valid order is never abandoned.
+//! This lets a search prune a configuration early. The estimate is conservative: a value counts as needed only if every
+//! order needs it, and any step that might produce a value counts as a producer. A configuration that leads to a valid
+//! order is therefore never pruned.
 
 use crate::linear::model::Problem;
 use crate::linear::step::{Effect, Symbol};
@@ -10,23 +11,23 @@ use rustc_hash::FxHashMap;
 /// The invocations of the steps that need or produce one observed value. Each list is ascending.
 #[derive(Clone, Debug, Default)]
 struct Uses {
-    /// Steps that need the value and keep it.
+    /// Steps that need the value and leave it unchanged.
     reads: Vec<u32>,
     /// Steps that need the value and replace it.
-    takes: Vec<u32>,
+    swaps: Vec<u32>,
     /// Steps that may produce the value.
     writers: Vec<u32>,
 }
 
 /// The number of steps that need a value, or may produce it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Count {
+pub(super) struct UseCounts {
     pub(super) reads: usize,
     pub(super) takes: usize,
     pub(super) writers: usize,
 }
 
-/// A step that needs a certain value.
+/// A step that needs a specific value.
 struct Observer {
     invoked: u32,
     value: Symbol,
@@ -49,12 +50,12 @@ pub(super) struct Upcoming {
     writes: FxHashMap<Symbol, Vec<u32>>,
     /// The invocations of the appends of a string.
     appends: FxHashMap<u32, Vec<u32>>,
-    /// The last time at which a value that contains a string is observed.
+    /// For each appended string, the last time that a value containing it is observed.
     appended_until: Option<FxHashMap<u32, u32>>,
 }
 
-/// The number of later steps for which the search checks that their values can still be produced.
-const AHEAD: usize = 4;
+/// The number of upcoming steps whose values the search checks can still be produced.
+const LOOKAHEAD_STEPS: usize = 4;
 
 fn count_after(invocations: &[u32], time: u32) -> usize {
     invocations.len() - invocations.partition_point(|invoked| *invoked < time)
@@ -82,7 +83,7 @@ impl Upcoming {
                     all.observers.push(Observer { invoked, value, positions: (position, position) });
                     let uses = &mut all.uses[position as usize];
                     let is_read = matches!(step.effect, Effect::Read(_));
-                    if is_read { &mut uses.reads } else { &mut uses.takes }.push(invoked);
+                    if is_read { &mut uses.reads } else { &mut uses.swaps }.push(invoked);
                 }
                 Effect::ReadOther(_) => all.last_observer = invoked,
                 Effect::Append(text) => {
@@ -113,7 +114,7 @@ impl Upcoming {
     }
 
     /// Whether no value that contains this string is observed after `time`.
-    pub(super) fn is_unseen(&self, text: u32, time: u32) -> bool {
+    pub(super) fn is_unobservable(&self, text: u32, time: u32) -> bool {
         let until = self.appended_until.as_ref().and_then(|until| until.get(&text));
         until.is_some_and(|until| *until < time)
     }
@@ -122,9 +123,9 @@ impl Upcoming {
         &self.observers[self.observers.partition_point(|observer| observer.invoked < time)..]
     }
 
-    /// Iterates over the values that the next steps invoked after `time` need.
+    /// Iterates over the values needed by the next few steps invoked after `time`.
     pub(super) fn next_observed(&self, time: u32) -> impl Iterator<Item = Symbol> {
-        self.observers_after(time).iter().take(AHEAD).map(|observer| observer.value)
+        self.observers_after(time).iter().take(LOOKAHEAD_STEPS).map(|observer| observer.value)
     }
 
     /// Whether a step invoked after `time` may write this complete value.
@@ -138,9 +139,9 @@ impl Upcoming {
     }
 
     /// Returns how many steps invoked after `time` need or may produce the value at a position.
-    pub(super) fn uses_later(&self, position: u32, time: u32) -> Count {
-        let Uses { reads, takes, writers } = &self.uses[position as usize];
-        Count {
+    pub(super) fn uses_later(&self, position: u32, time: u32) -> UseCounts {
+        let Uses { reads, swaps: takes, writers } = &self.uses[position as usize];
+        UseCounts {
             reads: count_after(reads, time),
             takes: count_after(takes, time),
             writers: count_after(writers, time),

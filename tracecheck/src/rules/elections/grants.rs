@@ -2,12 +2,12 @@
 
 use crate::context::{Context, VoteRequest};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::words::{log_end, whom};
+use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
 
 /// Whether the candidate's log is at least as up to date as the voter's (§5.4.1). The terms of the last entries are
 /// compared first, then the lengths.
-fn up_to_date(candidate: &State, voter: &State) -> bool {
+fn is_up_to_date(candidate: &State, voter: &State) -> bool {
     (candidate.last_term, candidate.last_index) >= (voter.last_term, voter.last_index)
 }
 
@@ -20,7 +20,7 @@ fn candidate_log(
     tally: &mut Tally,
 ) -> Option<(State, Stamp)> {
     let Some(VoteRequest { at, state }) = cx.answered_request(voter, term, candidate) else {
-        tally.unknown(|| format!("the RequestVote of {candidate} for term {term} is missing"));
+        tally.unknown(|| format!("the RequestVote from {candidate} for term {term} is missing"));
         return None;
     };
     if state.is_none() {
@@ -60,22 +60,22 @@ impl Rule for UpToDate {
         let (Some(own), Some((before, _))) = (record.state, cx.step(voter).before) else {
             return tally.unknown(|| match record.state {
                 None => stateless(record),
-                Some(_) => format!("no record before {} has the state of {voter}", record.at),
+                Some(_) => format!("no record before {} shows the state of {voter}", record.at),
             });
         };
-        // The first reply may have been lost, so a vote is repeated whatever the logs contain now.
+        // The first reply may have been lost, so a vote can be repeated regardless of what the logs now contain.
         if before.term == term && before.voted_for == Some(candidate) {
             return;
         }
         let Some((theirs, asked)) = candidate_log(cx, voter, term, candidate, tally) else { return };
-        if up_to_date(&theirs, &own) {
+        if is_up_to_date(&theirs, &own) {
             return tally.met();
         }
         let sentence = format!(
             "{voter} voted for {candidate} in term {term}, although the log of {candidate} was less up to \
              date: it {}, but the log of {voter} {}.",
-            log_end(&theirs),
-            log_end(&own)
+            describe_log_end(&theirs),
+            describe_log_end(&own)
         );
         let why = if theirs.last_term == own.last_term {
             "if both logs end with the same term, the longer log is more up to date"
@@ -85,8 +85,8 @@ impl Rule for UpToDate {
         };
         let expected = format!("{voter} should have refused to vote for {candidate}: {why}.");
         let failure = Failure::new(sentence, expected)
-            .shown_by(asked, format!("the log of {candidate} {}", log_end(&theirs)))
-            .shown_by(record.at, format!("the log of {voter} {}", log_end(&own)));
+            .shown_by(asked, format!("the log of {candidate} {}", describe_log_end(&theirs)))
+            .shown_by(record.at, format!("the log of {voter} {}", describe_log_end(&own)));
         tally.fail(failure);
     }
 }
@@ -106,10 +106,10 @@ older term; requiring \"more up to date\" instead of \"at least as up to date\" 
 because of a leader that has been silent for longer than an election timeout.",
     example: include_str!("../examples/E10.jsonl"),
     wants: Wants::Only(&[Action::VoteReject]),
-    make: || Box::new(TrueReason),
+    make: || Box::new(ValidRefusals),
 };
 
-struct TrueReason;
+struct ValidRefusals;
 
 /// A refused vote request.
 struct Refusal<'a> {
@@ -130,9 +130,9 @@ impl Refusal<'_> {
         )
     }
 
-    fn no_reason(&self) -> Failure {
+    fn missing_reason_failure(&self) -> Failure {
         let vote = match self.own.voted_for.filter(|to| *to != self.candidate) {
-            Some(to) => format!("its vote for {} was in an earlier term", whom(self.voter, to)),
+            Some(to) => format!("its vote for {} was in an earlier term", candidate_name(self.voter, to)),
             None => "it had not voted in that term".to_owned(),
         };
         self.invalid_reason(format_args!(
@@ -141,7 +141,7 @@ impl Refusal<'_> {
         ))
     }
 
-    fn higher_term(&self) -> Option<Failure> {
+    fn check_higher_term(&self) -> Option<Failure> {
         let own = self.own.term;
         (own <= self.term).then(|| {
             self.invalid_reason(format_args!(
@@ -150,7 +150,7 @@ impl Refusal<'_> {
         })
     }
 
-    fn other_vote(&self) -> Option<Failure> {
+    fn check_other_vote(&self) -> Option<Failure> {
         let mut given = self.cx.voted_for(self.term, self.voter);
         let restored = self.cx.server(self.voter).and_then(|view| view.restored_vote);
         let to_other = given.any(|(to, _)| to != self.candidate)
@@ -162,8 +162,10 @@ impl Refusal<'_> {
         let before = self.cx.step(self.voter).before.map(|(state, _)| state);
         let older = before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
         let but = match (own_vote, older) {
-            (Some(_), _) => format!("it had voted for {} itself", self.candidate),
-            (None, Some(to)) => format!("its vote for {} was in an earlier term", whom(self.voter, to)),
+            (Some(_), _) => format!("it had voted for {}, the same candidate", self.candidate),
+            (None, Some(to)) => {
+                format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
+            }
             (None, None) => "it had not voted in that term".to_owned(),
         };
         let failure = self.invalid_reason(format_args!(
@@ -172,23 +174,23 @@ impl Refusal<'_> {
         Some(failure.shown_by_all(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
     }
 
-    fn log_behind(&self, (theirs, asked): (State, Stamp)) -> Option<Failure> {
-        if !up_to_date(&theirs, &self.own) {
+    fn check_log_behind(&self, (theirs, asked): (State, Stamp)) -> Option<Failure> {
+        if !is_up_to_date(&theirs, &self.own) {
             return None;
         }
         let (candidate, voter) = (self.candidate, self.voter);
         let failure = self.invalid_reason(format_args!(
             "the recorded reason is that the candidate's log is less up to date, but the log of {candidate} \
              {}, and the log of {voter} {}",
-            log_end(&theirs),
-            log_end(&self.own)
+            describe_log_end(&theirs),
+            describe_log_end(&self.own)
         ));
-        Some(failure.shown_by(asked, format!("the log of {candidate} {}", log_end(&theirs))))
+        Some(failure.shown_by(asked, format!("the log of {candidate} {}", describe_log_end(&theirs))))
     }
 
-    fn live_leader(&self) -> Option<Failure> {
+    fn check_live_leader(&self) -> Option<Failure> {
         let view = self.cx.server(self.voter)?;
-        let heard = view.heard.is_some_and(|(term, _)| term == self.own.term);
+        let heard = view.last_leader_contact.is_some_and(|(term, _)| term == self.own.term);
         if self.own.role == Role::Leader || heard {
             return None;
         }
@@ -199,16 +201,16 @@ impl Refusal<'_> {
              {since}",
             self.own.term
         ));
-        Some(failure.shown_by_all(view.timeout.map(|at| (at, "no message from a leader since"))))
+        Some(failure.shown_by_all(view.timeout.map(|at| (at, "no message from a leader since then"))))
     }
 
-    fn not_voter(&self) -> Option<Failure> {
+    fn check_not_voter(&self) -> Option<Failure> {
         let is_voter = self.cx.members.is_voter(self.voter, self.voter);
         is_voter.then(|| self.invalid_reason("the recorded reason is that it is not a voter, but it is one"))
     }
 }
 
-impl Rule for TrueReason {
+impl Rule for ValidRefusals {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(voter) = cx.judged(record) else { return };
         let Event::VoteReject { candidate_server_id: candidate, term, reason, .. } = record.event else {
@@ -217,18 +219,18 @@ impl Rule for TrueReason {
         let Some(own) = record.state else { return tally.unknown(|| stateless(record)) };
         let refusal = Refusal { cx, voter, candidate, term, own };
         let invalid_reason = match reason {
-            None => Some(refusal.no_reason()),
-            Some(RejectReason::HigherTerm) => refusal.higher_term(),
-            Some(RejectReason::OtherVote) => refusal.other_vote(),
+            None => Some(refusal.missing_reason_failure()),
+            Some(RejectReason::HigherTerm) => refusal.check_higher_term(),
+            Some(RejectReason::OtherVote) => refusal.check_other_vote(),
             Some(RejectReason::LogBehind) => match candidate_log(cx, voter, term, candidate, tally) {
                 None => return,
-                Some(log) => refusal.log_behind(log),
+                Some(log) => refusal.check_log_behind(log),
             },
-            Some(RejectReason::LiveLeader) => refusal.live_leader(),
-            Some(RejectReason::NotVoter) => refusal.not_voter(),
+            Some(RejectReason::LiveLeader) => refusal.check_live_leader(),
+            Some(RejectReason::NotVoter) => refusal.check_not_voter(),
         };
         let Some(failure) = invalid_reason else { return tally.met() };
         let failure = failure.shown_by(record.at, "the refusal");
-        tally.fail_unless_missing(cx.missing_of(voter), "the reason for the refusal", failure);
+        tally.fail_unless_missing(cx.missing_from(voter), "the reason for the refusal", failure);
     }
 }

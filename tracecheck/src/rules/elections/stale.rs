@@ -2,7 +2,7 @@
 
 use crate::context::{Context, Step};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::words::{list, message, role, server_or_none, timer};
+use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term};
 
@@ -22,21 +22,21 @@ Common bugs: resetting the timer before checking the term; counting a late vote 
 an earlier term; stepping down because of an old message.",
     example: include_str!("../examples/E9.jsonl"),
     wants: Wants::Only(&[Action::Recv, Action::Send]),
-    make: || Box::new(Stale::default()),
+    make: || Box::new(IgnoresStaleMessages::default()),
 };
 
 #[derive(Default)]
-struct Stale {
-    /// The terms of the vote requests that the voter has not answered, by voter, incarnation and candidate. Replies
-    /// leave in the order in which the requests arrived.
+struct IgnoresStaleMessages {
+    /// The terms of unanswered vote requests, by voter, incarnation and candidate. Replies are sent in the order in
+    /// which the requests arrived.
     requests: BTreeMap<(Server, u32, Server), VecDeque<Term>>,
-    /// Replies that contain the voter's own, earlier term, with the term of the request that they answer.
+    /// Replies that carry the voter's own, lower term, mapped to the term of the request that they answer.
     answers: BTreeMap<Stamp, Term>,
 }
 
-impl Stale {
+impl IgnoresStaleMessages {
     /// Matches a vote reply with its request.
-    fn note(&mut self, record: &Record) {
+    fn match_vote_reply(&mut self, record: &Record) {
         let Some(voter) = record.server() else { return };
         match record.event {
             Event::Recv { kind: Kind::VoteRequest, from, term, .. } => {
@@ -54,12 +54,12 @@ impl Stale {
     }
 }
 
-impl Rule for Stale {
+impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        self.note(record);
+        self.match_vote_reply(record);
         let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
-        // A granted pre-vote contains the term in which the candidate wants to run, which no server has entered yet.
+        // A granted pre-vote carries the term that the candidate wants to campaign in, which no server has entered yet.
         if *kind == Kind::PreVoteReply {
             return;
         }
@@ -69,29 +69,29 @@ impl Rule for Stale {
         let (Some((before, at)), Some(after)) = (step.before, record.state) else {
             return tally.unknown(|| match record.state {
                 None => stateless(record),
-                Some(_) => format!("no record before {} has the state of {server}", record.at),
+                Some(_) => format!("no record before {} shows the state of {server}", record.at),
             });
         };
         if *term >= before.term {
             return;
         }
-        let mut done = changes(&step, &before, &after);
-        // Resetting a timer, following the wrong leader and giving up a candidacy only cost time.
+        let mut done = describe_changes(&step, &before, &after);
+        // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time; it loses no data.
         let role = if after.role == Role::Leader { after.role } else { before.role };
         let weighty = State { leader_id: before.leader_id, role, ..after };
-        let loses_data = !changes(&step, &before, &weighty).is_empty();
-        let timers: Vec<String> = armed.iter().map(|one| timer(*one).to_owned()).collect();
+        let loses_data = !describe_changes(&step, &before, &weighty).is_empty();
+        let timers: Vec<String> = armed.iter().map(|one| timer_name(*one).to_owned()).collect();
         if !timers.is_empty() {
-            done.push(format!("reset its {}", list(&timers)));
+            done.push(format!("reset its {}", join_and(&timers)));
         }
         if done.is_empty() {
             return tally.met();
         }
         let sentence = format!(
             "{server} received {} with the old term {term} while it was in term {}, and {}.",
-            message(*kind),
+            message_name(*kind),
             before.term,
-            list(&done)
+            join_and(&done)
         );
         let expected = if kind.is_reply() {
             format!("{server} should have ignored it.")
@@ -103,18 +103,18 @@ impl Rule for Stale {
             )
         };
         let failure = Failure::new(sentence, expected)
-            .losing_data(loses_data)
+            .with_data_loss(loses_data)
             .shown_by(at, format!("{server} is in term {}", before.term))
             .shown_by(record.at, format!("a message with term {term}"));
         // Only the sender's records show which request a vote reply answers.
-        let of_sender = || cx.missing_of(*from).filter(|_| *kind == Kind::VoteReply);
-        let missing = cx.missing_of(server).or_else(of_sender);
+        let of_sender = || cx.missing_from(*from).filter(|_| *kind == Kind::VoteReply);
+        let missing = cx.missing_from(server).or_else(of_sender);
         tally.fail_unless_missing(missing, format_args!("the reason for the change at {server}"), failure);
     }
 }
 
 /// Lists what a step changed in the state, as clauses without a subject.
-fn changes(step: &Step, before: &State, after: &State) -> Vec<String> {
+fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
     let mut done = Vec::new();
     let mut note = |changed: bool, text: &dyn Fn() -> String| {
         if changed {
@@ -123,7 +123,7 @@ fn changes(step: &Step, before: &State, after: &State) -> Vec<String> {
     };
     note(before.term != after.term, &|| format!("changed its term to {}", after.term));
     note(before.role != after.role, &|| {
-        format!("changed its role from {} to {}", role(before.role), role(after.role))
+        format!("changed its role from {} to {}", role_name(before.role), role_name(after.role))
     });
     note(before.voted_for != after.voted_for, &|| {
         format!(

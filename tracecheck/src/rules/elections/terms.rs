@@ -2,7 +2,7 @@
 
 use crate::context::{Context, PerServer, Trigger};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::words::message;
+use crate::wording::message_name;
 use tracecheck_schema::{Action, Event, Kind, Record, RejectReason, Role, Server, Stamp, State, Term};
 
 pub(crate) const E1: RuleInfo = RuleInfo {
@@ -19,26 +19,26 @@ Common bugs: adopting the term of every message, including older ones; becoming 
 the term; not writing the term to the disk, so that a restart begins at term 0 (lab 2C).",
     example: include_str!("../examples/E1.jsonl"),
     wants: Wants::Everything,
-    make: || Box::new(Terms::default()),
+    make: || Box::new(MonotonicTerms::default()),
 };
 
 #[derive(Default)]
-struct Terms {
-    servers: PerServer<TermsOf>,
+struct MonotonicTerms {
+    servers: PerServer<ServerTerms>,
 }
 
 /// The terms of one server.
 #[derive(Default)]
-struct TermsOf {
-    /// The last term seen in the running incarnation.
+struct ServerTerms {
+    /// The last term seen in the current incarnation.
     last: Option<(Term, Stamp)>,
     /// The highest term that must survive a restart.
-    effective: Option<(Term, Stamp)>,
+    persistent: Option<(Term, Stamp)>,
     /// The last term in which it became a candidate in this incarnation.
     proposed: Option<(Term, Stamp)>,
 }
 
-impl Rule for Terms {
+impl Rule for MonotonicTerms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
         let durable = matches!(record.event, Event::Durable { .. });
@@ -62,10 +62,10 @@ impl Rule for Terms {
                 tally.met();
             }
         }
-        own.check_effective(cx, server, record, tally);
+        own.check_persistent_term(cx, server, record, tally);
         match record.event {
             Event::Proposal { term, .. } => {
-                own.check_new(cx, server, term, record, tally);
+                own.check_new_term(cx, server, term, record, tally);
                 own.proposed = Some((term, record.at));
             }
             Event::VoteRequest { term, .. } => own.check_proposed(cx, server, term, record, tally),
@@ -74,17 +74,17 @@ impl Rule for Terms {
     }
 }
 
-impl TermsOf {
-    /// Checks that the persistent term does not decrease. With real disks, a term is persistent once it was restored or
-    /// synced; otherwise at once.
-    fn check_effective(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
+impl ServerTerms {
+    /// Checks that the persistent term never decreases. With real disks, a term becomes persistent when it is restored
+    /// or synced; otherwise it is persistent immediately.
+    fn check_persistent_term(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
         let restored = matches!(record.event, Event::ServerStart { .. });
         let term = match (&record.event, record.state) {
             (Event::Durable { term, .. }, _) if cx.real_disks => *term,
             (_, Some(state)) if restored || !cx.real_disks => state.term,
             _ => return,
         };
-        if let Some((highest, at)) = self.effective.filter(|(highest, _)| *highest > term) {
+        if let Some((highest, at)) = self.persistent.filter(|(highest, _)| *highest > term) {
             let sentence = if restored && cx.real_disks {
                 format!(
                     "{server} restarted in term {term}, although it had stored term {highest} on its disk."
@@ -98,8 +98,8 @@ impl TermsOf {
             let failure = failure.shown_by(at, format!("term {highest}"));
             return tally.fail(failure.shown_by(record.at, "a lower term"));
         }
-        if self.effective.is_none_or(|(highest, _)| highest < term) {
-            self.effective = Some((term, record.at));
+        if self.persistent.is_none_or(|(highest, _)| highest < term) {
+            self.persistent = Some((term, record.at));
         }
     }
 
@@ -115,12 +115,19 @@ impl TermsOf {
         let before = cx.step(server).before.filter(|(state, _)| state.term == term);
         let failure = failure.shown_by_all(before.map(|(_, at)| (at, format!("in term {term}"))));
         let failure = failure.shown_by(record.at, "requests votes");
-        tally.fail_unless_missing(cx.missing_of(server), "a Proposal", failure);
+        tally.fail_unless_missing(cx.missing_from(server), "a Proposal", failure);
     }
 
     /// Checks that a candidate's term is new: the server entered it in this step, and not because of a message with
     /// that term.
-    fn check_new(&mut self, cx: &Context, server: Server, term: Term, record: &Record, tally: &mut Tally) {
+    fn check_new_term(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        term: Term,
+        record: &Record,
+        tally: &mut Tally,
+    ) {
         let step = cx.step(server);
         let known = match (step.trigger, step.before, self.proposed) {
             (_, _, Some((old, at))) if old >= term => {
@@ -171,13 +178,13 @@ A common bug is to check the term of requests but not of replies.",
 
 #[derive(Default)]
 struct AdoptsHigherTerms {
-    /// A vote request with a higher term that the server did not adopt. That is valid if a refusal because of a live
-    /// leader follows.
-    ignored: PerServer<Option<Ignored>>,
+    /// A vote request whose higher term the server did not adopt. This is valid only if the server then refuses the
+    /// vote because it has a live leader.
+    ignored: PerServer<Option<IgnoredTerm>>,
 }
 
 #[derive(Clone, Copy)]
-struct Ignored {
+struct IgnoredTerm {
     server: Server,
     kind: Kind,
     from: Server,
@@ -186,12 +193,12 @@ struct Ignored {
     at: Stamp,
 }
 
-impl Ignored {
+impl IgnoredTerm {
     fn failure(self) -> Failure {
-        let Ignored { server, kind, from, term, own, at } = self;
+        let IgnoredTerm { server, kind, from, term, own, at } = self;
         let sentence = format!(
             "{server} received {} with the higher term {term} from {from}, but stayed in term {own}.",
-            message(kind)
+            message_name(kind)
         );
         Failure::new(sentence, format!("{server} should have become a follower in term {term}."))
             .shown_by(at, format!("{server} receives term {term} and stays in term {own}"))
@@ -199,7 +206,7 @@ impl Ignored {
 }
 
 /// Describes a leader or candidate that adopted the higher term of a message without becoming a follower.
-fn kept_role(cx: &Context, server: Server, from: Server, term: Term, now: State) -> Option<Failure> {
+fn check_stepped_down(cx: &Context, server: Server, from: Server, term: Term, now: State) -> Option<Failure> {
     let (before, _) = cx.step(server).before.filter(|(before, _)| before.term < term)?;
     let is = match now.role {
         Role::Leader => "leader",
@@ -215,8 +222,8 @@ fn kept_role(cx: &Context, server: Server, from: Server, term: Term, now: State)
             ),
             format!("{server} should have become a follower in term {term}."),
         )
-        // The term may then have two leaders.
-        .losing_data(now.role == Role::Leader)
+        // The term could then have two leaders.
+        .with_data_loss(now.role == Role::Leader)
     })
 }
 
@@ -236,9 +243,9 @@ impl Rule for AdoptsHigherTerms {
             }
             return;
         }
-        // The step that handled the request is over, and it did not refuse the vote because of a live leader.
+        // The step that handled the request has ended without a live-leader refusal.
         if let Some(one) = ignored.take().filter(|one| one.at.inc == record.at.inc) {
-            tally.fail_unless_missing(cx.missing_of(server), "a refusal", one.failure());
+            tally.fail_unless_missing(cx.missing_from(server), "a refusal", one.failure());
         }
         let Event::Recv { kind, from, term, .. } = record.event else { return };
         if matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) {
@@ -246,12 +253,12 @@ impl Rule for AdoptsHigherTerms {
         }
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         if state.term >= term {
-            return match kept_role(cx, server, from, term, state) {
+            return match check_stepped_down(cx, server, from, term, state) {
                 Some(failure) => tally.fail(failure.shown_by(record.at, format!("receives term {term}"))),
                 None => tally.met(),
             };
         }
-        let one = Ignored { server, kind, from, term, own: state.term, at: record.at };
+        let one = IgnoredTerm { server, kind, from, term, own: state.term, at: record.at };
         if kind == Kind::VoteRequest {
             *ignored = Some(one);
         } else {

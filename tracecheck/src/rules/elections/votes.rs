@@ -1,8 +1,8 @@
-//! Votes answer requests (E2), and a server votes once per term (E3).
+//! Votes are cast only in reply to requests (E2), and a server votes at most once per term (E3).
 
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
-use crate::words::whom;
+use crate::wording::candidate_name;
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, Record, Server, Stamp, State, Term};
 
@@ -18,12 +18,12 @@ has not arrived, is answering a different request than it claims.
 Common bugs: replying with the voter's own term instead of the request's term; counting a pre-vote as a vote.",
     example: include_str!("../examples/E2.jsonl"),
     wants: Wants::Only(&[Action::VoteConfirm, Action::VoteReject]),
-    make: || Box::new(Answers),
+    make: || Box::new(RequestedVotes),
 };
 
-struct Answers;
+struct RequestedVotes;
 
-impl Rule for Answers {
+impl Rule for RequestedVotes {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(voter) = cx.judged(record) else { return };
         let (candidate, term) = match record.event {
@@ -40,11 +40,10 @@ impl Rule for Answers {
         }
         let sentence = match request {
             Some(_) => format!(
-                "{voter} answered a RequestVote of {candidate} for term {term} before it received one."
+                "{voter} answered a RequestVote from {candidate} for term {term} before it received one."
             ),
             None => format!(
-                "{voter} answered a RequestVote of {candidate} for term {term}, but {candidate} never sent \
-                 one."
+                "{voter} answered a RequestVote from {candidate} for term {term}, but {candidate} never sent one."
             ),
         };
         let expected = format!(
@@ -53,7 +52,7 @@ impl Rule for Answers {
         let failure = Failure::new(sentence, expected)
             .shown_by_all(request.map(|one| (one.at, format!("a request that {voter} had not received yet"))))
             .shown_by(record.at, "the reply");
-        let missing = cx.missing_of(candidate).or_else(|| cx.missing_of(voter));
+        let missing = cx.missing_from(candidate).or_else(|| cx.missing_from(voter));
         tally.fail_unless_missing(missing, "the RequestVote", failure);
     }
 }
@@ -61,8 +60,8 @@ impl Rule for Answers {
 pub(crate) const E3: RuleInfo = RuleInfo {
     id: "E3",
     lab: "2A",
-    sentence: "A server votes for at most one candidate per term, also across restarts. It may repeat its \
-        vote for the same candidate.",
+    sentence: "A server votes for at most one candidate per term, even across restarts. It may repeat its vote for \
+        the same candidate.",
     source: "Raft §5.2 (each server votes for at most one candidate in a given term); §5.4.1; Figure 2, votedFor",
     explanation: "\
 If every server votes at most once per term, two candidates cannot both win a majority: any two majorities share
@@ -72,13 +71,13 @@ Common bugs: ignoring votedFor; clearing votedFor without entering a new term, f
 follower; losing votedFor in a crash (lab 2C). Voting for the same candidate again is correct, because the first
 reply may have been lost.",
     example: include_str!("../examples/E3.jsonl"),
-    wants: Wants::Only(SEEN),
+    wants: Wants::Only(VOTE_EVENTS),
     make: || Box::new(OneVote::default()),
 };
 
-/// The events that grant or send votes, and those that show the state in most steps. Checking every message would be
-/// too slow.
-const SEEN: &[Action] = &[
+/// The events that grant or send votes, plus enough others to see the state in most steps. Checking every message would
+/// be too slow.
+const VOTE_EVENTS: &[Action] = &[
     Action::VoteConfirm,
     Action::Send,
     Action::Durable,
@@ -99,57 +98,62 @@ const SEEN: &[Action] = &[
 #[derive(Default)]
 struct OneVote {
     /// The first vote of each server in each term.
-    votes: BTreeMap<(Server, Term), (Server, Stamp, How)>,
-    /// The last vote of each server, because the same vote is seen many times.
+    votes: BTreeMap<(Server, Term), (Server, Stamp, VoteEvidence)>,
+    /// Each server's last vote, cached because the same vote is seen many times.
     last: PerServer<Option<(Term, Server)>>,
     /// The last vote in each server's state, and the first record that shows it.
-    said: PerServer<Option<(Term, Server, Stamp)>>,
+    state_votes: PerServer<Option<(Term, Server, Stamp)>>,
 }
 
 /// How a vote became visible.
 #[derive(Clone, Copy)]
-enum How {
+enum VoteEvidence {
     Confirmed,
     OnDisk,
     Left,
 }
 
-impl How {
+impl VoteEvidence {
     fn note(self, which: &str, voter: Server, candidate: Server) -> String {
-        let to = whom(voter, candidate);
+        let to = candidate_name(voter, candidate);
         match self {
-            How::Confirmed => format!("{which} vote, for {to}"),
-            How::OnDisk => format!("{which} vote, for {to}, on disk"),
-            How::Left => format!("{which} vote, for {to}, is sent"),
+            VoteEvidence::Confirmed => format!("{which} vote, for {to}"),
+            VoteEvidence::OnDisk => format!("{which} vote, for {to}, on disk"),
+            VoteEvidence::Left => format!("{which} vote, for {to}, is sent"),
         }
     }
 }
 
-/// Returns the vote that this record makes binding: a vote is binding once it is on the disk or sent, or at once if the
-/// trace assumes durable disks.
-fn binding(cx: &Context, record: &Record) -> Option<(Server, Term, How)> {
+/// Returns the vote that this record makes binding. A vote is binding once it is on disk or has been sent, or
+/// immediately if the trace assumes durable disks.
+fn binding_vote(cx: &Context, record: &Record) -> Option<(Server, Term, VoteEvidence)> {
     match record.event {
         Event::VoteConfirm { candidate_server_id, term, .. } if !cx.real_disks => {
-            Some((candidate_server_id, term, How::Confirmed))
+            Some((candidate_server_id, term, VoteEvidence::Confirmed))
         }
-        Event::Durable { term, voted_for, .. } if cx.real_disks => Some((voted_for?, term, How::OnDisk)),
+        Event::Durable { term, voted_for, .. } if cx.real_disks => {
+            Some((voted_for?, term, VoteEvidence::OnDisk))
+        }
         Event::ServerStart { .. } if cx.real_disks => {
             let state = record.state?;
-            Some((state.voted_for?, state.term, How::OnDisk))
+            Some((state.voted_for?, state.term, VoteEvidence::OnDisk))
         }
-        Event::Send { term, votes_for, .. } => Some((votes_for?, term, How::Left)),
+        Event::Send { term, votes_for, .. } => Some((votes_for?, term, VoteEvidence::Left)),
         _ => None,
     }
 }
 
 impl OneVote {
-    /// Checks that the vote is still there in a later state of the same term and incarnation.
-    fn forgot(&mut self, server: Server, state: State, record: &Record) -> Option<Failure> {
-        let said = self.said.get_mut(server);
+    /// Checks that later states in the same term and incarnation still contain the vote.
+    fn check_vote_kept(&mut self, server: Server, state: State, record: &Record) -> Option<Failure> {
+        let said = self.state_votes.get_mut(server);
         let kept = said.filter(|(term, _, at)| *term == state.term && at.inc == record.at.inc);
         if let (Some((term, to, at)), None) = (kept, state.voted_for) {
             let failure = Failure::new(
-                format!("{server} forgot that it had voted for {} in term {term}.", whom(server, to)),
+                format!(
+                    "{server} forgot that it had voted for {} in term {term}.",
+                    candidate_name(server, to)
+                ),
                 format!(
                     "{server} should have kept its vote until it entered a new term; without it, it \
                     could vote twice."
@@ -170,11 +174,11 @@ impl OneVote {
 impl Rule for OneVote {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if let (Some(server), Some(state)) = (cx.judged(record), record.state)
-            && let Some(failure) = self.forgot(server, state, record)
+            && let Some(failure) = self.check_vote_kept(server, state, record)
         {
             return tally.fail(failure);
         }
-        let Some((candidate, term, how)) = binding(cx, record) else {
+        let Some((candidate, term, how)) = binding_vote(cx, record) else {
             if matches!(record.event, Event::ServerStart { .. }) && cx.real_disks && record.state.is_none() {
                 tally.unknown(|| stateless(record));
             }
@@ -191,7 +195,7 @@ impl Rule for OneVote {
             *last = Some((term, candidate));
             return tally.met();
         }
-        let (a, b) = (whom(voter, first), whom(voter, candidate));
+        let (a, b) = (candidate_name(voter, first), candidate_name(voter, candidate));
         let sentence = format!("{voter} voted twice in term {term}: first for {a}, then for {b}.");
         let expected = if voter == candidate {
             format!(

@@ -3,7 +3,7 @@
 use crate::context::{Context, PerServer};
 use crate::quorum::{ServerSet, Shortfall};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::{list, message, whom};
+use crate::wording::{candidate_name, join_and, message_name};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
 
@@ -21,12 +21,12 @@ Common bugs: counting replies instead of servers, so that a retry counts twice; 
 earlier term; treating half of the servers as a majority (2 of 4); counting refusals as votes.",
     example: include_str!("../examples/E4.jsonl"),
     wants: Wants::Only(&[Action::ProposalAccepted]),
-    make: || Box::new(Quorums),
+    make: || Box::new(WinsWithQuorum),
 };
 
-struct Quorums;
+struct WinsWithQuorum;
 
-impl Rule for Quorums {
+impl Rule for WinsWithQuorum {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let Event::ProposalAccepted { term, .. } = record.event else { return };
@@ -42,7 +42,7 @@ impl Rule for Quorums {
             } else {
                 granted.insert(vote.voter);
                 heard.push(vote.voter);
-                format!("vote {} for {}", heard.len(), whom(vote.voter, server))
+                format!("vote {} for {}", heard.len(), candidate_name(vote.voter, server))
             };
             notes.push((vote.at, note));
         }
@@ -52,8 +52,8 @@ impl Rule for Quorums {
         let Shortfall { have, need, .. } = short;
         let name = |voter: &Server| if *voter == server { "its own".to_owned() } else { voter.to_string() };
         let heard: Vec<String> = heard.iter().filter(|voter| short.counts(**voter)).map(name).collect();
-        let whose = if heard.is_empty() { String::new() } else { format!(" ({})", list(&heard)) };
-        let votes = short.counted("vote", "votes");
+        let whose = if heard.is_empty() { String::new() } else { format!(" ({})", join_and(&heard)) };
+        let votes = short.format_count("vote", "votes");
         let wait =
             if need - have == 1 { "one more vote".to_owned() } else { format!("{} more votes", need - have) };
         let failure = Failure::new(
@@ -120,7 +120,7 @@ impl Rule for BecomesLeader {
                 *pending = None;
                 return;
             }
-            Event::Recv { kind, from, .. } => format!("handled {} from {from}", message(kind)),
+            Event::Recv { kind, from, .. } => format!("handled {} from {from}", message_name(kind)),
             Event::CoordFail { .. } => "had an election timeout".to_owned(),
             _ => "became a candidate again".to_owned(),
         };
@@ -137,7 +137,7 @@ impl Rule for BecomesLeader {
         )
         .shown_by(at, "wins the election")
         .shown_by(record.at, "the next step");
-        tally.fail_unless_missing(cx.missing_of(server), "the CoordElected", failure);
+        tally.fail_unless_missing(cx.missing_from(server), "the CoordElected", failure);
     }
 }
 
@@ -163,8 +163,15 @@ struct OneLeader {
     elected: BTreeMap<Term, (Server, Stamp)>,
 }
 
-/// Judges an AppendEntries, which only a leader sends. The step that sends it may also end the leadership.
-fn not_leading(cx: &Context, server: Server, to: Server, term: Term, record: &Record, tally: &mut Tally) {
+/// Checks that an AppendEntries was sent by the leader. The sender may step down in the same step.
+fn check_sender_is_leader(
+    cx: &Context,
+    server: Server,
+    to: Server,
+    term: Term,
+    record: &Record,
+    tally: &mut Tally,
+) {
     let before = cx.step(server).before.map(|(state, _)| state);
     let leads = |state: Option<State>| state.is_none_or(|state| state.role == Role::Leader);
     if !cx.is_judged(server) || leads(record.state) || leads(before) {
@@ -176,7 +183,7 @@ fn not_leading(cx: &Context, server: Server, to: Server, term: Term, record: &Re
             "{server} should have sent nothing: only the leader sends AppendEntries, heartbeats included."
         ),
     );
-    tally.fail(failure.shown_by(record.at, "sent although not the leader"));
+    tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
 }
 
 impl Rule for OneLeader {
@@ -184,7 +191,9 @@ impl Rule for OneLeader {
         let Some(server) = record.server() else { return };
         let term = match record.event {
             Event::CoordElected { term, .. } => term,
-            Event::AppendEntry { to, term, .. } => return not_leading(cx, server, to, term, record, tally),
+            Event::AppendEntry { to, term, .. } => {
+                return check_sender_is_leader(cx, server, to, term, record, tally);
+            }
             _ => return,
         };
         let &mut (first, at) = self.elected.entry(term).or_insert((server, record.at));

@@ -1,6 +1,6 @@
-//! When entries may be replaced: by a leader never (L1), by a follower only on a conflict (L11).
+//! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict (L11).
 
-use crate::context::{Context, Handled, Replaced, Slot, Trigger};
+use crate::context::{Context, ReplacedEntries, RequestLookup, Slot, Trigger};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, Term};
 
@@ -24,18 +24,18 @@ instead of after the last entry; handling AppendEntries while being the leader."
 struct AppendOnly;
 
 /// Returns the entries that this record replaced.
-fn replaced<'a>(cx: &'a Context, server: Server, record: &Record) -> Option<&'a Replaced> {
+fn replaced_entries<'a>(cx: &'a Context, server: Server, record: &Record) -> Option<&'a ReplacedEntries> {
     cx.replica(server)?.replaced.as_ref().filter(|replaced| replaced.at == record.at)
 }
 
 /// Returns how many of the replaced entries were rewritten unchanged.
-fn kept(replaced: &Replaced, written: &[EntryId]) -> usize {
+fn count_unchanged(replaced: &ReplacedEntries, written: &[EntryId]) -> usize {
     let new = written.iter().map(Slot::from);
     replaced.slots.iter().zip(new).take_while(|(old, new)| *old == new).count()
 }
 
 /// Returns `entry 3` or `entries 3 to 5`.
-pub(super) fn range(from: Index, upto: Index) -> String {
+pub(super) fn format_range(from: Index, upto: Index) -> String {
     if from == upto { format!("entry {from}") } else { format!("entries {from} to {upto}") }
 }
 
@@ -51,13 +51,13 @@ impl Rule for AppendOnly {
         if state.role != Role::Leader {
             return;
         }
-        let Some(replaced) = replaced(cx, server, record) else { return tally.met() };
-        let kept = kept(replaced, entries);
+        let Some(replaced) = replaced_entries(cx, server, record) else { return tally.met() };
+        let kept = count_unchanged(replaced, entries);
         if kept == replaced.slots.len() {
             return tally.met();
         }
         let (first, last) = (from + kept as Index, from + replaced.slots.len() as Index - 1);
-        let what = range(first, last);
+        let what = format_range(first, last);
         let how = if kept < entries.len() { "replaced" } else { "removed" };
         let failure = Failure::new(
             format!("{server}, the leader of term {}, {how} {what} of its own log.", state.term),
@@ -81,17 +81,17 @@ there. If no entry differs, truncate nothing, however short the request is.
 A common bug is to truncate the log after prevLogIndex and then append all entries of the request.",
     example: include_str!("../examples/L11.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
-    make: || Box::new(Conflicts),
+    make: || Box::new(ReplacesOnConflict),
 };
 
-struct Conflicts;
+struct ReplacesOnConflict;
 
 /// What the leader has at the first index that a follower replaces.
-enum Theirs {
-    /// An entry of this term, and the record of the request if there is one.
+enum LeaderEntry {
+    /// An entry with this term, and the request's record, if there is one.
     Term(Term, Option<Stamp>),
     /// The request does not cover this index.
-    Silent(Stamp),
+    NotCovered(Stamp),
     /// The request is not recorded, and the written entries end before this index.
     Nothing,
     /// The server was not handling a request.
@@ -99,61 +99,61 @@ enum Theirs {
     Undecided,
 }
 
-fn theirs(cx: &Context, server: Server, from: Index, entries: &[EntryId], kept: usize) -> Theirs {
+fn leader_entry(cx: &Context, server: Server, from: Index, entries: &[EntryId], kept: usize) -> LeaderEntry {
     let written = match entries.first() {
-        Some(EntryId(_, term, _)) => Theirs::Term(*term, None),
-        None if kept > 0 => Theirs::Nothing,
-        None => Theirs::Undecided,
+        Some(EntryId(_, term, _)) => LeaderEntry::Term(*term, None),
+        None if kept > 0 => LeaderEntry::Nothing,
+        None => LeaderEntry::Undecided,
     };
-    match cx.handled(server) {
-        Some((_, Handled::Request(request))) => match request.term_at(from) {
-            Some(term) => Theirs::Term(term, Some(request.at)),
-            None => Theirs::Silent(request.at),
+    match cx.current_request(server) {
+        Some((_, RequestLookup::Request(request))) => match request.term_at(from) {
+            Some(term) => LeaderEntry::Term(term, Some(request.at)),
+            None => LeaderEntry::NotCovered(request.at),
         },
         // Without the request, the write itself is the only evidence.
-        Some((_, Handled::Forgotten | Handled::Unrecorded)) => written,
-        None if cx.missing_of(server).is_some() => Theirs::Undecided,
-        None => Theirs::NoRequest,
+        Some((_, RequestLookup::Forgotten | RequestLookup::Unrecorded)) => written,
+        None if cx.missing_from(server).is_some() => LeaderEntry::Undecided,
+        None => LeaderEntry::NoRequest,
     }
 }
 
-impl Rule for Conflicts {
+impl Rule for ReplacesOnConflict {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
             return;
         };
-        let Some(replaced) = replaced(cx, server, record) else { return };
+        let Some(replaced) = replaced_entries(cx, server, record) else { return };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         // L1 judges the writes of a leader, and L10 what a snapshot replaces.
         let installs = matches!(cx.step(server).trigger, Trigger::Message { kind: Kind::InstallRequest, .. });
         if state.role == Role::Leader || installs {
             return;
         }
-        // A server may rewrite all entries of a message, including those that it already has.
-        let kept = kept(replaced, entries);
+        // A server may rewrite all entries in a message, including those that it already has.
+        let kept = count_unchanged(replaced, entries);
         let Some(old) = replaced.slots.get(kept) else { return tally.met() };
         let (entries, last) = (&entries[kept..], *from + replaced.slots.len() as Index - 1);
         let from = *from + kept as Index;
-        let what = range(from, last);
-        let (why, request) = match theirs(cx, server, from, entries, kept) {
-            Theirs::Term(term, _) if term != old.term => return tally.met(),
+        let what = format_range(from, last);
+        let (why, request) = match leader_entry(cx, server, from, entries, kept) {
+            LeaderEntry::Term(term, _) if term != old.term => return tally.met(),
             // The same term with a different operation is a conflict as well. L5 reports it.
-            Theirs::Term(term, _)
+            LeaderEntry::Term(term, _)
                 if entries.first().is_some_and(|new| new.1 == term && Slot::from(new) != *old) =>
             {
                 return tally.met();
             }
-            Theirs::Term(term, at) => (
+            LeaderEntry::Term(term, at) => (
                 format!("although there was no conflict: the leader's entry {from} has term {term} as well"),
                 at.map(|at| (at, format!("contains entry {from} of term {term}"))),
             ),
-            Theirs::Silent(at) => (
+            LeaderEntry::NotCovered(at) => (
                 format!("although the request that it handled does not cover entry {from}"),
                 Some((at, format!("does not cover entry {from}"))),
             ),
-            Theirs::Nothing => ("without a new entry from the leader at that index".to_owned(), None),
-            Theirs::NoRequest => ("without a request from a leader".to_owned(), None),
-            Theirs::Undecided => {
+            LeaderEntry::Nothing => ("without a new entry from the leader at that index".to_owned(), None),
+            LeaderEntry::NoRequest => ("without a request from a leader".to_owned(), None),
+            LeaderEntry::Undecided => {
                 return tally
                     .unknown(|| format!("the request that {server} handled at {} is missing", record.at));
             }

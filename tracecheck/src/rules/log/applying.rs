@@ -1,6 +1,6 @@
-//! Committed entries are applied in order, each of them once (L8).
+//! Committed entries are applied in order, exactly once (L8).
 
-use crate::context::{AtIndex, Context, PerServer};
+use crate::context::{Context, EntryLookup, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use std::collections::BTreeSet;
 use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Stamp};
@@ -8,9 +8,8 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Sta
 pub(crate) const L8: RuleInfo = RuleInfo {
     id: "L8",
     lab: "2B",
-    sentence: "While a server runs, its commit index never decreases, and it applies every committed entry \
-        once, in order, and no others. After a restart it starts again; a snapshot replaces all entries up \
-        to its index.",
+    sentence: "While a server runs, its commit index never decreases, and it applies every committed entry once, in \
+        order, and no others. After a restart it starts over; a snapshot replaces all entries up to its index.",
     source: "Raft Figure 2 (commitIndex and lastApplied increase monotonically; Rules for Servers, All Servers)",
     explanation: "\
 The service receives every operation exactly once and in log order, so lastApplied increases by one each time.
@@ -33,15 +32,15 @@ older leaderCommit.",
         Action::Apply,
         Action::SnapshotInstalled,
     ]),
-    make: || Box::new(InOrder::default()),
+    make: || Box::new(AppliesInOrder::default()),
 };
 
 /// The number of heartbeats within which a committed entry must be applied. The paper sets no limit, and a busy service
-/// may take its entries in batches.
-const HEARTBEATS: u32 = 30;
+/// may consume entries in batches.
+const MAX_LAG_HEARTBEATS: u32 = 30;
 
 #[derive(Default)]
-struct InOrder {
+struct AppliesInOrder {
     servers: PerServer<Progress>,
 }
 
@@ -53,23 +52,24 @@ struct Progress {
     /// The last record that applied something.
     last: Option<Stamp>,
     /// The number of heartbeats sent or received since then while a committed entry was waiting.
-    waited: u32,
+    heartbeats_waited: u32,
     /// No entry up to this index is waiting to be applied.
-    clear: Index,
-    /// The entries after `applied` that are not passed to the service. The step that applies a later entry may already
-    /// have removed them from the log with a snapshot.
-    silent: BTreeSet<Index>,
+    drained_upto: Index,
+    /// The entries after `applied` that are not passed to the service. Tracked separately because the step that applies
+    /// a later entry may already have compacted them away.
+    internal_entries: BTreeSet<Index>,
 }
 
 impl Progress {
-    /// Replaces the log from index `from` on with these entries.
-    fn written(&mut self, from: Index, entries: &[EntryId]) {
-        drop(self.silent.split_off(&from));
+    /// Replaces the log with these entries, starting at index `from`.
+    fn note_write(&mut self, from: Index, entries: &[EntryId]) {
+        drop(self.internal_entries.split_off(&from));
         let silent = entries.iter().filter(|EntryId(_, _, operation)| *operation == 0);
-        self.silent.extend(silent.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied));
+        self.internal_entries
+            .extend(silent.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied));
     }
 
-    fn committed(&mut self, server: Server, record: &Record, tally: &mut Tally) {
+    fn check_commit_index(&mut self, server: Server, record: &Record, tally: &mut Tally) {
         let Some(state) = record.state else { return };
         let new = state.commit_index;
         match self.committed {
@@ -86,23 +86,25 @@ impl Progress {
         }
     }
 
-    /// Counts a heartbeat. By now, or soon, every committed entry should be applied.
-    fn waits(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
+    /// Counts a heartbeat, and reports a committed entry that has waited too long to be applied.
+    fn count_heartbeat(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
         let Some((committed, at)) = self.committed else { return };
-        let Some(log) = cx.log(server).filter(|_| committed > self.clear.max(self.applied)) else { return };
-        let mut open = self.clear.max(self.applied) + 1..=committed.min(log.last());
-        let is_operation = |at| matches!(at, AtIndex::Entry(slot) if slot.operation != 0);
-        let Some(index) = open.find(|index| is_operation(log.at(*index))) else {
-            self.clear = committed;
+        let Some(log) = cx.log(server).filter(|_| committed > self.drained_upto.max(self.applied)) else {
             return;
         };
-        self.waited += 1;
-        if self.waited < HEARTBEATS {
+        let mut open = self.drained_upto.max(self.applied) + 1..=committed.min(log.last());
+        let is_operation = |at| matches!(at, EntryLookup::Entry(slot) if slot.operation != 0);
+        let Some(index) = open.find(|index| is_operation(log.at(*index))) else {
+            self.drained_upto = committed;
+            return;
+        };
+        self.heartbeats_waited += 1;
+        if self.heartbeats_waited < MAX_LAG_HEARTBEATS {
             return;
         }
         let failure = Failure::new(
             format!(
-                "{server} has known for {HEARTBEATS} heartbeats that entry {index} is committed, but has \
+                "{server} has known for {MAX_LAG_HEARTBEATS} heartbeats that entry {index} is committed, but has \
                  not applied it."
             ),
             format!("{server} should have applied all entries up to its commit index, {committed}."),
@@ -110,18 +112,25 @@ impl Progress {
         let failure = failure.shown_by(at, format!("commit index {committed}"));
         let failure = failure.shown_by(record.at, format!("entry {index} is not applied yet"));
         tally.fail_unless_missing(
-            cx.missing_of(server),
+            cx.missing_from(server),
             format_args!("an entry that {server} applied"),
             failure,
         );
     }
 
-    fn applies(&mut self, cx: &Context, server: Server, index: Index, record: &Record, tally: &mut Tally) {
+    fn judge_apply(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        index: Index,
+        record: &Record,
+        tally: &mut Tally,
+    ) {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         let (applied, last) = (self.applied, self.last);
-        let later = self.silent.split_off(&index.saturating_add(1));
-        let silent = std::mem::replace(&mut self.silent, later);
-        (self.applied, self.last, self.waited) = (index.max(applied), Some(record.at), 0);
+        let later = self.internal_entries.split_off(&index.saturating_add(1));
+        let silent = std::mem::replace(&mut self.internal_entries, later);
+        (self.applied, self.last, self.heartbeats_waited) = (index.max(applied), Some(record.at), 0);
         let next = applied.saturating_add(1);
         let failure = if index <= applied {
             Failure::new(
@@ -131,8 +140,8 @@ impl Progress {
                 ),
                 format!("{server} should have continued with entry {next}."),
             )
-        } else if let Some((missed, skipped)) = skipped(cx, server, applied, index, &silent) {
-            if skipped == AtIndex::Unknown {
+        } else if let Some((missed, skipped)) = first_skipped(cx, server, applied, index, &silent) {
+            if skipped == EntryLookup::Unknown {
                 return tally.unknown(|| {
                     format!("the trace does not show which entries {server} had before index {index}")
                 });
@@ -163,47 +172,50 @@ impl Progress {
             .shown_by_all(last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))))
             .shown_by(record.at, format!("applies entry {index}"));
         tally.fail_unless_missing(
-            cx.missing_of(server),
+            cx.missing_from(server),
             format_args!("an entry that {server} applied"),
             failure,
         );
     }
 }
 
-/// Returns the first index between two others that does not have a leader's no-op, and what the log has there.
-fn skipped(
+/// Returns the first index strictly between `applied` and `index` that does not hold a leader's no-op, and what the log
+/// has there.
+fn first_skipped(
     cx: &Context,
     server: Server,
     applied: Index,
     index: Index,
     silent: &BTreeSet<Index>,
-) -> Option<(Index, AtIndex)> {
+) -> Option<(Index, EntryLookup)> {
     let log = cx.log(server)?;
     // The search ends at the end of the log, so a huge index costs nothing.
     let between = (applied.saturating_add(1)..index).filter(|index| !silent.contains(index));
     between
         .map(|index| (index, log.at(index)))
-        .find(|(_, at)| !matches!(at, AtIndex::Entry(slot) if slot.operation == 0))
+        .find(|(_, at)| !matches!(at, EntryLookup::Entry(slot) if slot.operation == 0))
 }
 
-impl Rule for InOrder {
+impl Rule for AppliesInOrder {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let progress = self.servers.get_mut(server);
         if cx.now.opens {
             *progress = Progress::default();
         }
-        progress.committed(server, record, tally);
+        progress.check_commit_index(server, record, tally);
         match record.event {
-            Event::LogWrite { from, ref entries, .. } if from > 0 => progress.written(from, entries),
-            Event::Restored { ref entries, .. } => progress.written(1, entries),
+            Event::LogWrite { from, ref entries, .. } if from > 0 => progress.note_write(from, entries),
+            Event::Restored { ref entries, .. } => progress.note_write(1, entries),
             Event::SnapshotInstalled { index, .. } => {
-                (progress.applied, progress.last, progress.waited) = (index, Some(record.at), 0);
+                (progress.applied, progress.last, progress.heartbeats_waited) = (index, Some(record.at), 0);
             }
-            Event::Apply { index, .. } => progress.applies(cx, server, index, record, tally),
-            Event::Recv { kind: Kind::AppendRequest, .. } => progress.waits(cx, server, record, tally),
+            Event::Apply { index, .. } => progress.judge_apply(cx, server, index, record, tally),
+            Event::Recv { kind: Kind::AppendRequest, .. } => {
+                progress.count_heartbeat(cx, server, record, tally)
+            }
             Event::AppendEntry { ref entries, .. } if entries.is_empty() => {
-                progress.waits(cx, server, record, tally);
+                progress.count_heartbeat(cx, server, record, tally);
             }
             _ => {}
         }

@@ -1,9 +1,9 @@
 //! When entries are committed: by a leader (L3), and on a follower (L4).
 
-use crate::context::{Commit, Context, Handled};
+use crate::context::{Commit, Context, RequestLookup};
 use crate::quorum::ServerSet;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use crate::words::list;
+use crate::wording::join_and;
 use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
 
 pub(crate) const L3: RuleInfo = RuleInfo {
@@ -21,21 +21,21 @@ Common bugs: not checking the term of the entry; counting replies instead of ser
 the log instead of the index that a reply confirmed.",
     example: include_str!("../examples/L3.jsonl"),
     wants: Wants::Only(&[Action::CoordCommit]),
-    make: || Box::new(Counted),
+    make: || Box::new(LeaderCommits),
 };
 
-struct Counted;
+struct LeaderCommits;
 
 /// The servers that had an entry of the leader's term, at the committed index or later, when the leader committed.
 struct Copies {
     servers: Vec<Server>,
-    /// The records that show the copies, including copies that the leader could not know about.
+    /// The records that show the copies, including copies that the leader could not have known about.
     witnesses: Vec<(Stamp, String)>,
-    /// A voter without a known copy whose disk contents the trace does not fully show.
-    unclear: Option<Server>,
+    /// A voter that has no known copy, but whose disk contents the trace does not fully show.
+    unknown_voter: Option<Server>,
 }
 
-fn copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index) -> Copies {
+fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index) -> Copies {
     let (mut servers, mut witnesses, mut unclear) = (vec![], vec![], None);
     for voter in cx.servers_seen().filter(|voter| cx.members.is_voter(server, *voter)) {
         let Some(replica) = cx.replica(voter) else { continue };
@@ -53,10 +53,10 @@ fn copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index) -> 
         };
         witnesses.push((copy.since.at, note));
     }
-    Copies { servers, witnesses, unclear }
+    Copies { servers, witnesses, unknown_voter: unclear }
 }
 
-impl Rule for Counted {
+impl Rule for LeaderCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return };
@@ -70,9 +70,10 @@ impl Rule for Counted {
             return tally.met();
         };
         let need = short.need;
-        let Copies { servers, witnesses, unclear } = copies(cx, record.at, server, term, index);
+        let Copies { servers, witnesses, unknown_voter: unclear } =
+            find_copies(cx, record.at, server, term, index);
         if let (None, Some(unclear)) = (cx.missing(), unclear) {
-            let missing = cx.replica(unclear).map(|replica| replica.durable().log.what_is_missing());
+            let missing = cx.replica(unclear).map(|replica| replica.durable().log.describe_missing());
             return tally.unknown(|| {
                 let missing = missing.unwrap_or_default();
                 format!("the trace does not show what {unclear} had on its disk: {missing}")
@@ -80,8 +81,8 @@ impl Rule for Counted {
         }
         let names: Vec<String> =
             servers.iter().filter(|voter| short.counts(**voter)).map(Server::to_string).collect();
-        let whose = if names.is_empty() { String::new() } else { format!(" ({})", list(&names)) };
-        let holders = short.counted("server", "servers");
+        let whose = if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
+        let holders = short.format_count("server", "servers");
         let failure = if entry_term == term {
             Failure::new(
                 format!(
@@ -123,27 +124,27 @@ A common bug is to use leaderCommit alone, or the minimum of leaderCommit and th
 own log.",
     example: include_str!("../examples/L4.jsonl"),
     wants: Wants::Only(&[Action::ServerStart, Action::Restored, Action::ServerCommit]),
-    make: || Box::new(Learned::default()),
+    make: || Box::new(FollowerCommits::default()),
 };
 
 #[derive(Default)]
-struct Learned {
-    /// Entries up to this index were committed before the trace started, so no record shows it.
-    before: Index,
+struct FollowerCommits {
+    /// Entries up to this index were committed before the trace started, so their commits are not recorded.
+    precommitted: Index,
 }
 
-impl Rule for Learned {
+impl Rule for FollowerCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let (term, index, entry_term, operation) = match record.event {
             Event::ServerCommit { term, index, entry_term, operation } => {
                 (term, index, entry_term, operation)
             }
             Event::Restored { snap_index, .. } if record.at.inc == 1 => {
-                self.before = self.before.max(snap_index);
+                self.precommitted = self.precommitted.max(snap_index);
                 return;
             }
             _ if record.at.inc == 1 => {
-                self.before = self.before.max(record.state.map_or(0, |state| state.commit_index));
+                self.precommitted = self.precommitted.max(record.state.map_or(0, |state| state.commit_index));
                 return;
             }
             _ => return,
@@ -158,11 +159,11 @@ impl Rule for Learned {
             }
             other = Some(commit);
         }
-        if other.is_none() && cx.commits.cover(index, record.at, &cx.order) {
+        if other.is_none() && cx.commits.committed_before(index, record.at, &cx.order) {
             return tally.met();
         }
-        // A leader that is simulated by the test records no commits.
-        if other.is_none() && (cx.has_scripted() || index <= self.before) {
+        // A scripted leader records no commits.
+        if other.is_none() && (cx.has_scripted() || index <= self.precommitted) {
             return commit_record.judge_by_message(cx, tally);
         }
         let failure = commit_record.failure(cx, other, cx.commits.at(index).next());
@@ -180,18 +181,18 @@ struct FollowerCommit {
 }
 
 impl FollowerCommit {
-    /// Judges the record by the leader's messages if no record shows the commit.
+    /// Judges the record against the leader's messages when the commit itself is not recorded.
     fn judge_by_message(&self, cx: &Context, tally: &mut Tally) {
         let FollowerCommit { server, term, index, .. } = *self;
-        let Some((from, Handled::Request(request))) = cx.handled(server) else { return };
+        let Some((from, RequestLookup::Request(request))) = cx.current_request(server) else { return };
         let Some(told) = cx.replica(server).map(|replica| replica.from_leader) else { return };
         if told.term != term {
             return;
         }
         let wrong = if index > told.commit {
             format!("but the highest leaderCommit that it had received from {from} was {}", told.commit)
-        } else if index > told.checked {
-            format!("but had checked its log against that of {from} only up to entry {}", told.checked)
+        } else if index > told.match_index {
+            format!("but had checked its log against {from}'s only up to entry {}", told.match_index)
         } else {
             return tally.met();
         };
@@ -201,8 +202,8 @@ impl FollowerCommit {
         tally.fail(failure.shown_by(self.at, format!("treats entry {index} as committed")));
     }
 
-    /// Describes the violation. `other` is a different entry that was committed at that index, `unknown` a commit that
-    /// the server could not know about.
+    /// Describes the violation. `other` is a different entry that was committed at that index, and `unknown` is a
+    /// commit that the server could not have known about.
     fn failure(&self, cx: &Context, other: Option<&Commit>, unknown: Option<&Commit>) -> Failure {
         let FollowerCommit { server, term, index, entry_term, at } = *self;
         let (sentence, note) = match (other, unknown) {
@@ -235,8 +236,8 @@ impl FollowerCommit {
             .shown_by(at, format!("treats entry {index} as committed"))
     }
 
-    /// Returns how far the follower may advance its commit index, with the numbers from the leader's messages if they
-    /// are known.
+    /// Describes how far the follower may advance its commit index, quoting the numbers from the leader's messages if
+    /// they are known.
     fn expected(&self, cx: &Context) -> String {
         let FollowerCommit { server, term, .. } = *self;
         let told = cx.replica(server).map(|replica| replica.from_leader).filter(|told| told.term == term);
@@ -244,9 +245,9 @@ impl FollowerCommit {
             Some(told) => format!(
                 "{server} should have advanced its commit index to {} at most: the minimum of leaderCommit, \
                  {}, and the index of the last new entry, {}.",
-                told.commit.min(told.checked),
+                told.commit.min(told.match_index),
                 told.commit,
-                told.checked
+                told.match_index
             ),
             None => format!(
                 "{server} should have advanced its commit index no further than leaderCommit and the last \

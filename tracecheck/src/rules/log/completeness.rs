@@ -1,6 +1,6 @@
 //! Leader Completeness: a leader has all committed entries (L6).
 
-use crate::context::{AtIndex, Commit, Context, PerServer};
+use crate::context::{Commit, Context, EntryLookup, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
@@ -26,39 +26,39 @@ If this rule is violated, first look for a violation of E7, L3, D1 or L9 in the 
         Action::CoordElected,
         Action::CoordCommit,
     ]),
-    make: || Box::new(Complete::default()),
+    make: || Box::new(LeaderCompleteness::default()),
 };
 
 #[derive(Default)]
-struct Complete {
-    servers: PerServer<Compared>,
-    elected: BTreeMap<Term, Vec<Elected>>,
+struct LeaderCompleteness {
+    servers: PerServer<CheckedPrefix>,
+    elected: BTreeMap<Term, Vec<ElectedLeader>>,
 }
 
 /// The part of a server's log that need not be compared again.
 #[derive(Default)]
-struct Compared {
+struct CheckedPrefix {
     /// Up to this index, the log has everything that has been committed so far.
     checked: Index,
-    /// The highest `kept` of its elections.
+    /// The highest `kept` among the elections that the server won.
     kept: Index,
 }
 
 /// A server that won an election.
-struct Elected {
+struct ElectedLeader {
     server: Server,
     at: Stamp,
     /// The last index of its log at that time.
     last: Index,
-    /// Up to this index, its log has not changed since.
+    /// Its log is unchanged up to this index since the election.
     kept: Index,
 }
 
-impl Complete {
-    /// Notes that the log changes from this index on.
-    fn cut(&mut self, server: Server, from: Index) {
+impl LeaderCompleteness {
+    /// Records that the log changed from this index onwards.
+    fn note_log_change(&mut self, server: Server, from: Index) {
         let left = from.saturating_sub(1);
-        let Compared { checked, kept } = self.servers.get_mut(server);
+        let CheckedPrefix { checked, kept } = self.servers.get_mut(server);
         *checked = left.min(*checked);
         if *kept > left {
             *kept = left;
@@ -68,20 +68,20 @@ impl Complete {
         }
     }
 
-    fn win(&mut self, cx: &Context, server: Server, term: Term, at: Stamp, tally: &mut Tally) {
+    fn judge_election(&mut self, cx: &Context, server: Server, term: Term, at: Stamp, tally: &mut Tally) {
         let Some(log) = cx.log(server) else { return };
         let last = log.last();
         let compared = self.servers.get_mut(server);
         let start = compared.checked.max(log.snapshot.0).saturating_add(1);
         let mut clear = true;
-        for commit in cx.commits.from(start) {
+        for commit in cx.commits.starting_at(start) {
             if commit.term >= term {
                 clear = false;
                 continue;
             }
             match log.at(commit.index).holds(commit.entry_term, commit.operation) {
                 Some(true) => {}
-                Some(false) => return lacks(cx, (server, term, at), commit, false, tally),
+                Some(false) => return report_missing_entry(cx, (server, term, at), commit, false, tally),
                 None => {
                     return tally.unknown(|| {
                         format!("the trace does not show what {server} had at index {}", commit.index)
@@ -93,17 +93,17 @@ impl Complete {
             compared.checked = cx.commits.last();
         }
         compared.kept = last;
-        self.elected.entry(term).or_default().push(Elected { server, at, last, kept: last });
+        self.elected.entry(term).or_default().push(ElectedLeader { server, at, last, kept: last });
         // Before the first commit there is nothing to compare.
         if cx.commits.last() > 0 {
             tally.met();
         }
     }
 
-    /// Finds servers that were elected in a later term without an entry that is committed now.
-    fn late(&self, cx: &Context, commit: &Commit, tally: &mut Tally) {
+    /// Finds servers that were elected in a later term without the entry that has just been committed.
+    fn judge_late_commit(&self, cx: &Context, commit: &Commit, tally: &mut Tally) {
         for (&term, elected) in self.elected.range(commit.term.saturating_add(1)..) {
-            for Elected { server, at, last, kept } in elected {
+            for ElectedLeader { server, at, last, kept } in elected {
                 if !cx.is_judged(*server) || (commit.index > *kept && commit.index <= *last) {
                     continue;
                 }
@@ -114,7 +114,7 @@ impl Complete {
                     None => tally.unknown(|| {
                         format!("the trace does not show what {server} had at index {}", commit.index)
                     }),
-                    _ => return lacks(cx, (*server, term, *at), commit, true, tally),
+                    _ => return report_missing_entry(cx, (*server, term, *at), commit, true, tally),
                 }
             }
         }
@@ -123,7 +123,7 @@ impl Complete {
 
 /// Reports a server that was elected without a committed entry. `late` means that the commit was recorded after the
 /// election.
-fn lacks(
+fn report_missing_entry(
     cx: &Context,
     (server, term, elected): (Server, Term, Stamp),
     commit: &Commit,
@@ -131,11 +131,11 @@ fn lacks(
     tally: &mut Tally,
 ) {
     let Commit { index, entry_term, .. } = *commit;
-    let has = match cx.log(server).map_or(AtIndex::Beyond, |log| log.at(index)) {
-        AtIndex::Entry(slot) if slot.term != entry_term => {
+    let has = match cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(index)) {
+        EntryLookup::Entry(slot) if slot.term != entry_term => {
             format!("its entry {index} has term {}", slot.term)
         }
-        AtIndex::Beyond => format!("its log has no entry {index}"),
+        EntryLookup::Beyond => format!("its log has no entry {index}"),
         _ => format!("it has a different operation there"),
     };
     let failure = Failure::new(
@@ -154,10 +154,10 @@ fn lacks(
     let elected = (elected, "elected without it".to_owned());
     let (first, last) = if late { (elected, committed) } else { (committed, elected) };
     let failure = failure.shown_by(first.0, first.1).shown_by(last.0, last.1);
-    tally.fail_unless_missing(cx.missing_of(server), format_args!("a write by {server}"), failure);
+    tally.fail_unless_missing(cx.missing_from(server), format_args!("a write by {server}"), failure);
 }
 
-impl Rule for Complete {
+impl Rule for LeaderCompleteness {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
         match &record.event {
@@ -165,16 +165,16 @@ impl Rule for Complete {
             Event::ServerStart { .. } => self.servers.get_mut(server).checked = 0,
             Event::Restored { entries, snap_index, .. } => {
                 let last = entries.last().map_or(*snap_index, |EntryId(index, _, _)| *index);
-                self.cut(server, last.saturating_add(1));
+                self.note_log_change(server, last.saturating_add(1));
             }
-            Event::LogWrite { from, .. } if *from > 0 => self.cut(server, *from),
+            Event::LogWrite { from, .. } if *from > 0 => self.note_log_change(server, *from),
             Event::CoordElected { term, .. } if cx.is_judged(server) => {
-                self.win(cx, server, *term, record.at, tally);
+                self.judge_election(cx, server, *term, record.at, tally);
             }
             Event::CoordCommit { term, index, entry_term, operation } => {
                 let (term, index, entry_term, operation) = (*term, *index, *entry_term, *operation);
                 let commit = Commit { at: record.at, server, term, index, entry_term, operation };
-                self.late(cx, &commit, tally);
+                self.judge_late_commit(cx, &commit, tally);
             }
             _ => {}
         }

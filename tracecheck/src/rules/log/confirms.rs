@@ -1,6 +1,6 @@
 //! A follower confirms only entries that it has (L2).
 
-use crate::context::{AtIndex, Context, Handled};
+use crate::context::{Context, EntryLookup, RequestLookup};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use tracecheck_schema::{Action, Event, Record};
 
@@ -19,30 +19,30 @@ Common bugs: replying with the follower's last index instead of prevLogIndex + t
 the check of prevLogTerm for heartbeats; confirming entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
     wants: Wants::Only(&[Action::AppendConfirm]),
-    make: || Box::new(Confirms),
+    make: || Box::new(ValidConfirms),
 };
 
-struct Confirms;
+struct ValidConfirms;
 
-impl Rule for Confirms {
+impl Rule for ValidConfirms {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let Event::AppendConfirm { to, match_index: matched, .. } = record.event else { return };
         if matched == 0 {
             return;
         }
-        let request = match cx.handled(server) {
-            Some((from, Handled::Request(request))) if from == to => request,
-            // A server that is simulated by the test may not record what it sends.
+        let request = match cx.current_request(server) {
+            Some((from, RequestLookup::Request(request))) if from == to => request,
+            // A scripted server might not record what it sends.
             _ if !cx.is_judged(to) => return,
-            Some((_, Handled::Forgotten)) => {
+            Some((_, RequestLookup::Forgotten)) => {
                 return tally
                     .unknown(|| format!("the request that {} answers is no longer remembered", record.at));
             }
             _ => return tally.unknown(|| format!("the request that {} answers is missing", record.at)),
         };
         let (last, theirs) = (request.last(), request.term_at(matched));
-        let own = cx.log(server).map_or(AtIndex::Beyond, |log| log.at(matched));
+        let own = cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
         if cx.real_disks
             && record.state.is_some_and(|state| state.last_index >= matched && state.last_index != end)
@@ -52,11 +52,11 @@ impl Rule for Confirms {
         }
         let wrong = match (theirs, own) {
             _ if matched > last => format!("but the request that it answered ended at entry {last}"),
-            (_, AtIndex::Beyond) => format!("but its own log ended at entry {end}"),
-            (Some(theirs), AtIndex::Entry(slot)) if slot.term != theirs => {
-                format!("but its entry {matched} has term {}, and that of {to} has term {theirs}", slot.term)
+            (_, EntryLookup::Beyond) => format!("but its own log ended at entry {end}"),
+            (Some(theirs), EntryLookup::Entry(slot)) if slot.term != theirs => {
+                format!("but its entry {matched} has term {}, while {to}'s has term {theirs}", slot.term)
             }
-            (_, AtIndex::Unknown) => {
+            (_, EntryLookup::Unknown) => {
                 return tally
                     .unknown(|| format!("the trace does not show what {server} has at index {matched}"));
             }
@@ -70,6 +70,6 @@ impl Rule for Confirms {
         let failure = Failure::new(format!("{server} confirmed entries up to {matched}, {wrong}."), expected)
             .shown_by(request.at, format!("the request, with entries up to {last}"))
             .shown_by(record.at, format!("confirms entries up to {matched}"));
-        tally.fail_unless_missing(cx.missing_of(server), format_args!("a write by {server}"), failure);
+        tally.fail_unless_missing(cx.missing_from(server), format_args!("a write by {server}"), failure);
     }
 }

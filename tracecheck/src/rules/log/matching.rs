@@ -1,6 +1,6 @@
 //! Logs match (L5), and so do state machines (L7).
 
-use super::append::range;
+use super::append::format_range;
 use crate::context::{Context, Slot};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use rustc_hash::FxHashMap;
@@ -22,24 +22,24 @@ Common bugs: appending without checking prevLogIndex and prevLogTerm; keeping a 
 already is one at that index; changing the term of old entries to the current term.",
     example: include_str!("../examples/L5.jsonl"),
     wants: Wants::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
-    make: || Box::new(Matching::default()),
+    make: || Box::new(LogMatching::default()),
 };
 
 #[derive(Default)]
-struct Matching {
-    /// Never iterated over, so the order does not matter.
-    entries: FxHashMap<(Index, Term), Known>,
+struct LogMatching {
+    /// This map is never iterated, so its order does not matter.
+    entries: FxHashMap<(Index, Term), KnownEntry>,
 }
 
 /// An entry as it was first seen.
-struct Known {
+struct KnownEntry {
     operation: u64,
     /// The term of the preceding entry, and the record that first showed it.
     before: Option<(Term, Stamp)>,
     at: Stamp,
 }
 
-impl Matching {
+impl LogMatching {
     /// Compares an entry with the first one seen with the same index and term. `before` is the term of the preceding
     /// entry, if it is known.
     fn compare(
@@ -52,7 +52,7 @@ impl Matching {
         let EntryId(index, term, operation) = entry;
         let known = match self.entries.entry((index, term)) {
             Entry::Vacant(place) => {
-                place.insert(Known { operation, before: before.map(|term| (term, at)), at });
+                place.insert(KnownEntry { operation, before: before.map(|term| (term, at)), at });
                 return None;
             }
             Entry::Occupied(place) => place.into_mut(),
@@ -101,7 +101,7 @@ impl Matching {
 }
 
 /// Returns the entries that a record shows, and the term of the entry before them, if it is known.
-fn shown<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Option<Term>)> {
+fn entries_in<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Option<Term>)> {
     match &record.event {
         Event::AppendEntry { entries, prev_term, .. } => Some((entries, Some(*prev_term))),
         Event::Restored { entries, snap_index, snap_term, .. } => {
@@ -116,8 +116,8 @@ fn shown<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Option<
     }
 }
 
-/// Reports a leader's message that moves entries to other indexes, or has the wrong prevLogTerm.
-fn misplaced(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
+/// Reports a leader's message that has entries at the wrong indexes or the wrong prevLogTerm.
+fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
     let Event::AppendEntry { to, prev_index, prev_term, ref entries, .. } = record.event else { return None };
     let log = cx.log(server).filter(|log| prev_index >= log.base())?;
     let sent = |slots: &[Slot]| {
@@ -130,7 +130,7 @@ fn misplaced(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
         let said = prev_index.saturating_add(1);
         let first = found.min_by_key(|first| first.abs_diff(said))?;
         let more = entries.len() as Index - 1;
-        let (own, other) = (range(first, first + more), range(said, said.saturating_add(more)));
+        let (own, other) = (format_range(first, first + more), format_range(said, said.saturating_add(more)));
         return Some(Failure::new(
             format!("{server} sent {to} its {own} as {other}."),
             format!(
@@ -151,13 +151,13 @@ fn misplaced(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
     ))
 }
 
-impl Rule for Matching {
+impl Rule for LogMatching {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
-        if let Some(failure) = misplaced(cx, server, record) {
+        if let Some(failure) = check_prev_entry(cx, server, record) {
             return tally.fail(failure.shown_by(record.at, "the message"));
         }
-        let Some((entries, mut before)) = shown(cx, record) else { return };
+        let Some((entries, mut before)) = entries_in(cx, record) else { return };
         if entries.is_empty() {
             return;
         }
@@ -187,17 +187,17 @@ If this rule is violated, first look for the cause in the same run: a commit wit
 without a committed entry (L6), or a follower that commits entries that it has not checked (L4).",
     example: include_str!("../examples/L7.jsonl"),
     wants: Wants::Only(&[Action::Apply, Action::CoordCommit, Action::ServerCommit]),
-    make: || Box::new(OneOperation::default()),
+    make: || Box::new(StateMachineSafety::default()),
 };
 
 #[derive(Default)]
-struct OneOperation {
-    /// The first operation at each index, the record that showed it, and what the server did with it. Never iterated
-    /// over.
+struct StateMachineSafety {
+    /// The first operation seen at each index, the record that showed it, and what the server did with it. This map is
+    /// never iterated.
     operations: FxHashMap<Index, (u64, Stamp, &'static str)>,
 }
 
-impl Rule for OneOperation {
+impl Rule for StateMachineSafety {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let (index, operation, did) = match record.event {

@@ -1,11 +1,11 @@
 //! Finds the write whose second execution explains a wrong result.
 //!
-//! The search goes backwards from the result through the writes that produced it. Each write removes its part from the
-//! end of the value, and for a repeated write, both cases are tried: that it had an effect, and that it had none. A
-//! server that executes one repeated write again does so for many, and most of them do not affect the result. That is
-//! why simply blaming the first repeated write on the key was rejected.
+//! The search works backwards from the result through the writes that produced it, undoing each write's contribution to
+//! the value. For a repeated write, it tries both cases: with and without an effect. Simply blaming the first repeated
+//! write on the key would not work, because a server with this bug re-executes many writes, and most of them do not
+//! affect the result.
 
-use super::{Answer, Entry, Replay, perform};
+use super::{Entry, ExpectedOutcome, Replay, perform};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Index, KvCall, KvOutcome};
 
@@ -14,14 +14,14 @@ type Write<'a> = (Index, &'a Entry);
 
 /// The maximum number of search steps.
 const MAX_STEPS: u32 = 100_000;
-/// The maximum number of repeated writes that are tried if the result does not show the value of the key. Each needs a
-/// replay of the key.
+/// The maximum number of repeated writes to try when the result does not reveal the key's value. Each attempt replays
+/// the key's writes.
 const MAX_REPEATS: usize = 100;
 
 impl Replay {
-    /// Returns the first write that a server must have executed again if it had executed the entries up to `last` and
-    /// then returned `answer` for `call`. Returns `None` if no repeated write explains the result.
-    pub(in crate::rules) fn executed_again(
+    /// Given a server that executed the entries up to `last` and then returned `answer` for `call`, returns the first
+    /// write that it must have executed twice. Returns `None` if no repeated write explains the result.
+    pub(in crate::rules) fn find_reexecuted_write(
         &self,
         last: Index,
         call: &KvCall,
@@ -31,9 +31,9 @@ impl Replay {
         let writes: Vec<Write<'_>> =
             before.filter(|(_, one)| !one.call.is_get() && one.call.key() == call.key()).collect();
         match (answer, call) {
-            (KvOutcome::Value { value }, _) => behind(&writes, value),
-            (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => behind(&writes, from),
-            (KvOutcome::Swapped { swapped: false }, _) => one_behind(&writes, call, answer),
+            (KvOutcome::Value { value }, _) => explain_value(&writes, value),
+            (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => explain_value(&writes, from),
+            (KvOutcome::Swapped { swapped: false }, _) => explain_result(&writes, call, answer),
             _ => None,
         }
     }
@@ -43,10 +43,10 @@ fn is_repeated((index, entry): Write<'_>) -> bool {
     entry.first != index
 }
 
-/// Returns the first repeated write that had an effect, if the key had this value after all these writes.
-fn behind<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
-    // The number of remaining writes, the value that they produced, and the earliest later write that was executed
-    // again.
+/// Returns the first repeated write that must have taken effect for the key to end up with this value.
+fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
+    // Each stack item holds the number of writes left, the value that they must produce, and the earliest re-executed
+    // write found so far.
     let mut open: Vec<(usize, &str, Option<Write<'a>>)> = vec![(writes.len(), value, None)];
     for _ in 0..MAX_STEPS {
         let (left, value, again) = open.pop()?;
@@ -58,7 +58,8 @@ fn behind<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
         };
         let (left, repeated) = (left - 1, is_repeated(write));
         let executed = if repeated { Some(write) } else { again };
-        let swapped = matches!(write.1.answer, Answer::Is(KvOutcome::Swapped { swapped: true }));
+        let swapped =
+            matches!(write.1.answer, ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true }));
         match &write.1.call {
             KvCall::Append { value: end, .. } => {
                 open.extend(value.strip_suffix(end.as_str()).map(|before| (left, before, executed)));
@@ -81,7 +82,7 @@ fn behind<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
 }
 
 /// Returns the first repeated write whose second execution alone makes this result correct.
-fn one_behind<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Option<Write<'a>> {
+fn explain_result<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Option<Write<'a>> {
     let explains = |again: &Write<'a>| {
         let mut keys = BTreeMap::new();
         for write in writes.iter().filter(|write| !is_repeated(**write) || write.0 == again.0) {

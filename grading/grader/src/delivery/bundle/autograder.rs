@@ -1,23 +1,23 @@
 //! Runs a bundle on its platform: builds what all submissions share, and grades one submission.
 //!
-//! The results file is complete at every moment, and a separate thread ends the program in time, because a platform
-//! gives a zero when its time limit is exceeded. Checking the time between tests would not be enough: a build or a test
-//! can take minutes.
+//! The results file is always valid, and a separate thread exits the program before the deadline, because platforms
+//! award zero points when their time limit is exceeded. Checking the time between tests would not be enough: a build or
+//! a test can take minutes.
 
-use super::{PLAN, Plan};
+use super::{BundleConfig, CONFIG_FILE};
 use crate::delivery::cli::BundledArguments;
 use crate::delivery::platforms::gradescope;
 use crate::gradebook::{Gradebook, Member, Row};
 use crate::intake::Submission;
 use crate::kit::Kit;
-use crate::pace::Times;
-use crate::prepared::Prepared;
-use crate::record::{PartResult, Status, Student, Terms, Test, TestResult};
+use crate::prepared::KitArtifacts;
+use crate::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::sandbox::Sandbox;
-use crate::seeds::Choice;
+use crate::seeds::SeedsByPart;
 use crate::store::hash;
 use crate::submission::{Grader, SubmittedFiles};
 use crate::summary;
+use crate::time_budget::ReferenceTimes;
 use crate::workshop::{Product, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
@@ -29,24 +29,29 @@ use std::time::{Duration, Instant};
 /// The percentage of the platform's time limit that grading may use. The platform also needs time to start and stop the
 /// container.
 const USABLE_PERCENT: u64 = 90;
-/// The initial reason of every test. It remains if the test never runs.
+/// The placeholder reason that every test starts with. It remains if the test never runs.
 const TIMED_OUT: &str = "The platform's time limit was reached before this test finished.";
 
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the bundle is damaged or the shared build fails. Errors of a submission are part of its results.
+/// Returns an error if the bundle is damaged or the shared build fails. Errors in a submission are reported in its
+/// results instead.
 pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     let began = Instant::now();
-    let root =
-        &arguments.bundle.canonicalize().map_err(|why| damaged(&arguments.bundle, &why.to_string()))?;
-    let bytes = std::fs::read(root.join(PLAN)).map_err(|why| damaged(root, &why.to_string()))?;
-    let plan: Plan = serde_json::from_slice(&bytes).map_err(|why| damaged(root, &why.to_string()))?;
+    let root = &arguments
+        .bundle
+        .canonicalize()
+        .map_err(|why| invalid_bundle_error(&arguments.bundle, &why.to_string()))?;
+    let bytes =
+        std::fs::read(root.join(CONFIG_FILE)).map_err(|why| invalid_bundle_error(root, &why.to_string()))?;
+    let plan: BundleConfig =
+        serde_json::from_slice(&bytes).map_err(|why| invalid_bundle_error(root, &why.to_string()))?;
     match (&arguments.submission, &arguments.results) {
         (Some(submission), Some(results)) => {
             let done = grade(root, &plan, submission, results, began);
             if let Err(why) = &done {
-                write(results, &gradescope::fault(&format!("{why}.")));
+                write(results, &gradescope::error_results(&format!("{why}.")));
             }
             done
         }
@@ -54,7 +59,7 @@ pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     }
 }
 
-fn damaged(root: &Path, why: &str) -> CliError {
+fn invalid_bundle_error(root: &Path, why: &str) -> CliError {
     CliError::usage(format!(
         "{} does not contain a bundle written by `cargo grade bundle`: {why}",
         root.display()
@@ -62,7 +67,7 @@ fn damaged(root: &Path, why: &str) -> CliError {
 }
 
 /// Returns the sandbox that the instructor chose, or the strongest one that works in the platform's containers.
-fn sandbox(plan: &Plan) -> Result<Sandbox, CliError> {
+fn sandbox(plan: &BundleConfig) -> Result<Sandbox, CliError> {
     plan.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|why| {
         CliError::failed(format!(
             "cannot isolate students' programs on this machine: {why}. If the platform offers no other \
@@ -74,10 +79,10 @@ fn sandbox(plan: &Plan) -> Result<Sandbox, CliError> {
 
 /// Builds everything that submissions share, and does one trial build of a submission, so that little remains to be
 /// built for each one.
-fn prepare(root: &Path, plan: &Plan) -> Result<ExitCode, CliError> {
-    let kit = Kit::of(root)?;
-    let workshop = Workshop::free(root, &sandbox(plan)?)?;
-    let prepared = Prepared::of(&kit, &workshop)?;
+fn prepare(root: &Path, plan: &BundleConfig) -> Result<ExitCode, CliError> {
+    let kit = Kit::load(root)?;
+    let workshop = Workshop::acquire(root, &sandbox(plan)?)?;
+    let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
     if plan.parts.keys().any(|part| kit.needs_only_raft(part)) {
         workshop.build(&kit, &Files::new(), Product::Cores)?;
     }
@@ -86,21 +91,21 @@ fn prepare(root: &Path, plan: &Plan) -> Result<ExitCode, CliError> {
 }
 
 /// The results so far, mirrored to the results file.
-struct Board {
-    /// Contains a single row.
+struct LiveResults {
+    /// A gradebook with a single row.
     book: Gradebook,
     place: PathBuf,
     began: Instant,
 }
 
-impl Board {
+impl LiveResults {
     fn results(&mut self) -> impl Iterator<Item = &mut TestResult> {
         let rows = self.book.rows.iter_mut();
         rows.flat_map(|row| row.student.parts.values_mut()).flat_map(|part| &mut part.results)
     }
 
-    /// Records a result. The points for the test stay unchanged.
-    fn settle(&mut self, result: &TestResult) {
+    /// Records a result, keeping the test's maximum points unchanged.
+    fn record(&mut self, result: &TestResult) {
         self.results()
             .filter(|one| one.test == result.test)
             .for_each(|one| *one = TestResult { worth: one.worth, ..result.clone() });
@@ -146,26 +151,26 @@ fn write(place: &Path, results: &gradescope::Results) {
 /// Grades a submission. The results file always contains everything known so far, even after an error.
 fn grade(
     root: &Path,
-    plan: &Plan,
+    plan: &BundleConfig,
     submission: &Path,
     place: &Path,
     began: Instant,
 ) -> Result<ExitCode, CliError> {
-    let kit = Kit::of(root)?;
+    let kit = Kit::load(root)?;
     let sandbox = sandbox(plan)?;
-    let workshop = Workshop::free(root, &sandbox)?;
-    let prepared = Prepared::of(&kit, &workshop)?;
+    let workshop = Workshop::acquire(root, &sandbox)?;
+    let prepared = KitArtifacts::load_or_build(&kit, &workshop)?;
     let all = prepared.tests();
     let tests: Vec<&Test> = all.iter().filter(|test| plan.parts.contains_key(&test.part)).collect();
-    let handed = SubmittedFiles::take(&Submission::at(submission), &kit);
-    let student = unknown(plan, &tests, &handed, &sandbox);
+    let handed = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
+    let student = initial_results(plan, &tests, &handed, &sandbox);
     let member = Member { id: handed.id.clone(), submission: Some(handed.id.clone()), ..Member::default() };
     let book = Gradebook {
         rows: vec![Row { member, student, ..Row::default() }],
         rubric: plan.rubric.clone(),
         ..Gradebook::default()
     };
-    let board = Arc::new(Mutex::new(Board { book, place: place.to_owned(), began }));
+    let board = Arc::new(Mutex::new(LiveResults { book, place: place.to_owned(), began }));
     let lock = || board.lock().expect("no thread panics while it holds the lock");
     lock().write();
     let watched = board.clone();
@@ -179,10 +184,10 @@ fn grade(
         }
         std::process::exit(0);
     });
-    let seeds = Choice::again(plan.parts.clone());
+    let seeds = SeedsByPart::reuse(plan.parts.clone());
     // There are no reference times: the platform's time limit applies.
-    let grader = Grader { kit, prepared, seeds, solved: None, times: Times::new() };
-    if let Err(why) = grader.grade(&workshop, &tests, &handed, |result| lock().settle(result)) {
+    let grader = Grader { kit, prepared, seeds, solved: None, times: ReferenceTimes::new() };
+    if let Err(why) = grader.grade(&workshop, &tests, &handed, |result| lock().record(result)) {
         say!("error: {why}");
         lock().give_up(&why.sentence);
     }
@@ -190,11 +195,16 @@ fn grade(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the results before the first test.
-fn unknown(plan: &Plan, tests: &[&Test], handed: &SubmittedFiles, sandbox: &Sandbox) -> Student {
+/// Returns the initial results, in which every test is ungraded.
+fn initial_results(
+    plan: &BundleConfig,
+    tests: &[&Test],
+    handed: &SubmittedFiles,
+    sandbox: &Sandbox,
+) -> Student {
     let mut student = Student { id: handed.id.clone(), ..Student::default() };
     for test in tests {
-        let terms = Terms {
+        let terms = GradingConditions {
             kit: plan.kit.clone(),
             sandbox: sandbox.level().to_string(),
             seeds: plan.parts[&test.part],
@@ -204,7 +214,7 @@ fn unknown(plan: &Plan, tests: &[&Test], handed: &SubmittedFiles, sandbox: &Sand
         let part = PartResult { terms, files, notes, results: Vec::new(), ceiling: None };
         let part = student.parts.entry(test.part.clone()).or_insert(part);
         let worth = plan.rubric.points.get(&test.name).copied().unwrap_or(test.points);
-        part.results.push(TestResult { worth, ..TestResult::unpassed(test, Status::NotGraded, TIMED_OUT) });
+        part.results.push(TestResult { worth, ..TestResult::not_passed(test, Status::NotGraded, TIMED_OUT) });
     }
     student
 }

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariant: a bundle contains neither the solution nor secret seeds. The reference must pass with the bundle's seeds
-//! before the file is written, because on the platform a fault of the kit would look like a fault of the student.
+//! before the file is written, because on the platform a bug in the kit would look like a bug in the student's code.
 
 pub mod autograder;
 pub mod tree;
@@ -18,8 +18,8 @@ use crate::kit::Kit;
 use crate::people::Rubric;
 use crate::record::Seeds;
 use crate::sandbox::Level;
-use crate::seeds::Choice;
-use crate::session::{Options, Ready};
+use crate::seeds::SeedsByPart;
+use crate::session::{Options, PreparedKit};
 use crate::store::Store;
 use labs::error::CliError;
 use labs::files::Files;
@@ -33,18 +33,18 @@ use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
 /// The file that describes how the bundle grades.
-const PLAN: &str = "bundle.json";
+const CONFIG_FILE: &str = "bundle.json";
 
-/// How a bundle grades.
+/// The grading configuration of a bundle.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Plan {
-    /// The version of the kit from which it was created.
+pub struct BundleConfig {
+    /// The version of the kit from which the bundle was created.
     kit: String,
     /// The parts to grade, with their seeds.
     parts: BTreeMap<String, Seeds>,
     /// The platform's time limit for one submission, in seconds.
     seconds: u64,
-    /// The course's rules for points.
+    /// The course's grading rules.
     #[serde(default)]
     rubric: Rubric,
     /// The sandbox for students' programs; `None` for the strongest one that works on the platform.
@@ -58,11 +58,12 @@ pub struct Plan {
 /// Returns an error if the reference fails or the file cannot be written.
 pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     let Host::Gradescope = arguments.host;
-    let kit = Kit::here()?;
-    let ready = Ready::new(kit.clone(), Options { parts: arguments.part.clone(), ..Options::default() })?;
+    let kit = Kit::discover()?;
+    let ready =
+        PreparedKit::new(kit.clone(), Options { parts: arguments.part.clone(), ..Options::default() })?;
     let rubric = arguments.rubric.as_ref().map(|path| Rubric::load(path, &ready.prepared.listed));
     let seeds = Seeds { first: arguments.first_seed, count: arguments.seeds, secret: false };
-    let plan = Plan {
+    let plan = BundleConfig {
         kit: kit.version.clone(),
         parts: ready.parts.iter().map(|part| (part.clone(), seeds)).collect(),
         seconds: arguments.minutes * 60,
@@ -73,24 +74,24 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     let folder = tempfile::tempdir()
         .map_err(|why| CliError::failed(format!("cannot create a temporary folder: {why}")))?;
     ready
-        .grade(&Store::create(folder.path())?, Choice::again(plan.parts.clone()), &[])
+        .grade(&Store::create(folder.path())?, SeedsByPart::reuse(plan.parts.clone()), &[])
         .map_err(|why| CliError { sentence: format!("no bundle was written: {why}"), ..why })?;
     let place = &arguments.out;
     write(&tree::files(&kit, &plan)?, place)
         .map_err(|why| CliError::usage(format!("cannot write {}: {why}", place.display())))?;
     say!(
-        "{} grades {}, running each test with seeds {} to {}.\n\nIn Gradescope, open Configure Autograder \
-         and choose Zip file upload.\nThen submit something yourself with Test Autograder. This shows \
-         before the deadline whether the platform's machine can isolate students' programs.",
+        "{} grades {}, running each test with seeds {} to {}.\n\nIn Gradescope, open Configure Autograder and \
+         choose Zip file upload.\nThen submit something yourself with Test Autograder, to find out before the \
+         deadline whether the platform can isolate students' programs.",
         place.display(),
-        parts_of(&plan),
+        format_parts(&plan),
         seeds.first,
         seeds.first + seeds.count - 1
     );
     Ok(ExitCode::SUCCESS)
 }
 
-fn parts_of(plan: &Plan) -> String {
+fn format_parts(plan: &BundleConfig) -> String {
     plan.parts.keys().cloned().collect::<Vec<_>>().join(", ")
 }
 

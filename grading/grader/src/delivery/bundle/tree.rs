@@ -1,10 +1,10 @@
 //! Collects the files of a bundle.
 //!
-//! A bundle contains two workspaces: the students' starter, and around it the grader, which uses the starter's crates.
-//! So no crate is duplicated.
+//! A bundle contains two workspaces: the grader's, and the students' starter nested inside it. The grader uses the
+//! starter's crates, so no crate is duplicated.
 
-use super::{PLAN, Plan};
-use crate::kit::{BUNDLED, Kit};
+use super::{BundleConfig, CONFIG_FILE};
+use crate::kit::{BUNDLED_STARTER_DIR, Kit};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
@@ -15,8 +15,8 @@ use toml_edit::{Array, DocumentMut, Item, TableLike, Value};
 const PACKAGES: [&str; 2] = ["grading/grader", "labs/starter"];
 /// The package that is built from each submission. It is not a workspace member.
 const CORES: &str = "grading/cores/";
-/// Manifest sections for tests, which a bundle omits.
-const OF_TESTS: [&str; 2] = ["test", "dev-dependencies"];
+/// Test-only manifest sections, which a bundle omits.
+const TEST_ONLY_SECTIONS: [&str; 2] = ["test", "dev-dependencies"];
 /// A file that quotes the solution, and its replacement.
 const PLANTED_BUGS: (&str, &str) = (
     "grading/grader/src/planted_bugs.rs",
@@ -24,17 +24,20 @@ const PLANTED_BUGS: (&str, &str) = (
      &[(&str, &str, &str, &str)] = &[];\n",
 );
 /// The script that the platform runs once.
-const SETUP: &str = include_str!("setup.sh");
-const RUN: &str = include_str!("run_autograder");
+const SETUP_SCRIPT: &str = include_str!("setup.sh");
+const RUN_SCRIPT: &str = include_str!("run_autograder");
 
 /// Returns all files of the bundle.
 ///
 /// # Errors
 /// Returns an error if a file of the course cannot be read.
-pub fn files(kit: &Kit, plan: &Plan) -> Result<Files, CliError> {
-    let course = files::of_workspace(&kit.root).map_err(CliError::failed)?;
-    let mut tree: Files =
-        kit.starter.iter().map(|(path, bytes)| (format!("{BUNDLED}/{path}"), bytes.clone())).collect();
+pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
+    let course = files::read_workspace(&kit.root).map_err(CliError::failed)?;
+    let mut tree: Files = kit
+        .starter
+        .iter()
+        .map(|(path, bytes)| (format!("{BUNDLED_STARTER_DIR}/{path}"), bytes.clone()))
+        .collect();
     let is_of_grader = |path: &str| {
         // The source directories also contain files that the code includes.
         let inside = |package: &&str| {
@@ -49,23 +52,23 @@ pub fn files(kit: &Kit, plan: &Plan) -> Result<Files, CliError> {
     let mut used = BTreeSet::new();
     for package in PACKAGES {
         let path = format!("{package}/Cargo.toml");
-        let mut manifest = document(&course, &path)?;
-        OF_TESTS.iter().for_each(|section| drop(manifest.remove(section)));
+        let mut manifest = parse_manifest(&course, &path)?;
+        TEST_ONLY_SECTIONS.iter().for_each(|section| drop(manifest.remove(section)));
         used.extend(dependencies(&manifest));
         tree.insert(path, manifest.to_string().into_bytes());
     }
     tree.insert(
         "Cargo.toml".to_owned(),
-        workspace(kit, document(&course, "Cargo.toml")?, &used).into_bytes(),
+        workspace_manifest(kit, parse_manifest(&course, "Cargo.toml")?, &used).into_bytes(),
     );
     let plan = serde_json::to_string_pretty(plan).map_err(|why| CliError::failed(why.to_string()))?;
-    tree.insert(PLAN.to_owned(), format!("{plan}\n").into_bytes());
-    tree.insert("setup.sh".to_owned(), SETUP.replace("@RUST@", &compiler()).into_bytes());
-    tree.insert("run_autograder".to_owned(), RUN.as_bytes().to_vec());
+    tree.insert(CONFIG_FILE.to_owned(), format!("{plan}\n").into_bytes());
+    tree.insert("setup.sh".to_owned(), SETUP_SCRIPT.replace("@RUST@", &compiler_version()).into_bytes());
+    tree.insert("run_autograder".to_owned(), RUN_SCRIPT.as_bytes().to_vec());
     Ok(tree)
 }
 
-fn document(files: &Files, path: &str) -> Result<DocumentMut, CliError> {
+fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, CliError> {
     let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
     text.parse().map_err(|why| CliError::failed(format!("cannot parse {path}: {why}")))
 }
@@ -80,18 +83,18 @@ fn dependencies(manifest: &DocumentMut) -> BTreeSet<String> {
 }
 
 /// Returns the manifest of the grader's workspace: the course's own, reduced to what these packages need.
-fn workspace(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<String>) -> String {
+fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<String>) -> String {
     let section = &mut manifest["workspace"];
     section["members"] = Item::Value(PACKAGES.into_iter().collect::<Array>().into());
     section.as_table_like_mut().map(|section| section.remove("default-members"));
-    section["exclude"] = Item::Value([BUNDLED].into_iter().collect::<Array>().into());
+    section["exclude"] = Item::Value([BUNDLED_STARTER_DIR].into_iter().collect::<Array>().into());
     if let Some(shared) = section.get_mut("dependencies").and_then(Item::as_table_mut) {
         shared.retain(|name, _| used.contains(name));
         for (_, dependency) in shared.iter_mut() {
             let Some(path) = dependency.get_mut("path").and_then(Item::as_value_mut) else { continue };
             let place = path.as_str().unwrap_or_default().to_owned();
             if !PACKAGES.contains(&place.as_str()) {
-                *path = Value::from(format!("{BUNDLED}/{place}"));
+                *path = Value::from(format!("{BUNDLED_STARTER_DIR}/{place}"));
             }
         }
     }
@@ -108,7 +111,7 @@ fn workspace(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<String>) -> S
 
 /// Returns the version of the compiler that built this grader, for example `1.95.0`, or the latest stable version if it
 /// is unknown.
-fn compiler() -> String {
+fn compiler_version() -> String {
     let said =
         Command::new("rustc").arg("--version").output().map(|output| output.stdout).unwrap_or_default();
     let said = String::from_utf8_lossy(&said).into_owned();

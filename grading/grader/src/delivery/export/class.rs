@@ -1,10 +1,10 @@
 //! Exports a whole class for CI systems, as JUnit XML and as Markdown.
 //!
-//! JUnit reports a test that is not graded as `skipped`, which counts neither as passed nor as failed.
+//! In JUnit, an ungraded test is reported as `skipped`, which counts as neither passed nor failed.
 
-use crate::delivery::text::{markdown, plain};
+use crate::delivery::text::{escape_markdown, sanitize};
 use crate::gradebook::{Gradebook, Row};
-use crate::record::{Status, TestResult, labs, number};
+use crate::record::{Status, TestResult, format_points, labs};
 use labs::error::CliError;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
@@ -15,7 +15,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 pub fn junit(book: &Gradebook) -> Result<String, CliError> {
     let mut report = Report::new("grades");
     for row in &book.rows {
-        let mut suite = TestSuite::new(plain(&row.member.id));
+        let mut suite = TestSuite::new(sanitize(&row.member.id));
         suite.add_test_cases(row.student.results().map(|result| case(row, result)));
         report.add_test_suite(suite);
     }
@@ -23,7 +23,7 @@ pub fn junit(book: &Gradebook) -> Result<String, CliError> {
 }
 
 fn case(row: &Row, result: &TestResult) -> TestCase {
-    let reason = plain(result.reason.as_deref().unwrap_or_default());
+    let reason = sanitize(result.reason.as_deref().unwrap_or_default());
     let mut status = match result.status {
         Status::Passed => TestCaseStatus::success(),
         Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
@@ -31,10 +31,10 @@ fn case(row: &Row, result: &TestResult) -> TestCase {
     };
     if result.status != Status::Passed {
         status.set_message(reason.clone());
-        status.set_description(plain(result.report.as_deref().unwrap_or(&reason)));
+        status.set_description(sanitize(result.report.as_deref().unwrap_or(&reason)));
     }
     let mut case = TestCase::new(result.test.clone(), status);
-    case.set_classname(plain(&row.member.id));
+    case.set_classname(sanitize(&row.member.id));
     case
 }
 
@@ -49,7 +49,7 @@ pub fn markdown_table(book: &Gradebook) -> String {
     for row in &book.rows {
         let points = labs.iter().map(|lab| {
             let points = row.points(lab);
-            format!("{} of {}", points.short(), number(points.most))
+            format!("{} of {}", points.format_short(), format_points(points.most))
         });
         let trouble = match (&row.member.submission, row.student.first_problem()) {
             (None, _) => "no submission".to_owned(),
@@ -57,13 +57,16 @@ pub fn markdown_table(book: &Gradebook) -> String {
             (_, Some(result)) => {
                 let reason = result.reason.as_deref().unwrap_or_default();
                 let first: String = reason.lines().next().unwrap_or_default().chars().take(200).collect();
-                format!("{}: {}", markdown(&result.test), markdown(&first))
+                format!("{}: {}", escape_markdown(&result.test), escape_markdown(&first))
             }
         };
         let points = points.collect::<Vec<_>>().join(" | ");
-        out.push_str(&format!("| {} | {points} | {trouble} |\n", markdown(&row.member.shown())));
+        out.push_str(&format!(
+            "| {} | {points} | {trouble} |\n",
+            escape_markdown(&row.member.display_name())
+        ));
     }
-    if book.rows.iter().any(Row::is_open) {
+    if book.rows.iter().any(Row::needs_review) {
         out.push_str("\n?: some tests could not be graded and need review.\n");
     }
     out

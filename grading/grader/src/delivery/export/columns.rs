@@ -3,14 +3,14 @@
 use labs::error::CliError;
 use labs::suggest;
 
-/// The name for the total of all points.
+/// The pseudo-part name that refers to the overall total.
 pub(super) const TOTAL: &str = "total";
 
-/// A column, and the lab or part whose points belong there.
-pub(super) type Choice = (usize, String);
+/// A column index, and the lab or part whose points go in that column.
+pub(super) type ColumnAssignment = (usize, String);
 
-/// Matches columns to labs and parts, by their titles or as `asked` by the instructor: pairs of a lab or part and a
-/// column title.
+/// Matches columns to labs and parts, either by title or according to `asked`, the instructor's list of `PART=COLUMN`
+/// pairs.
 ///
 /// # Errors
 /// Returns an error if the column or part is unknown or ambiguous. The message lists the candidates.
@@ -18,13 +18,13 @@ pub(super) fn choose(
     titles: &[(usize, String)],
     graded: &[String],
     asked: &[String],
-) -> Result<Vec<Choice>, CliError> {
+) -> Result<Vec<ColumnAssignment>, CliError> {
     let all = || titles.iter().map(|(_, title)| format!("`{title}`")).collect::<Vec<_>>().join(", ");
     if asked.is_empty() {
-        let mut chosen: Vec<Choice> = Vec::new();
+        let mut chosen: Vec<ColumnAssignment> = Vec::new();
         for (column, title) in titles {
             // `Lab 2b` matches lab2b, but not lab2.
-            let Some(part) = graded.iter().find(|part| speaks_of(title, part)) else { continue };
+            let Some(part) = graded.iter().find(|part| mentions(title, part)) else { continue };
             if let Some((other, _)) = chosen.iter().find(|(_, one)| one == part) {
                 let other = titles.iter().find(|(one, _)| one == other).map_or("", |(_, title)| title);
                 return Err(CliError::usage(format!(
@@ -39,7 +39,7 @@ pub(super) fn choose(
                 "no column matches {}. Select one, for example with --column '{part}=NAME'. The file \
                  contains {}",
                 graded.join(", "),
-                if titles.is_empty() { "no column for points".to_owned() } else { all() }
+                if titles.is_empty() { "no grade columns".to_owned() } else { all() }
             )));
         }
         return Ok(chosen);
@@ -54,7 +54,7 @@ pub(super) fn choose(
         let (part, title) = (part.trim(), title.trim());
         if part != TOTAL && !graded.iter().any(|one| one == part) {
             let known: Vec<String> = graded.iter().cloned().chain([TOTAL.to_owned()]).collect();
-            return Err(CliError::usage(suggest::unknown(part, &known)));
+            return Err(CliError::usage(suggest::unknown_prefix(part, &known)));
         }
         let same = |exact: bool| {
             let like = |other: &str| {
@@ -73,7 +73,7 @@ pub(super) fn choose(
             }
             _ => {
                 return Err(CliError::usage(format!(
-                    "several columns match `{title}`. Write the full title of one of {}",
+                    "several columns match `{title}`. Specify the full title, which is one of {}",
                     all()
                 )));
             }
@@ -83,7 +83,7 @@ pub(super) fn choose(
 }
 
 /// Returns whether a title contains this name in any spelling: `Lab 2: Raft (Real)` matches `lab2`.
-fn speaks_of(title: &str, name: &str) -> bool {
+fn mentions(title: &str, name: &str) -> bool {
     let title = title.to_lowercase();
     let is_blank = |letter: char| " -_.".contains(letter);
     let begins = title.char_indices().filter(|(at, _)| !title[..*at].ends_with(char::is_alphanumeric));

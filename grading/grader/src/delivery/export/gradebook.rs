@@ -3,22 +3,22 @@
 //! The platforms' behaviour is taken from their documentation and sources, Canvas's `gradebook_importer.rb` and
 //! Moodle's `grade/import/csv`:
 //!
-//! - Canvas creates a new assignment for every unknown column. Moodle rejects files with unknown columns or people. So
-//!   the rows and columns of the exported file are preserved.
-//! - An empty cell deletes a grade on both platforms. So cells without new points keep their contents.
-//! - Moodle distinguishes `Alice@…` from `alice@…`. So addresses are preserved as exported.
+//! - Canvas creates a new assignment for every unknown column, and Moodle rejects files with unknown columns or people,
+//!   so the rows and columns of the exported file are preserved.
+//! - An empty cell deletes a grade on both platforms, so cells without new points keep their contents.
+//! - Moodle distinguishes `Alice@…` from `alice@…`, so addresses are preserved as exported.
 //! - Canvas ignores a column whose title contains words such as `Final Score`, even if it is an assignment.
 //! - Moodle rejects the whole file if a grade is above 100, unless the site allows it.
-//! - Canvas writes `EX` for excused students and `N/A` for students without the assignment. Below the titles it adds
-//!   rows that are not students.
+//! - Canvas writes `EX` for excused students and `N/A` for students who were not given the assignment. It also adds
+//!   non-student rows below the header.
 
 use super::columns::{self, TOTAL};
-use super::matching::{Matches, whose};
+use super::matching::{Matches, match_people};
 use super::table::Table;
-use crate::delivery::text::plain;
+use crate::delivery::text::sanitize;
 use crate::gradebook::Gradebook;
 use crate::people::{ClassList, Index};
-use crate::record::{lab, number};
+use crate::record::{format_points, lab};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ const CANVAS_IGNORED_TITLES: [&str; 9] = [
 ];
 /// What Canvas writes into cells that must not be changed.
 const CANVAS_LOCKED_CELLS: [&str; 2] = ["EX", "N/A"];
-/// Titles that Canvas requires: the student's number, and the last column with personal data.
+/// Headers that Canvas requires: the student ID, and the last column of personal data.
 const CANVAS_REQUIRED_TITLES: [&str; 2] = ["ID", "Section"];
 /// Suffixes of Moodle columns that contain no points. Moodle can export a grade in three formats.
 const MOODLE_OTHER_FORMATS: [&str; 3] = ["(feedback)", "(percentage)", "(letter)"];
@@ -56,14 +56,14 @@ const MAX_ROWS_ABOVE_TITLES: usize = 30;
 
 /// A gradebook that has been filled in.
 #[derive(Clone, Debug)]
-pub struct Filled {
+pub struct FilledGradebook {
     /// The contents of the file.
     pub bytes: Vec<u8>,
-    /// Notes about what was entered and for whom nothing was.
+    /// Notes about what was entered and which students were skipped.
     pub notes: Vec<String>,
 }
 
-/// Enters the points into the file. `asked` assigns columns explicitly, where their titles do not.
+/// Enters the points into the file. `asked` explicitly assigns columns that cannot be matched by title.
 ///
 /// # Errors
 /// Returns an error if the file is not a gradebook of this platform, or if the columns are ambiguous.
@@ -72,7 +72,7 @@ pub fn fill(
     platform: Platform,
     book: &Gradebook,
     asked: &[String],
-) -> Result<Filled, CliError> {
+) -> Result<FilledGradebook, CliError> {
     fill_all(bytes, platform, book, asked, false)
 }
 
@@ -86,7 +86,7 @@ pub fn fill_all(
     book: &Gradebook,
     asked: &[String],
     nothing_is_zero: bool,
-) -> Result<Filled, CliError> {
+) -> Result<FilledGradebook, CliError> {
     let name = match platform {
         Platform::Canvas => "Canvas",
         Platform::Moodle => "Moodle",
@@ -101,21 +101,21 @@ pub fn fill_all(
     if let (Platform::Moodle, Some(column)) = (platform, address_column(&table, titles)) {
         readable.set(titles, column, "Email address");
     }
-    let (list, lines) = ClassList::with_lines(readable.text().trim_start_matches('\u{feff}'), None)
+    let (list, lines) = ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
         .map_err(|why| CliError::usage(format!("the gradebook{why}")))?;
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
-    let graded = graded(book);
-    let unread = unread_by_canvas(&table, titles, platform);
+    let graded = graded_parts(book);
+    let unread = ignored_column_notes(&table, titles, platform);
     let chosen =
-        columns::choose(&columns_for_points(&table, titles, platform), &graded, asked).map_err(|why| {
+        columns::choose(&grade_columns(&table, titles, platform), &graded, asked).map_err(|why| {
             CliError { sentence: [vec![why.sentence], unread.clone()].concat().join(". "), ..why }
         })?;
     let index = Index::new(&list.people);
-    let Matches { found, by_name, unmatched } = whose(&index, &book.rows);
+    let Matches { found, by_name, unmatched } = match_people(&index, &book.rows);
     let comma = table.has_decimal_commas();
     let mut notes = unread;
     for (column, part) in &chosen {
-        let highest = highest(&table, *column, platform);
+        let highest = max_accepted_grade(&table, *column, platform);
         let mut too_high = Vec::new();
         let title = table.cell(titles, *column);
         let (mut entered, mut open, mut excused, mut nothing) = (0, Vec::new(), Vec::new(), Vec::new());
@@ -134,26 +134,26 @@ pub fn fill_all(
             } else if points.open > 0.0 {
                 open.push(who);
             } else if points.points > highest {
-                too_high.push(format!("{who} ({})", number(points.points)));
+                too_high.push(format!("{who} ({})", format_points(points.points)));
             } else {
-                let points = number(points.points);
+                let points = format_points(points.points);
                 table.set(place, *column, &if comma { points.replace('.', ",") } else { points });
                 entered += 1;
             }
         }
         notes.push(format!(
-            "`{title}` now contains the points of {part} for {entered} of {} people.",
+            "`{title}` now contains the {part} points for {entered} of {} people.",
             list.people.len()
         ));
         let most = found
             .values()
             .map(|row| row.points(if part == TOTAL { "" } else { part }).most)
             .fold(0.0, f64::max);
-        notes.extend(other_points(&table, *column, most).map(|possible| {
+        notes.extend(mismatched_maximum(&table, *column, most).map(|possible| {
             format!(
-                "This column allows {possible} points in {name}, but {part} has {}. Change the maximum in \
+                "This column is worth {possible} points in {name}, but {part} is worth {}. Change the maximum in \
                  {name}.",
-                number(most)
+                format_points(most)
             )
         }));
         let mut unchanged = |why: &str, who: Vec<String>| {
@@ -178,11 +178,11 @@ pub fn fill_all(
             notes.push(format!("{what}: {}.", who.join(", ")));
         }
     }
-    Ok(Filled { bytes: table.bytes(), notes: notes.iter().map(|note| plain(note)).collect() })
+    Ok(FilledGradebook { bytes: table.bytes(), notes: notes.iter().map(|note| sanitize(note)).collect() })
 }
 
 /// Returns the labs and parts for which at least one student has points.
-fn graded(book: &Gradebook) -> Vec<String> {
+fn graded_parts(book: &Gradebook) -> Vec<String> {
     let parts = book.rows.iter().flat_map(|row| row.student.parts.keys());
     let names: BTreeSet<&str> = parts.flat_map(|part| [part.as_str(), lab(part)]).collect();
     names.into_iter().map(str::to_owned).collect()
@@ -215,8 +215,8 @@ fn address_column(table: &Table, titles: usize) -> Option<usize> {
     first.iter().position(|cell| cell.contains('@'))
 }
 
-/// Returns the columns for points, with their titles.
-fn columns_for_points(table: &Table, titles: usize, platform: Platform) -> Vec<(usize, String)> {
+/// Returns the grade columns and their titles.
+fn grade_columns(table: &Table, titles: usize, platform: Platform) -> Vec<(usize, String)> {
     let all = table.row(titles);
     let about_people = match platform {
         Platform::Canvas => all.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
@@ -232,9 +232,9 @@ fn columns_for_points(table: &Table, titles: usize, platform: Platform) -> Vec<(
 }
 
 /// Returns notes about assignments that Canvas ignores because of their titles.
-fn unread_by_canvas(table: &Table, titles: usize, platform: Platform) -> Vec<String> {
+fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec<String> {
     let sentence = |title: String| {
-        // The title of an assignment ends with its number; Canvas's own totals have none.
+        // An assignment's title ends with its ID; the titles of Canvas's own totals do not.
         let (_, number) = title.strip_suffix(')')?.rsplit_once(" (")?;
         let word = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))?;
         number.bytes().all(|byte| byte.is_ascii_digit()).then(|| {
@@ -248,16 +248,16 @@ fn unread_by_canvas(table: &Table, titles: usize, platform: Platform) -> Vec<Str
     all.into_iter().filter_map(sentence).collect()
 }
 
-/// Returns the highest grade that the platform accepts in this column. If the column already contains a higher one, the
-/// site allows it.
-fn highest(table: &Table, column: usize, platform: Platform) -> f64 {
+/// Returns the highest grade that the platform accepts in this column. If the column already contains a grade above the
+/// default limit, the site must have lifted that limit.
+fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
     let grade = |row| table.cell(row, column).replace(',', ".").parse::<f64>().ok();
     let is_unlimited = (0..table.row_count()).filter_map(grade).any(|grade| grade > MOODLE_MAX_GRADE);
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
 }
 
-/// Returns the maximum points that Canvas has for a column, if they differ.
-fn other_points(table: &Table, column: usize, most: f64) -> Option<String> {
+/// Returns the column's maximum points in Canvas, if that value differs from `most`.
+fn mismatched_maximum(table: &Table, column: usize, most: f64) -> Option<String> {
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
     let told = table.cell(row, column);

@@ -1,7 +1,7 @@
 //! Matches the people in a gradebook with the grades.
 
 use crate::gradebook::Row;
-use crate::intake::{Platform, Who};
+use crate::intake::{Identity, Platform};
 use crate::people::Index;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,10 @@ pub(super) struct Matches<'a> {
     pub(super) unmatched: Vec<String>,
 }
 
-/// Matches people by number, login and address. The class may contain two people with the same name, but the gradebook
-/// only one of them. So a name counts only if nothing else is known about a person and nobody else matches.
-pub(super) fn whose<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
+/// Matches people by student number, login and email address. Two people in the class may share a name while the
+/// gradebook lists only one of them, so a name is used only if nothing else is known about a person and nobody else
+/// matches.
+pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
     let mut whose = Matches::default();
     let mut named: BTreeMap<usize, Vec<&Row>> = BTreeMap::new();
     for row in rows {
@@ -31,7 +32,7 @@ pub(super) fn whose<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
             (_, true) if has_only_a_name => {
                 let name = if member.name.is_empty() { &member.id } else { &member.name };
                 // Without a class list, the ID is the name that the platform gave to the submission.
-                let who = Who { words: vec![name.clone()] };
+                let who = Identity { identifiers: vec![name.clone()] };
                 let found = Platform::ALL
                     .into_iter()
                     .find_map(|platform| index.find(platform, &who).ok().filter(|people| people.len() == 1));

@@ -7,12 +7,12 @@ mod matching;
 pub mod similarity;
 pub mod table;
 
-use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, OneArguments};
+use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, SubmissionArguments};
 use crate::delivery::platforms::{self, Format};
 use crate::gradebook::Gradebook;
 use crate::seeds;
 use crate::store::Store;
-use gradebook::{Filled, Platform};
+use gradebook::{FilledGradebook, Platform};
 use labs::error::CliError;
 use labs::suggest;
 use std::path::{Path, PathBuf};
@@ -26,23 +26,23 @@ pub fn main(what: &Export) -> Result<ExitCode, CliError> {
     match what {
         Export::Canvas(arguments) => fill(arguments, Platform::Canvas),
         Export::Moodle(arguments) => fill(arguments, Platform::Moodle),
-        Export::Junit(arguments) => write(arguments, &class::junit(&class(arguments)?)?),
-        Export::Github(arguments) => write(arguments, &class::markdown_table(&class(arguments)?)),
-        Export::Gradescope(arguments) => one(arguments, Format::Gradescope),
-        Export::Prairielearn(arguments) => one(arguments, Format::Prairielearn),
-        Export::Autolab(arguments) => one(arguments, Format::Autolab),
-        Export::Classroom50(arguments) => one(arguments, Format::Classroom50),
-        Export::Codegrade(arguments) => one(arguments, Format::Codegrade),
+        Export::Junit(arguments) => write(arguments, &class::junit(&load_gradebook(arguments)?)?),
+        Export::Github(arguments) => write(arguments, &class::markdown_table(&load_gradebook(arguments)?)),
+        Export::Gradescope(arguments) => export_submission(arguments, Format::Gradescope),
+        Export::Prairielearn(arguments) => export_submission(arguments, Format::Prairielearn),
+        Export::Autolab(arguments) => export_submission(arguments, Format::Autolab),
+        Export::Classroom50(arguments) => export_submission(arguments, Format::Classroom50),
+        Export::Codegrade(arguments) => export_submission(arguments, Format::Codegrade),
         Export::Similarity(arguments) => similarity::main(arguments),
     }
 }
 
-fn class(arguments: &ClassArguments) -> Result<Gradebook, CliError> {
+fn load_gradebook(arguments: &ClassArguments) -> Result<Gradebook, CliError> {
     Gradebook::load(&Store::open(&arguments.grades.grades)?)
 }
 
 /// Exports one student's results for a platform, without information that is hidden from students.
-fn one(arguments: &OneArguments, format: Format) -> Result<ExitCode, CliError> {
+fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.class.grades.grades)?;
     let book = Gradebook::load(&store)?;
     let known: Vec<String> = book.rows.iter().map(|row| row.member.id.clone()).collect();
@@ -50,7 +50,7 @@ fn one(arguments: &OneArguments, format: Format) -> Result<ExitCode, CliError> {
         (None, [only]) => Some(only),
         (None, _) => {
             return Err(CliError::usage(format!(
-                "the grades contain {} students. Name one, for example {}",
+                "the grades contain {} students. Specify one, for example {}",
                 known.len(),
                 known.first().map_or("alice", String::as_str)
             )));
@@ -58,9 +58,9 @@ fn one(arguments: &OneArguments, format: Format) -> Result<ExitCode, CliError> {
         (Some(id), rows) => rows.iter().find(|row| row.member.id == *id),
     };
     let asked = arguments.student.as_deref().unwrap_or_default();
-    let row = row.ok_or_else(|| CliError::usage(suggest::unknown(asked, &known)))?;
+    let row = row.ok_or_else(|| CliError::usage(suggest::unknown_prefix(asked, &known)))?;
     let row = platforms::for_student(row, &seeds::published(&store)?);
-    let text = platforms::text(format, &row, &book.rubric.hidden)?;
+    let text = platforms::render(format, &row, &book.rubric.hidden)?;
     let leads_to = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
     if format == Format::Codegrade && leads_to(1) != leads_to(3) {
         note!("CodeGrade reads points from file descriptor 3. Add >&3 to the command in its Custom Test");
@@ -83,13 +83,12 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
     let place = &arguments.file;
     let bytes = std::fs::read(place)
         .map_err(|why| CliError::usage(format!("cannot read {}: {why}", place.display())))?;
-    let Filled { bytes, notes } =
+    let FilledGradebook { bytes, notes } =
         gradebook::fill_all(&bytes, platform, &book, &arguments.column, arguments.nothing_is_zero)?;
-    let out = arguments.out.clone().unwrap_or_else(|| beside(place));
+    let out = arguments.out.clone().unwrap_or_else(|| default_output_path(place));
     if out.canonicalize().is_ok_and(|out| place.canonicalize().is_ok_and(|place| place == out)) {
         return Err(CliError::usage(
-            "refusing to overwrite the exported gradebook. Name another file with \
-            --out",
+            "refusing to overwrite the exported gradebook. Choose a different file with --out",
         ));
     }
     std::fs::write(&out, bytes)
@@ -99,7 +98,7 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
 }
 
 /// Returns the default name of the filled file: `Grades-filled.csv` for `Grades.csv`.
-fn beside(place: &Path) -> PathBuf {
+fn default_output_path(place: &Path) -> PathBuf {
     let stem = place.file_stem().unwrap_or_default().to_string_lossy();
     let end = place.extension().map_or_else(String::new, |end| format!(".{}", end.to_string_lossy()));
     place.with_file_name(format!("{stem}-filled{end}"))

@@ -1,43 +1,48 @@
 //! `cargo grade export similarity`: exports the class for a plagiarism checker.
 //!
-//! Submissions are numbered, so that code is compared without names. The grades folder contains the table with the
-//! names. The starter's files are exported as well, because the tools ignore what they contain.
+//! Submissions are numbered, so that code is compared anonymously. The table that maps numbers to names stays in the
+//! grades folder. The starter's files are exported as well, so that the tools can ignore the starter code.
 //!
 //! The layouts follow the tools' help and documentation: JPlag and compare50 read one folder per student, Dolos one
-//! file. Moss is missing because it does not support Rust.
+//! file. Moss is not offered because it does not support Rust.
 
 use crate::delivery::cli::{SimilarityArguments, Tool};
 use crate::kit::Kit;
 use crate::store::{Store, hash};
-use crate::summary::as_text;
+use crate::summary::escape_formula;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::path::Path;
 use std::process::ExitCode;
 
-/// The table with the names, in the grades folder.
+/// The file in the grades folder that maps numbers to names.
 const NAMES: &str = "similarity.csv";
 
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the folder is in use or cannot be written.
+/// Returns an error if the folder is not empty or cannot be written.
 pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     let (store, place) = (Store::open(&arguments.grades.grades)?, &arguments.out);
     if std::fs::read_dir(place).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(format!(
-            "{} is not empty. Name another folder with --out, or delete it",
+            "{} is not empty. Choose a different folder with --out, or delete it",
             place.display()
         )));
     }
-    let kit = Kit::here()?;
-    let base: Files =
-        kit.list.files().into_iter().filter_map(|path| kit.starter.get_key_value(path)).map(owned).collect();
+    let kit = Kit::discover()?;
+    let base: Files = kit
+        .list
+        .files()
+        .into_iter()
+        .filter_map(|path| kit.starter.get_key_value(path))
+        .map(clone_entry)
+        .collect();
     let mut students = Vec::new();
     for student in store.students()? {
         let mut files = Files::new();
         for part in student.parts.values() {
-            files.extend(store.taken(&part.files)?);
+            files.extend(store.load_files(&part.files)?);
         }
         if !files.is_empty() {
             students.push((hash(&files), student.id, files));
@@ -45,16 +50,16 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     }
     // In this order the numbers reveal nothing about the names.
     students.sort();
-    let (tree, names) = folders(arguments.tool, &base, &students);
+    let (tree, names) = build_export(arguments.tool, &base, &students);
     std::fs::create_dir_all(place)
         .map_err(|why| CliError::usage(format!("cannot create {}: {why}", place.display())))?;
     files::write(&tree, place).map_err(CliError::failed)?;
-    store.write(&store.place.join(NAMES), names.as_bytes())?;
+    store.write(&store.path.join(NAMES), names.as_bytes())?;
     say!(
         "{} contains {} anonymized submissions. {} maps the numbers to names; do not share it.\n\n  {}",
         place.display(),
         students.len(),
-        store.place.join(NAMES).display(),
+        store.path.join(NAMES).display(),
         command(arguments.tool, place)
     );
     if arguments.tool == Tool::Jplag {
@@ -66,12 +71,12 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn owned((path, bytes): (&String, &Vec<u8>)) -> (String, Vec<u8>) {
+fn clone_entry((path, bytes): (&String, &Vec<u8>)) -> (String, Vec<u8>) {
     (path.clone(), bytes.clone())
 }
 
 /// Returns the files for the tool, and the table that maps numbers to names.
-pub fn folders(tool: Tool, base: &Files, students: &[(String, String, Files)]) -> (Files, String) {
+pub fn build_export(tool: Tool, base: &Files, students: &[(String, String, Files)]) -> (Files, String) {
     let (mut tree, mut names) = (Files::new(), "number,student\n".to_owned());
     let mut add = |name: &str, files: &Files| match tool {
         Tool::Jplag | Tool::Compare50 => {
@@ -88,7 +93,7 @@ pub fn folders(tool: Tool, base: &Files, students: &[(String, String, Files)]) -
     for (number, (_, id, files)) in students.iter().enumerate() {
         let number = format!("{:03}", number + 1);
         add(&format!("submissions/{number}"), files);
-        names.push_str(&format!("{number},{}\n", as_text(id)));
+        names.push_str(&format!("{number},{}\n", escape_formula(id)));
     }
     (tree, names)
 }

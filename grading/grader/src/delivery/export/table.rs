@@ -1,4 +1,4 @@
-//! Edits single cells of an existing table. Encoding, delimiter, quotes, line endings and order are preserved.
+//! Edits individual cells of an existing table. Encoding, delimiter, quotes, line endings and order are preserved.
 //!
 //! The parser records where each cell is, and the text around it is kept. The `csv` crate reads and writes cells, but
 //! does not report their positions.

@@ -1,14 +1,14 @@
 //! `cargo grade merge`: combines the grades of several machines in one folder.
 //!
-//! Invariant: unless every submission is present exactly once and was graded under the same conditions, nothing is
-//! written.
+//! Invariant: nothing is written unless every submission is present exactly once and all were graded under the same
+//! conditions.
 
-use super::{FILE, Part, Shard};
+use super::{FILE, Shard, ShardRecord};
 use crate::decisions::Decisions;
 use crate::delivery::cli::MergeArguments;
 use crate::gradebook::{Member, PEOPLE, RUBRIC};
 use crate::people::Adjustments;
-use crate::record::{Student, Terms};
+use crate::record::{GradingConditions, Student};
 use crate::seeds;
 use crate::store::Store;
 use crate::summary;
@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 /// The results by ID, each with the index of its folder.
-type Found = BTreeMap<String, (Student, usize)>;
+type ResultsById = BTreeMap<String, (Student, usize)>;
 
 /// Runs the command.
 ///
@@ -28,53 +28,53 @@ type Found = BTreeMap<String, (Student, usize)>;
 pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     let folders: Vec<Store> =
         arguments.folders.iter().map(|place| Store::open(place)).collect::<Result<_, _>>()?;
-    let mut found = Found::new();
+    let mut found = ResultsById::new();
     for (number, folder) in folders.iter().enumerate() {
         for student in folder.students()? {
             if let Some((other, before)) = found.insert(student.id.clone(), (student, number)) {
                 return Err(CliError::usage(format!(
                     "{} was graded in both {} and {}. Leave one of them out",
                     other.id,
-                    folders[before].place.display(),
-                    folder.place.display()
+                    folders[before].path.display(),
+                    folder.path.display()
                 )));
             }
         }
     }
-    check_all_there(&folders, &found)?;
-    check_terms(&folders, &found)?;
-    let rubric = common(&folders, RUBRIC, "rubrics")?;
-    let secret = common(&folders, seeds::FILE, "secret seeds")?;
+    check_complete(&folders, &found)?;
+    check_conditions(&folders, &found)?;
+    let rubric = read_common_file(&folders, RUBRIC, "rubrics")?;
+    let secret = read_common_file(&folders, seeds::FILE, "secret seeds")?;
     let out = Store::create(&arguments.out)?;
     // The folder may contain adjustments and published grades.
     if let Some(lost) = out.students()?.iter().find(|student| !found.contains_key(&student.id)) {
         return Err(CliError::usage(format!(
-            "{} contains grades of {}, who is in none of the other folders. Name another folder with --out",
-            out.place.display(),
+            "{} contains grades for {}, who is not in any of the input folders. Choose a different folder with --out",
+            out.path.display(),
             lost.id
         )));
     }
     for (student, number) in found.values() {
         for part in student.parts.values() {
-            out.keep(&folders[*number].taken(&part.files)?)?;
+            out.save_files(&folders[*number].load_files(&part.files)?)?;
         }
         out.save(student)?;
     }
-    out.write_json(&out.place.join(PEOPLE), &people(&folders)?)?;
+    out.write_json(&out.path.join(PEOPLE), &people(&folders)?)?;
     if let Some(rubric) = rubric {
-        out.write_json(&out.place.join(RUBRIC), &rubric)?;
+        out.write_json(&out.path.join(RUBRIC), &rubric)?;
     }
-    let file = folders.iter().map(|folder| folder.place.join(seeds::FILE)).find(|file| file.is_file());
+    let file = folders.iter().map(|folder| folder.path.join(seeds::FILE)).find(|file| file.is_file());
     if let (Some(secret), Some(file)) = (secret, file)
-        && seeds::take(&out, &file)?
+        && seeds::import(&out, &file)?
     {
         // If different seeds were published there before, they no longer apply.
-        out.write_json(&out.place.join(seeds::FILE), &secret)?;
+        out.write_json(&out.path.join(seeds::FILE), &secret)?;
     }
     Decisions::merge(&folders, &out)?;
     for folder in &folders {
-        for one in Adjustments::load(&folder.place).map_err(CliError::usage)?.all {
-            Adjustments::append(&out.place, one).map_err(CliError::failed)?;
+        for one in Adjustments::load(&folder.path).map_err(CliError::usage)?.all {
+            Adjustments::append(&out.path, one).map_err(CliError::failed)?;
         }
     }
     report(&out, &summary::write(&out)?);
@@ -82,12 +82,14 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Fails if a submission that any machine saw has no results.
-fn check_all_there(folders: &[Store], found: &Found) -> Result<(), CliError> {
+fn check_complete(folders: &[Store], found: &ResultsById) -> Result<(), CliError> {
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
-        let Some(Part { shard, submissions }) = folder.read_json::<Part>(FILE)? else { continue };
+        let Some(ShardRecord { shard, submissions }) = folder.read_json::<ShardRecord>(FILE)? else {
+            continue;
+        };
         for id in submissions.into_iter().filter(|id| !found.contains_key(id)) {
-            let whose = Shard::of(&id, shard.of);
+            let whose = Shard::for_submission(&id, shard.of);
             missing.entry((whose.number, whose.of)).or_default().insert(id);
         }
     }
@@ -102,8 +104,8 @@ fn check_all_there(folders: &[Store], found: &Found) -> Result<(), CliError> {
     )))
 }
 
-/// Fails if two submissions were graded under different conditions or in different parts.
-fn check_terms(folders: &[Store], found: &Found) -> Result<(), CliError> {
+/// Fails if two submissions were graded under different conditions or on different parts.
+fn check_conditions(folders: &[Store], found: &ResultsById) -> Result<(), CliError> {
     let Some((first, home)) = found.values().next() else {
         return Err(CliError::usage("these folders contain no grades"));
     };
@@ -112,13 +114,13 @@ fn check_terms(folders: &[Store], found: &Found) -> Result<(), CliError> {
             CliError::usage(format!(
                 "{} (in {}) and {} (in {}) {what}. Grade them again with the same settings",
                 first.id,
-                folders[*home].place.display(),
+                folders[*home].path.display(),
                 student.id,
-                folders[*number].place.display()
+                folders[*number].path.display()
             ))
         };
         if !student.parts.keys().eq(first.parts.keys()) {
-            return Err(differs("were not graded in the same parts".to_owned()));
+            return Err(differs("were not graded on the same parts".to_owned()));
         }
         for ((part, one), other) in first.parts.iter().zip(student.parts.values()) {
             if let Some(what) = difference(&one.terms, &other.terms) {
@@ -130,7 +132,7 @@ fn check_terms(folders: &[Store], found: &Found) -> Result<(), CliError> {
 }
 
 /// Returns the first difference between two sets of conditions.
-fn difference(one: &Terms, other: &Terms) -> Option<&'static str> {
+fn difference(one: &GradingConditions, other: &GradingConditions) -> Option<&'static str> {
     let all = [
         (one.kit != other.kit, "kits"),
         (one.seeds != other.seeds, "seeds"),
@@ -141,7 +143,7 @@ fn difference(one: &Terms, other: &Terms) -> Option<&'static str> {
 }
 
 /// Returns the contents of a file, which must be the same in all folders that contain it.
-fn common(folders: &[Store], name: &str, what: &str) -> Result<Option<Value>, CliError> {
+fn read_common_file(folders: &[Store], name: &str, what: &str) -> Result<Option<Value>, CliError> {
     let mut common: Option<(Value, &Store)> = None;
     for folder in folders {
         let Some(value) = folder.read_json::<Value>(name)? else { continue };
@@ -149,8 +151,8 @@ fn common(folders: &[Store], name: &str, what: &str) -> Result<Option<Value>, Cl
             Some((other, home)) if *other != value => {
                 return Err(CliError::usage(format!(
                     "{} and {} have different {what}. Grade them again with the same settings",
-                    home.place.display(),
-                    folder.place.display()
+                    home.path.display(),
+                    folder.path.display()
                 )));
             }
             _ => common = Some((value, folder)),

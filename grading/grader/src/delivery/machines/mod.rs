@@ -1,7 +1,7 @@
 //! Distributes the grading of a class over several machines.
 //!
-//! A hash of the submission's ID alone decides which machine grades it. So late submissions do not move others to a
-//! different machine, and each machine can be started independently, as schedulers and CI systems do.
+//! Which machine grades a submission depends only on a hash of its ID. As a result, late submissions do not move others
+//! to a different machine, and each machine can be started independently, for example by a scheduler or CI system.
 
 mod merge;
 
@@ -10,7 +10,7 @@ pub use merge::merge;
 use crate::delivery::cli::{MachinesArguments, SeedsArguments};
 use crate::intake::Submission;
 use crate::kit::Kit;
-use crate::seeds::{self, Choice};
+use crate::seeds::{self, SeedsByPart};
 use crate::store::Store;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ pub struct Shard {
 
 /// What a machine records, so that no submission is lost in the merge.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Part {
+struct ShardRecord {
     shard: Shard,
     /// The IDs of all submissions of the class, including those that other machines grade.
     submissions: Vec<String>,
@@ -54,7 +54,7 @@ impl FromStr for Shard {
 
 impl Shard {
     /// Returns the machine that grades this submission.
-    pub fn of(id: &str, of: u64) -> Shard {
+    pub fn for_submission(id: &str, of: u64) -> Shard {
         Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % of.max(1), of }
     }
 }
@@ -63,8 +63,8 @@ impl Shard {
 ///
 /// # Errors
 /// Returns an error if no seeds were given or the folder contains different ones.
-pub fn take_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
-    let own = store.place.join(seeds::FILE);
+pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
+    let own = store.path.join(seeds::FILE);
     let Some(shared) = &arguments.seeds else {
         if is_final && arguments.shard.is_some() && !own.is_file() {
             return Err(CliError::usage(
@@ -74,9 +74,9 @@ pub fn take_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) 
         }
         return Ok(());
     };
-    if seeds::take(store, shared)? {
+    if seeds::import(store, shared)? {
         return Err(CliError::usage(format!(
-            "the secret seeds in {} differ from those in {}. Name a new grades folder with --out",
+            "the secret seeds in {} differ from those in {}. Choose a new grades folder with --out",
             own.display(),
             shared.display()
         )));
@@ -84,36 +84,36 @@ pub fn take_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) 
     Ok(())
 }
 
-/// Checks for errors of [`take_seeds`] without writing anything.
+/// Performs the same checks as [`import_seeds`] without writing anything.
 ///
 /// # Errors
-/// See [`take_seeds`].
+/// See [`import_seeds`].
 pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
     let copy = tempfile::tempdir()
         .map_err(|why| CliError::failed(format!("cannot create a temporary folder: {why}")))?;
-    let own = store.place.join(seeds::FILE);
-    let to = Store { place: copy.path().to_owned() };
+    let own = store.path.join(seeds::FILE);
+    let to = Store { path: copy.path().to_owned() };
     if own.is_file() {
         std::fs::copy(&own, copy.path().join(seeds::FILE))
             .map_err(|why| CliError::failed(format!("cannot read {}: {why}", own.display())))?;
         seeds::published(&to)?;
     }
-    take_seeds(arguments, &to, is_final)
+    import_seeds(arguments, &to, is_final)
 }
 
 /// Returns the submissions that this machine grades: all of them without `--shard`.
 ///
 /// # Errors
 /// Returns an error if the grades folder cannot be written.
-pub fn choose(
+pub fn select_submissions(
     arguments: &MachinesArguments,
     store: &Store,
     mut all: Vec<Submission>,
 ) -> Result<Vec<Submission>, CliError> {
     if let Some(shard) = arguments.shard {
         let submissions = all.iter().map(|one| one.id.clone()).collect();
-        store.write_json(&store.place.join(FILE), &Part { shard, submissions })?;
-        all.retain(|one| Shard::of(&one.id, shard.of) == shard);
+        store.write_json(&store.path.join(FILE), &ShardRecord { shard, submissions })?;
+        all.retain(|one| Shard::for_submission(&one.id, shard.of) == shard);
     }
     Ok(all)
 }
@@ -133,15 +133,15 @@ pub fn seeds(arguments: &SeedsArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let folder = tempfile::tempdir().map_err(unwritable)?;
-    Choice::secret(&Kit::here()?, &Store::create(folder.path())?, arguments.count)?;
+    SeedsByPart::secret(&Kit::discover()?, &Store::create(folder.path())?, arguments.count)?;
     std::fs::copy(folder.path().join(seeds::FILE), place).map_err(unwritable)?;
     say!(
         "Secret seeds written to {0}. Use them with `cargo grade run CLASS --final --seeds {0}`.",
-        shown(place)
+        shell_quote(place)
     );
     Ok(ExitCode::SUCCESS)
 }
 
-fn shown(place: &Path) -> String {
+fn shell_quote(place: &Path) -> String {
     scenario::shell_word(&place.to_string_lossy()).to_string()
 }

@@ -5,14 +5,14 @@
 //! tests; top-level text is markup unless `output_format` says otherwise; and "if test cases are hidden, students will
 //! not be able to see their total score".
 //!
-//! A test that is not graded has no score, and an additional hidden test hides the total. A total without these points
-//! would look like a final grade. The instructor sees the hidden test, which says what to do. Entering a zero or
-//! omitting the test would cost students points for a fault that is not theirs.
+//! An ungraded test has no score, and an additional hidden test hides the total, which would otherwise look like a
+//! final grade. The instructor sees the hidden test, which says what to do. Entering a zero or omitting the test would
+//! cost students points through no fault of their own.
 
 use super::MAX_OUTPUT_CHARS;
-use crate::delivery::text::{plain, shortened};
+use crate::delivery::text::{sanitize, truncate};
 use crate::gradebook::Row;
-use crate::record::{Status, TestResult, number};
+use crate::record::{Status, TestResult, format_points};
 
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -54,34 +54,34 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
     let mut lines = Vec::new();
     if open > 0.0 {
         lines.push(format!(
-            "{} points are still open, because some tests could not be graded; each of them says why. Your \
-             total is hidden until then. Submit again, or ask your instructor.",
-            number(open)
+            "{} points are still pending because some tests could not be graded; see each test for the reason. Your \
+             total is hidden until they are graded. Submit again, or ask your instructor.",
+            format_points(open)
         ));
-        tests.push(unfinished(&format!("{} points are open.", number(open))));
+        tests.push(incomplete_marker(&format!("{} points are pending.", format_points(open))));
     }
     let mut notes: Vec<&String> = row.student.parts.values().flat_map(|part| &part.notes).collect();
     notes.sort();
     notes.dedup();
     lines.extend(notes.into_iter().cloned());
-    lines.extend(row.student.ceilings(hidden));
+    lines.extend(row.student.ceiling_messages(hidden));
     let score = row.student.is_limited().then(|| row.student.points("").points);
-    Results { score, ..file(&lines.join("\n"), seconds, tests) }
+    Results { score, ..build_results(&lines.join("\n"), seconds, tests) }
 }
 
-/// Returns the results if nothing could be graded.
-pub(crate) fn fault(why: &str) -> Results {
+/// Returns the results to report when nothing could be graded.
+pub(crate) fn error_results(why: &str) -> Results {
     let output =
         "Your submission could not be graded. This is not your fault. Submit again, or ask your instructor.";
-    file(output, None, vec![unfinished(why)])
+    build_results(output, None, vec![incomplete_marker(why)])
 }
 
 /// Creates the test that only instructors see and that hides the total.
-fn unfinished(why: &str) -> Case {
+fn incomplete_marker(why: &str) -> Case {
     Case {
         name: "Not fully graded".to_owned(),
         status: Some("failed"),
-        output: plain(&format!(
+        output: sanitize(&format!(
             "{why} Students do not see this test, but it hides their total. Grade the submission again \
              here, or with `cargo grade run` on a faster machine."
         )),
@@ -90,9 +90,9 @@ fn unfinished(why: &str) -> Case {
     }
 }
 
-fn file(output: &str, seconds: Option<u64>, tests: Vec<Case>) -> Results {
+fn build_results(output: &str, seconds: Option<u64>, tests: Vec<Case>) -> Results {
     Results {
-        output: plain(output),
+        output: sanitize(output),
         output_format: "text",
         test_output_format: "text",
         test_name_format: "text",
@@ -111,7 +111,7 @@ fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
         score: Some(score),
         max_score: Some(result.worth),
         status: Some(status),
-        output: shortened(output, MAX_OUTPUT_CHARS),
+        output: truncate(output, MAX_OUTPUT_CHARS),
         visibility,
     };
     match result.status {
@@ -119,7 +119,7 @@ fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
         Status::Failed => scored(0.0, "failed"),
         Status::NotGraded => Case {
             name: format!("{} (not graded)", result.test),
-            output: plain(&format!("{} points are open. {reason}", number(result.worth))),
+            output: sanitize(&format!("{} points are pending. {reason}", format_points(result.worth))),
             visibility,
             ..Case::default()
         },

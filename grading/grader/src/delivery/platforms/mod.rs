@@ -1,10 +1,10 @@
 //! Exports one student's results in the formats of course platforms.
 //!
-//! If a format cannot represent open points, nothing is written, because the platform would count a test that is not
-//! graded as failed.
+//! If a format cannot represent ungraded points, nothing is written, because the platform would count an ungraded test
+//! as failed.
 
 pub(super) mod gradescope;
-mod others;
+mod other_formats;
 
 use crate::gradebook::Row;
 use labs::error::CliError;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 /// The maximum number of characters of output per test. Some platforms reject files of a megabyte.
 const MAX_OUTPUT_CHARS: usize = 6_000;
-/// What students read before the grades are published.
+/// The text that students see until the grades are published.
 const UNPUBLISHED_REASON: &str = "The reason is shown once grades are published.";
 
 /// A platform that reads the results of one submission.
@@ -49,13 +49,15 @@ pub fn for_student(row: &Row, published: &[String]) -> Row {
 ///
 /// # Errors
 /// Returns an error if the format cannot represent the results.
-pub fn text(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<String, CliError> {
+pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<String, CliError> {
     match format {
         Format::Gradescope => json(&gradescope::results(row, hidden, None)),
-        Format::Prairielearn => json(&others::prairielearn(row, hidden)),
-        Format::Autolab => Ok(others::autolab(row, hidden)),
-        Format::Classroom50 => json(&others::classroom50(row, hidden, |name| std::env::var(name).ok())?),
-        Format::Codegrade => others::codegrade(row),
+        Format::Prairielearn => json(&other_formats::prairielearn(row, hidden)),
+        Format::Autolab => Ok(other_formats::autolab(row, hidden)),
+        Format::Classroom50 => {
+            json(&other_formats::classroom50(row, hidden, |name| std::env::var(name).ok())?)
+        }
+        Format::Codegrade => other_formats::codegrade(row),
     }
 }
 

@@ -11,8 +11,8 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
-/// The exit code if the operation was refused. It differs from that of a panic.
-pub(super) const REFUSED: i32 = 7;
+/// The exit code if the operation was denied. It differs from the exit code of a panic.
+pub(super) const DENIED_EXIT_CODE: i32 = 7;
 
 /// Attempts the operation in the arguments: a keyword and its parameters.
 pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
@@ -25,26 +25,26 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         ["connect", port] => TcpStream::connect(format!("127.0.0.1:{port}")).map(drop),
         ["knock", path] => UnixStream::connect(path).map(drop),
         // Signal 0 sends nothing. It only checks whether sending would be permitted.
-        ["signal", process] => kill(Pid::from_raw(number(process)), None).map_err(Into::into),
-        ["processes", count] => (0..number(count)).try_for_each(|_| again(&["wait", "3000"])),
-        ["memory", bytes] => fill(number(bytes)),
+        ["signal", process] => kill(Pid::from_raw(parse_number(process)), None).map_err(Into::into),
+        ["processes", count] => (0..parse_number(count)).try_for_each(|_| spawn_self(&["wait", "3000"])),
+        ["memory", bytes] => allocate(parse_number(bytes)),
         ["wait", milliseconds] => {
-            std::thread::sleep(Duration::from_millis(number(milliseconds)));
+            std::thread::sleep(Duration::from_millis(parse_number(milliseconds)));
             Ok(())
         }
         ["print", bytes] => std::io::copy(
-            &mut std::io::Read::take(std::io::repeat(b'x'), number(bytes)),
+            &mut std::io::Read::take(std::io::repeat(b'x'), parse_number(bytes)),
             &mut std::io::stdout(),
         )
         .map(drop),
         ["serve", path] => serve(path),
         ["greet"] => std::io::stdout().write_all(b"hello"),
-        ["leave", milliseconds, path] => again(&["late", milliseconds, path]),
-        ["leave-and-wait", early, milliseconds, late] => again(&["late", milliseconds, late])
+        ["leave", milliseconds, path] => spawn_self(&["late", milliseconds, path]),
+        ["leave-and-wait", early, milliseconds, late] => spawn_self(&["late", milliseconds, late])
             .and_then(|()| std::fs::write(early, "started"))
             .map(|()| std::thread::sleep(Duration::from_secs(60))),
         ["late", milliseconds, path] => {
-            std::thread::sleep(Duration::from_millis(number(milliseconds)));
+            std::thread::sleep(Duration::from_millis(parse_number(milliseconds)));
             std::fs::write(path, "still here")
         }
         _ => Err(std::io::Error::other("unknown attempt")),
@@ -54,18 +54,18 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         Err(why) => {
             // The output may have no reader.
             let _ = writeln!(std::io::stderr(), "{why}");
-            ExitCode::from(u8::try_from(REFUSED).unwrap_or(u8::MAX))
+            ExitCode::from(u8::try_from(DENIED_EXIT_CODE).unwrap_or(u8::MAX))
         }
     }
 }
 
-/// Only the doctor writes these numbers, so errors need no message.
-fn number<N: std::str::FromStr + Default>(text: &str) -> N {
+/// Parses a number. Only the doctor passes these arguments, so errors need no message.
+fn parse_number<N: std::str::FromStr + Default>(text: &str) -> N {
     text.parse().unwrap_or_default()
 }
 
 /// Starts this program again without waiting for it. Its path comes from the caller, because `/proc` may be missing.
-fn again(arguments: &[&str]) -> std::io::Result<()> {
+fn spawn_self(arguments: &[&str]) -> std::io::Result<()> {
     let mut command = Command::new(std::env::args_os().next().unwrap_or_default());
     command
         .args([COMMAND, TRY])
@@ -87,7 +87,7 @@ fn serve(path: &str) -> std::io::Result<()> {
 }
 
 /// Allocates memory and writes to it, because the kernel reserves pages only when they are written.
-fn fill(bytes: usize) -> std::io::Result<()> {
+fn allocate(bytes: usize) -> std::io::Result<()> {
     let mut memory: Vec<u8> = Vec::new();
     memory.try_reserve_exact(bytes).map_err(std::io::Error::other)?;
     memory.resize(bytes, 1);

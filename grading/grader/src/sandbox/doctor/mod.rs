@@ -8,7 +8,7 @@ mod attempt;
 
 pub use attempt::attempt;
 
-use super::{Exceeded, Level, Limits, Outcome, Purpose, Sandbox, Work, inside};
+use super::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox, inside};
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -21,11 +21,11 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// A short description of the expected behaviour.
-    pub what: &'static str,
+    pub description: &'static str,
     /// Whether the protection works.
-    pub holds: bool,
+    pub works: bool,
     /// What happened in the attempt.
-    pub happened: String,
+    pub observed: String,
 }
 
 /// An attempt, with its limits and the expected outcome.
@@ -44,19 +44,19 @@ pub fn main() -> ExitCode {
         let findings = Sandbox::at(level).and_then(|sandbox| examine(&sandbox));
         match &findings {
             Err(why) => println!("  missing  {why}"),
-            Ok(findings) => findings.iter().for_each(|one| match one.holds {
-                true => println!("  ok       {}", one.what),
-                false => println!("  FAILS    {}: {}", one.what, one.happened),
+            Ok(findings) => findings.iter().for_each(|one| match one.works {
+                true => println!("  ok       {}", one.description),
+                false => println!("  FAILS    {}: {}", one.description, one.observed),
             }),
         }
-        if findings.is_ok_and(|findings| findings.iter().all(|one| one.holds)) {
+        if findings.is_ok_and(|findings| findings.iter().all(|one| one.works)) {
             best = best.or(Some(level));
         }
     }
     match best {
-        Some(Level::Full) => println!("\nStudents' programs run in the sandbox `full`."),
+        Some(Level::Full) => println!("\nStudents' programs run in the `full` sandbox."),
         Some(level) => println!(
-            "\nStudents' programs run in the sandbox `{level}`. Fix the problems above to use `full`."
+            "\nStudents' programs run in the `{level}` sandbox. Fix the problems above to use `full`."
         ),
         None => println!(
             "\nNo sandbox works on this machine. Fix the problems above, or grade on another \
@@ -69,9 +69,9 @@ pub fn main() -> ExitCode {
 /// Checks whether a program can be started in this sandbox.
 ///
 /// # Errors
-/// Returns an error with what is missing and what to do.
-pub(super) fn starts(sandbox: &Sandbox) -> Result<(), String> {
-    let (ended, said) = inside(sandbox, &["nothing".to_owned()], &[], Limits::RUN)?;
+/// Returns an error that says what is missing and how to fix it.
+pub(super) fn check_starts(sandbox: &Sandbox) -> Result<(), String> {
+    let (ended, said) = run_in_sandbox(sandbox, &["nothing".to_owned()], &[], Limits::RUN)?;
     let advice = match sandbox.level {
         Level::Full
             if said.contains("namespace") || said.contains("ermission") || said.contains("not permitted") =>
@@ -85,17 +85,17 @@ pub(super) fn starts(sandbox: &Sandbox) -> Result<(), String> {
     match ended {
         Outcome::Code(0) => Ok(()),
         ended => Err(format!(
-            "the sandbox `{}` does not work on this machine ({ended}): {}{advice}",
+            "the `{}` sandbox does not work on this machine ({ended}): {}{advice}",
             sandbox.level,
             said.trim()
         )),
     }
 }
 
-/// Makes all attempts in this sandbox.
+/// Runs every check in this sandbox.
 ///
 /// # Errors
-/// Returns an error if the attempts cannot be carried out.
+/// Returns an error if the checks cannot be run.
 pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
     let told = |why: std::io::Error| format!("cannot prepare the sandbox tests: {why}");
     let folder = tempfile::tempdir().map_err(told)?;
@@ -115,7 +115,7 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
     fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(told)?;
 
     let text = |path: &Path| path.to_string_lossy().into_owned();
-    let (limits, refused) = (Limits::RUN, |ended| matches!(ended, Outcome::Code(attempt::REFUSED)));
+    let (limits, refused) = (Limits::RUN, |ended| matches!(ended, Outcome::Code(attempt::DENIED_EXIT_CODE)));
     let no_more = |ended| !matches!(ended, Outcome::Code(0) | Outcome::NotStarted);
     let attempt = |what, arguments: &[&str], limits, holds| Attempt {
         what,
@@ -167,30 +167,30 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
         attempt("the process limit is enforced", &["processes", "40"], few, &refused),
         attempt("the memory limit is enforced", &["memory", &(1u64 << 30).to_string()], small, &no_more),
         attempt("the time limit is enforced", &["wait", "5000"], short, &|ended| {
-            ended == Outcome::Exceeded(Exceeded::Time)
+            ended == Outcome::Exceeded(LimitKind::Time)
         }),
         attempt("the output limit is enforced", &["print", &(8u64 << 20).to_string()], quiet, &|ended| {
-            ended == Outcome::Exceeded(Exceeded::Output)
+            ended == Outcome::Exceeded(LimitKind::Output)
         }),
         attempt("background processes are killed", &["leave", "400", &text(&late)], limits, &ended_too),
     ];
     let mut findings = Vec::new();
     for one in tries {
-        let (ended, said) = inside(sandbox, &one.arguments, std::slice::from_ref(&own), one.limits)?;
+        let (ended, said) = run_in_sandbox(sandbox, &one.arguments, std::slice::from_ref(&own), one.limits)?;
         let happened = format!("{ended}. {}", said.trim());
-        findings.push(Finding { what: one.what, holds: (one.holds)(ended), happened });
+        findings.push(Finding { description: one.what, works: (one.holds)(ended), observed: happened });
     }
     Ok(findings)
 }
 
 /// Runs the test program in the sandbox. Returns how it ended, and its error output.
-fn inside(
+fn run_in_sandbox(
     sandbox: &Sandbox,
     arguments: &[String],
     own: &[PathBuf],
     limits: Limits,
 ) -> Result<(Outcome, String), String> {
-    let work = Work {
+    let work = Job {
         program: &sandbox.helper,
         directory: own.first().map_or(Path::new("/"), PathBuf::as_path),
         readable: &[],
@@ -200,5 +200,5 @@ fn inside(
     };
     let output = sandbox.command(&work).args([inside::COMMAND, inside::TRY]).args(arguments).output();
     let output = output.map_err(|why| format!("cannot start {}: {why}", sandbox.helper.display()))?;
-    Ok((Outcome::of(output.status), String::from_utf8_lossy(&output.stderr).into_owned()))
+    Ok((Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned()))
 }

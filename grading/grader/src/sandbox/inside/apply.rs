@@ -6,7 +6,7 @@
 
 use super::super::plan::Plan;
 use super::super::{Level, Purpose};
-use super::{MARK, calls};
+use super::{STARTED_MARKER, seccomp};
 use caps::CapSet;
 use landlock::{
     ABI, Access, AccessFs, AccessNet, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
@@ -20,10 +20,10 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-/// What a dynamically linked program needs to start.
+/// Paths that a dynamically linked program needs in order to start.
 pub(super) const LIBRARIES: &[&str] =
     &["/usr/lib", "/usr/lib32", "/usr/lib64", "/lib", "/lib32", "/lib64", "/etc/ld.so.cache"];
-/// What a compiler needs in addition: the linker, and Debian's links that select it.
+/// Additional paths that a compiler needs: the linker, and the Debian symlinks that select it.
 pub(super) const TOOLS: &[&str] = &["/usr", "/bin", "/etc/alternatives"];
 /// Devices that most programs need.
 pub(super) const DEVICES: &[&str] = &["/dev/null", "/dev/urandom", "/dev/random"];
@@ -37,13 +37,13 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> Result<ExitCode, Strin
     if !file.is_file() || file.mode() & 0o111 == 0 {
         return Err(format!("{} is not an executable file", program[0].display()));
     }
-    limit(plan)?;
+    set_rlimits(plan)?;
     if plan.level != Level::None {
         if plan.user.is_none() {
-            drop_rights()?;
+            drop_capabilities()?;
         }
         restrict_files(plan, Path::new(&program[0]))?;
-        calls::restrict()?;
+        seccomp::restrict()?;
     }
     let mut command = Command::new(&program[0]);
     command.args(&program[1..]);
@@ -53,14 +53,14 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> Result<ExitCode, Strin
     }
     let mut output = std::io::stdout();
     output
-        .write_all(MARK)
+        .write_all(STARTED_MARKER)
         .and_then(|()| output.flush())
         .map_err(|why| format!("cannot write to the output: {why}"))?;
     let why = command.exec();
     Err(format!("cannot start {}: {why}", program[0].display()))
 }
 
-fn limit(plan: &Plan) -> Result<(), String> {
+fn set_rlimits(plan: &Plan) -> Result<(), String> {
     let limits = &plan.limits;
     let wanted = [
         (Resource::RLIMIT_CORE, 0),
@@ -69,7 +69,7 @@ fn limit(plan: &Plan) -> Result<(), String> {
         (Resource::RLIMIT_DATA, limits.memory),
         (Resource::RLIMIT_FSIZE, limits.disk),
         (Resource::RLIMIT_NOFILE, limits.open_files),
-        (Resource::RLIMIT_NPROC, limits.processes + plan.others),
+        (Resource::RLIMIT_NPROC, limits.processes + plan.existing_tasks),
     ];
     for (resource, most) in wanted {
         let (_, hard) = nix::sys::resource::getrlimit(resource)
@@ -81,7 +81,7 @@ fn limit(plan: &Plan) -> Result<(), String> {
 }
 
 /// Drops all capabilities. Root without capabilities is an ordinary user who owns root's files.
-fn drop_rights() -> Result<(), String> {
+fn drop_capabilities() -> Result<(), String> {
     // Without any capabilities, the call to drop them may itself be forbidden.
     if caps::read(None, CapSet::Permitted).is_ok_and(|rights| rights.is_empty()) {
         return Ok(());
@@ -120,8 +120,8 @@ fn restrict_files(plan: &Plan, program: &Path) -> Result<(), String> {
     // With namespaces, Landlock is an optional second layer.
     if status.ruleset == RulesetStatus::NotEnforced && plan.level == Level::Contained {
         return Err(
-            "Landlock is not available, which is needed to protect files. It requires Linux 5.13 or \
-            newer with `landlock` in the list of security modules (lsm=…)"
+            "Landlock is needed to protect files but is not available. It requires Linux 5.13 or newer with \
+             `landlock` in the list of security modules (lsm=…)"
                 .to_owned(),
         );
     }

@@ -1,4 +1,4 @@
-//! Builds the command line of bubblewrap: namespaces, and a file system that contains only what the plan specifies.
+//! Builds the bubblewrap command line: namespaces, and a file system that contains only what the plan specifies.
 //!
 //! The root of this file system is in memory. It is made read-only after the setup, because otherwise a program could
 //! fill the memory.
@@ -18,7 +18,7 @@ pub(super) fn find() -> Result<PathBuf, String> {
     })
 }
 
-/// Returns the command that starts `program` in such a file system.
+/// Returns the command that starts `program` under bubblewrap.
 pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, String> {
     let bubblewrap = find()?;
     let mut command = Command::new(&bubblewrap);
@@ -31,7 +31,7 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, Stri
     ]);
     command.args(["--die-with-parent", "--new-session", "--cap-drop", "ALL", "--hostname", "grader"]);
     if super::processes::is_root() {
-        // Root changes the user itself and needs no user namespace, which is often forbidden.
+        // Root can switch users directly and does not need a user namespace, which is often forbidden.
         if plan.user.is_some() {
             command.args(["--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]);
         }
@@ -41,8 +41,8 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, Stri
     if plan.purpose == Purpose::Build {
         command.args(["--proc", "/proc"]);
     }
-    // Since version 0.7, the size of an in-memory folder can be limited.
-    if sizes(&bubblewrap) {
+    // Since version 0.7, bubblewrap can limit the size of a tmpfs.
+    if supports_size_option(&bubblewrap) {
         command.args(["--size", &plan.limits.disk.to_string()]);
     }
     command.args(["--tmpfs", "/tmp"]);
@@ -83,7 +83,7 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> Result<Command, Stri
     Ok(command)
 }
 
-fn sizes(bubblewrap: &Path) -> bool {
+fn supports_size_option(bubblewrap: &Path) -> bool {
     let help = Command::new(bubblewrap).arg("--help").output();
     help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("--size"))
 }

@@ -8,8 +8,8 @@
 
 mod apply;
 mod bubblewrap;
-mod calls;
 mod processes;
+mod seccomp;
 mod watch;
 
 use super::plan::Plan;
@@ -18,15 +18,15 @@ use std::process::ExitCode;
 
 /// The hidden command.
 pub const COMMAND: &str = "inside";
-/// The part that stays outside the isolation.
+/// The subcommand for the watcher, which stays outside the sandbox.
 pub(super) const WATCH: &str = "watch";
 const GUARD: &str = "guard";
 const APPLY: &str = "apply";
-/// The test program for the doctor.
+/// The subcommand for the doctor's test program.
 pub(super) const TRY: &str = "try";
 
 /// `apply` prints this immediately before it executes the program. If it is missing, the program was never started.
-const MARK: &[u8] = b"\0the walls stand\n";
+const STARTED_MARKER: &[u8] = b"\0the walls stand\n";
 
 /// Handles `grade inside …`. Returns `None` for all other commands.
 pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
@@ -51,10 +51,10 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
     };
     Some(done.unwrap_or_else(|why| {
         eprintln!("the sandbox cannot start a program: {why}");
-        code(super::Outcome::NotStarted)
+        exit_code(super::Outcome::NotStarted)
     }))
 }
 
-fn code(ended: super::Outcome) -> ExitCode {
+fn exit_code(ended: super::Outcome) -> ExitCode {
     ExitCode::from(u8::try_from(ended.to_code()).unwrap_or(u8::MAX))
 }

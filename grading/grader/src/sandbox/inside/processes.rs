@@ -6,9 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// User IDs that no system assigns by default. Containers often support no IDs above 65535.
-const USERS: std::ops::Range<u32> = 20_000..60_000;
+const SPARE_UIDS: std::ops::Range<u32> = 20_000..60_000;
 /// Disk space that each file takes in addition to its contents.
-const ENTRY: u64 = 512;
+const FILE_OVERHEAD_BYTES: u64 = 512;
 
 struct Process {
     id: i32,
@@ -41,19 +41,19 @@ fn all() -> Vec<Process> {
 
 /// Returns whether this process runs as root.
 pub(super) fn is_root() -> bool {
-    this_user() == Some(0)
+    current_uid() == Some(0)
 }
 
-fn this_user() -> Option<u32> {
+fn current_uid() -> Option<u32> {
     fs::metadata("/proc/self").ok().map(|itself| itself.uid())
 }
 
 /// Returns a user ID that has no processes. Watchers that start at the same time begin their search at different IDs.
-pub(super) fn free_user() -> u32 {
+pub(super) fn unused_uid() -> u32 {
     let taken: BTreeSet<u32> = all().iter().map(|process| process.user).collect();
-    let first = std::process::id() % (USERS.end - USERS.start);
-    let mut from_first = USERS.cycle().skip(first as usize).take(USERS.len());
-    from_first.find(|user| !taken.contains(user)).unwrap_or(USERS.start)
+    let first = std::process::id() % (SPARE_UIDS.end - SPARE_UIDS.start);
+    let mut from_first = SPARE_UIDS.cycle().skip(first as usize).take(SPARE_UIDS.len());
+    from_first.find(|user| !taken.contains(user)).unwrap_or(SPARE_UIDS.start)
 }
 
 /// Returns whether the kernel counts the processes of a user namespace separately, as Linux does since 5.14.
@@ -64,13 +64,13 @@ pub(super) fn counts_by_namespace() -> bool {
 }
 
 /// Returns the current number of processes and threads of this user.
-pub(super) fn threads_of_this_user() -> u64 {
-    let user = this_user();
+pub(super) fn current_user_thread_count() -> u64 {
+    let user = current_uid();
     all().iter().filter(|process| Some(process.user) == user).map(|process| process.threads).sum()
 }
 
 /// Returns the memory in bytes used by a process group and all its descendants.
-pub(super) fn memory_of(group: i32) -> u64 {
+pub(super) fn group_memory(group: i32) -> u64 {
     let all = all();
     let mut members: BTreeSet<i32> = all.iter().filter(|one| one.group == group).map(|one| one.id).collect();
     // Bubblewrap's processes have their own groups.
@@ -83,11 +83,11 @@ pub(super) fn memory_of(group: i32) -> u64 {
             break;
         }
     }
-    members.iter().map(|process| memory(*process)).sum()
+    members.iter().map(|process| process_memory(*process)).sum()
 }
 
 /// Returns the memory of a process. Shared pages count proportionally.
-fn memory(process: i32) -> u64 {
+fn process_memory(process: i32) -> u64 {
     let text = fs::read_to_string(format!("/proc/{process}/smaps_rollup")).unwrap_or_default();
     let kibibytes = text
         .lines()
@@ -96,11 +96,11 @@ fn memory(process: i32) -> u64 {
 }
 
 /// Returns the disk space used by these folders. Even an empty file takes a directory entry.
-pub(super) fn size_of(folders: &[PathBuf]) -> u64 {
+pub(super) fn disk_usage(folders: &[PathBuf]) -> u64 {
     fn size(path: &Path) -> u64 {
         let Ok(facts) = path.symlink_metadata() else { return 0 };
         let inside = facts.is_dir().then(|| fs::read_dir(path)).and_then(Result::ok);
-        ENTRY
+        FILE_OVERHEAD_BYTES
             + facts.blocks() * 512
             + inside.into_iter().flatten().flatten().map(|entry| size(&entry.path())).sum::<u64>()
     }

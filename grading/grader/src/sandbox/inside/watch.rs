@@ -6,8 +6,8 @@
 //! killed.
 
 use super::super::plan::Plan;
-use super::super::{Exceeded, Level, Outcome, Purpose};
-use super::{APPLY, COMMAND, GUARD, MARK, bubblewrap, code, processes};
+use super::super::{Level, LimitKind, Outcome, Purpose};
+use super::{APPLY, COMMAND, GUARD, STARTED_MARKER, bubblewrap, exit_code, processes};
 use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::unistd::Pid;
 use std::ffi::OsString;
@@ -23,29 +23,29 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-/// Interval between checks of the time limit and of the grader.
+/// Interval between checks that the time limit has not been exceeded and that the grader is still running.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Measuring memory and disk usage is slower. It takes at most one part in this many of the watcher's time.
-const SHARE: u32 = 20;
+/// Measuring memory and disk usage is slow, so the time between measurements is this many times their duration.
+const MEASUREMENT_INTERVAL_FACTOR: u32 = 20;
 
 /// Why the program must be stopped.
-enum Stop {
-    Exceeded(Exceeded),
-    /// The reader of the output or the grader has gone.
+enum StopReason {
+    Exceeded(LimitKind),
+    /// The grader has exited, or the output pipe was closed.
     Abandoned,
 }
 
-/// Starts the program, and returns when all its processes have ended.
+/// Starts the program, and returns when all of its processes have exited.
 pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, String> {
     if plan.level != Level::None && plan.purpose == Purpose::Run && processes::is_root() {
-        plan.user = Some(processes::free_user());
+        plan.user = Some(processes::unused_uid());
     } else if plan.level != Level::Full || !processes::counts_by_namespace() {
-        plan.others = processes::threads_of_this_user();
+        plan.existing_tasks = processes::current_user_thread_count();
     }
     if plan.user.is_some() {
-        reachable(&plan, Path::new(&program[0]))?;
+        check_access(&plan, Path::new(&program[0]))?;
     }
-    let lent = ChownGuard::to(plan.user, &plan.writable)?;
+    let lent = ChownGuard::new(plan.user, &plan.writable)?;
 
     // The write end stays open until this process exits for any reason.
     let (end, _alive) = std::io::pipe().map_err(|why| format!("cannot create a pipe: {why}"))?;
@@ -60,12 +60,12 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
     let mut guard = guard.spawn().map_err(|why| format!("cannot start {}: {why}", plan.helper.display()))?;
     let group = Pid::from_raw(i32::try_from(guard.id()).map_err(|why| why.to_string())?);
 
-    let ended = start(&plan, program, group).and_then(|program| attend(&plan, program, group));
+    let ended = start(&plan, program, group).and_then(|program| supervise(&plan, program, group));
     // Processes that have already exited need no signal. The guard always exists.
     let _ = killpg(group, Signal::SIGKILL);
     let _ = guard.wait();
     drop(lent);
-    ended.map(code)
+    ended.map(exit_code)
 }
 
 /// Runs the guard: waits until the watcher is gone, then kills its own process group.
@@ -94,7 +94,7 @@ fn start(plan: &Plan, program: &[OsString], group: Pid) -> Result<Child, String>
 }
 
 /// Waits for the program to exit, and kills it if necessary.
-fn attend(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, String> {
+fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, String> {
     let (stop, stopped) = mpsc::channel();
     let printed = Arc::new(AtomicU64::new(0));
     let most = plan.limits.output;
@@ -104,19 +104,20 @@ fn attend(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, String
     let to_errors =
         to(std::io::stderr().as_fd()).map_err(|why| format!("cannot open its error output: {why}"))?;
     let (counter, teller) = (Arc::clone(&printed), stop.clone());
-    let errors = std::thread::spawn(move || hand_on(errors, to_errors, most, &counter, &teller));
+    let errors = std::thread::spawn(move || forward_output(errors, to_errors, most, &counter, &teller));
     let teller = stop.clone();
     let output = std::thread::spawn(move || {
         let mut output = output;
         let mut first = Vec::new();
-        let read = output.as_mut().map(|output| output.take(MARK.len() as u64).read_to_end(&mut first));
-        let started = read.is_some_and(|read| read.is_ok()) && first == MARK;
-        hand_on(output, to_output, most, &printed, &teller);
+        let read =
+            output.as_mut().map(|output| output.take(STARTED_MARKER.len() as u64).read_to_end(&mut first));
+        let started = read.is_some_and(|read| read.is_ok()) && first == STARTED_MARKER;
+        forward_output(output, to_output, most, &printed, &teller);
         started
     });
     let plan = plan.clone();
     let keeper = std::thread::spawn(move || {
-        let reason = keep(&plan, group, &stopped);
+        let reason = monitor_limits(&plan, group, &stopped);
         if reason.is_some() {
             let _ = killpg(group, Signal::SIGKILL);
         }
@@ -130,14 +131,14 @@ fn attend(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, String
     drop(stop);
     let reason = keeper.join().unwrap_or(None);
     Ok(match reason {
-        Some(Stop::Exceeded(what)) => Outcome::Exceeded(what),
-        Some(Stop::Abandoned) => Outcome::Abandoned,
-        None if started => by_itself(status),
+        Some(StopReason::Exceeded(what)) => Outcome::Exceeded(what),
+        Some(StopReason::Abandoned) => Outcome::Abandoned,
+        None if started => exit_outcome(status),
         None => Outcome::NotStarted,
     })
 }
 
-fn by_itself(status: ExitStatus) -> Outcome {
+fn exit_outcome(status: ExitStatus) -> Outcome {
     match (status.code(), status.signal()) {
         (Some(code), _) => Outcome::Code(code),
         (None, Some(signal)) => Outcome::Signal(signal),
@@ -145,16 +146,22 @@ fn by_itself(status: ExitStatus) -> Outcome {
     }
 }
 
-/// Copies a stream to its end. `printed` counts the bytes of both streams of the program.
-fn hand_on(from: Option<impl Read>, mut to: File, most: u64, printed: &AtomicU64, stop: &Sender<Stop>) {
+/// Forwards a stream until EOF. `printed` counts the bytes written to both of the program's output streams.
+fn forward_output(
+    from: Option<impl Read>,
+    mut to: File,
+    most: u64,
+    printed: &AtomicU64,
+    stop: &Sender<StopReason>,
+) {
     let Some(mut from) = from else { return };
     let mut buffer = vec![0; 1 << 16];
     while let Ok(length @ 1..) = from.read(&mut buffer) {
         let before = printed.fetch_add(length as u64, Ordering::Relaxed);
         let reason = if before + length as u64 > most {
-            Stop::Exceeded(Exceeded::Output)
+            StopReason::Exceeded(LimitKind::Output)
         } else if to.write_all(&buffer[..length]).is_err() {
-            Stop::Abandoned
+            StopReason::Abandoned
         } else {
             continue;
         };
@@ -165,9 +172,9 @@ fn hand_on(from: Option<impl Read>, mut to: File, most: u64, printed: &AtomicU64
 }
 
 /// Monitors the limits. Returns when the program has exited or must be stopped.
-fn keep(plan: &Plan, group: Pid, stopped: &Receiver<Stop>) -> Option<Stop> {
+fn monitor_limits(plan: &Plan, group: Pid, stopped: &Receiver<StopReason>) -> Option<StopReason> {
     let began = Instant::now();
-    let disk_before = processes::size_of(&plan.writable);
+    let disk_before = processes::disk_usage(&plan.writable);
     let mut next_count = began;
     loop {
         match stopped.recv_timeout(CHECK_INTERVAL) {
@@ -176,28 +183,28 @@ fn keep(plan: &Plan, group: Pid, stopped: &Receiver<Stop>) -> Option<Stop> {
             Err(RecvTimeoutError::Timeout) => {}
         }
         if parent_id() != plan.grader {
-            return Some(Stop::Abandoned);
+            return Some(StopReason::Abandoned);
         }
         if began.elapsed() > plan.limits.time {
-            return Some(Stop::Exceeded(Exceeded::Time));
+            return Some(StopReason::Exceeded(LimitKind::Time));
         }
         let now = Instant::now();
         if now < next_count {
             continue;
         }
-        if processes::memory_of(group.as_raw()) > plan.limits.memory {
-            return Some(Stop::Exceeded(Exceeded::Memory));
+        if processes::group_memory(group.as_raw()) > plan.limits.memory {
+            return Some(StopReason::Exceeded(LimitKind::Memory));
         }
-        if processes::size_of(&plan.writable).saturating_sub(disk_before) > plan.limits.disk {
-            return Some(Stop::Exceeded(Exceeded::Disk));
+        if processes::disk_usage(&plan.writable).saturating_sub(disk_before) > plan.limits.disk {
+            return Some(StopReason::Exceeded(LimitKind::Disk));
         }
-        next_count = now + now.elapsed() * SHARE;
+        next_count = now + now.elapsed() * MEASUREMENT_INTERVAL_FACTOR;
     }
 }
 
-/// Fails if the program's user cannot reach the files that it may read. With namespaces, parent folders do not matter,
-/// because the sandbox creates them.
-fn reachable(plan: &Plan, program: &Path) -> Result<(), String> {
+/// Fails if the program's user cannot access the files that the program is allowed to read. With namespaces, parent
+/// folders do not matter, because the sandbox creates them.
+fn check_access(plan: &Plan, program: &Path) -> Result<(), String> {
     let closed =
         |path: &&Path, rights: u32| path.metadata().is_ok_and(|facts| facts.mode() & rights != rights);
     let above = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
@@ -221,11 +228,11 @@ struct ChownGuard<'a> {
 }
 
 impl ChownGuard<'_> {
-    fn to(user: Option<u32>, folders: &[PathBuf]) -> Result<ChownGuard<'_>, String> {
+    fn new(user: Option<u32>, folders: &[PathBuf]) -> Result<ChownGuard<'_>, String> {
         let Some(user) = user else { return Ok(ChownGuard { folders: &[] }) };
         let lent = ChownGuard { folders };
         for folder in folders {
-            give(folder, user)
+            chown_recursive(folder, user)
                 .map_err(|why| format!("cannot change the owner of {}: {why}", folder.display()))?;
         }
         Ok(lent)
@@ -235,18 +242,18 @@ impl ChownGuard<'_> {
 impl Drop for ChownGuard<'_> {
     fn drop(&mut self) {
         for folder in self.folders {
-            // If this fails, the folder stays with a user ID that nobody has.
-            let _ = give(folder, 0);
+            // If this fails, the folder remains owned by an unused user ID.
+            let _ = chown_recursive(folder, 0);
         }
     }
 }
 
-/// Changes the owner of links themselves, not of their targets.
-fn give(path: &Path, user: u32) -> std::io::Result<()> {
+/// Changes the owner recursively, without following symlinks.
+fn chown_recursive(path: &Path, user: u32) -> std::io::Result<()> {
     std::os::unix::fs::lchown(path, Some(user), Some(user))?;
     if path.symlink_metadata()?.is_dir() {
         for entry in std::fs::read_dir(path)? {
-            give(&entry?.path(), user)?;
+            chown_recursive(&entry?.path(), user)?;
         }
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! Servers and clients of two versions: commit 780dd1a and the current one.
 
-mod bytes;
+#[cfg(unix)]
+mod migration;
+#[cfg(unix)]
+mod mixed_versions;
 mod names;
-#[cfg(unix)]
-mod takeover;
-#[cfg(unix)]
-mod together;
+mod wire_format;

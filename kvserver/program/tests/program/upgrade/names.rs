@@ -1,5 +1,7 @@
 //! The names under which external programs import our crates. Renamed items keep their original name as an alias.
 
+#![allow(deprecated, reason = "these names are what is tested")]
+
 use kv_cluster::greeting::{Card, Greeter, Hello, Purpose};
 use kv_http::{Doors, Entry};
 use kvclient::protocol::Server;

@@ -1,14 +1,14 @@
 //! The bounds of an exploration: the number of servers, and how often each kind of event may happen.
 //!
-//! Users specify them as `servers=3 timeouts=2 …` or as the name of a preset. An exploration covers every order of
-//! events within its bounds.
+//! Users specify them as `servers=3 timeouts=2 …` or as the name of a preset. An exploration covers every interleaving
+//! of events within its bounds.
 
 use crate::script::Script;
 use raft::core::{Index, Saved, Server, UnsafeMode};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The possible events and their maximum numbers.
+/// Limits on how often each kind of event can occur.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bounds {
     /// The name of the preset, or "own".
@@ -39,12 +39,23 @@ pub(crate) const KEYS: [(&str, u64, u64, &str); 22] = [
         "mode",
         0,
         3,
-        "step left out of a change: 1 the joint configuration, 2 the committed entry of the leader's term, \
-         3 catching up",
+        "step omitted from membership changes: 1 = joint configuration, 2 = committing an entry in the leader's \
+         term, 3 = catch-up",
     ),
-    ("link", 1, 8, "maximum number of messages in flight on one link; a further message replaces the oldest"),
+    (
+        "link",
+        1,
+        8,
+        "maximum number of messages in flight on one link; when the link is full, the oldest is dropped",
+    ),
     ("log", 0, 1, "1: servers have a log; 0: elections only"),
-    ("disk", 0, 1, "1: writes become durable by syncs, which may end at any time; 0: immediately"),
+    (
+        "disk",
+        0,
+        1,
+        "1: writes become durable through syncs, which can complete at any time; 0: writes are durable \
+        immediately",
+    ),
     ("entries", 1, 256, "maximum number of entries in an AppendEntries message"),
     ("chunk", 512, 65536, "maximum number of snapshot bytes in an InstallSnapshot message"),
     ("depth", 0, 1000, "maximum number of actions in one history; 0: unlimited"),
@@ -134,13 +145,13 @@ impl Bounds {
     /// that override it.
     ///
     /// # Errors
-    /// Returns an explanation of the first invalid bound.
+    /// Returns an error that describes the first invalid bound.
     pub(crate) fn parse(text: &str) -> Result<Bounds, String> {
         let mut bounds = Bounds { name: "own".to_owned(), numbers: BTreeMap::new(), disks: Vec::new() };
         bounds.numbers.extend(KEYS.map(|(key, default, ..)| (key, default)));
         for (number, word) in text.split([' ', ',']).filter(|word| !word.is_empty()).enumerate() {
             match word.split_once('=') {
-                None if number == 0 => bounds.begin(word)?,
+                None if number == 0 => bounds.load_preset(word)?,
                 None => {
                     return Err(format!(
                         "invalid bound `{word}`; expected KEY=NUMBER, for example \
@@ -159,13 +170,13 @@ impl Bounds {
         if bounds.get("voters") > bounds.get("servers") {
             return Err("voters must not be greater than servers".to_owned());
         }
-        if bounds.members() && bounds.get("log") == 0 {
+        if bounds.has_membership_changes() && bounds.get("log") == 0 {
             return Err("membership changes require log=1".to_owned());
         }
         Ok(bounds)
     }
 
-    fn begin(&mut self, name: &str) -> Result<(), String> {
+    fn load_preset(&mut self, name: &str) -> Result<(), String> {
         let preset = PRESETS.iter().find(|(known, ..)| *known == name).ok_or_else(|| {
             let names: Vec<&str> = PRESETS.iter().map(|(name, ..)| *name).collect();
             format!("unknown preset `{name}`; known presets: {}", names.join(", "))
@@ -204,7 +215,7 @@ impl Bounds {
     }
 
     /// Returns whether the membership can change.
-    pub(crate) fn members(&self) -> bool {
+    pub(crate) fn has_membership_changes(&self) -> bool {
         ["voters", "changes", "transfers", "mode"].iter().any(|key| self.get(key) > 0)
     }
 
@@ -226,7 +237,7 @@ impl Bounds {
             |servers: Vec<Server>| servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
         let all = names(self.servers());
         let mut lines = vec![format!("servers {all}"), format!("real {all}")];
-        lines.extend(self.members().then(|| format!("voters {}", names(self.voters()))));
+        lines.extend(self.has_membership_changes().then(|| format!("voters {}", names(self.voters()))));
         lines.extend(self.mode().map(|mode| format!("mode {mode}")));
         lines.extend((self.get("log") > 0).then(|| "replicate".to_owned()));
         lines.extend((self.get("disk") > 0).then(|| "durable".to_owned()));
@@ -236,8 +247,8 @@ impl Bounds {
         lines.join("\n") + "\n"
     }
 
-    /// Returns the initial content of each server's disk, and the index up to which entries are already committed.
-    pub(crate) fn start(&self) -> (BTreeMap<Server, Saved>, Index) {
+    /// Returns the initial contents of each server's disk, and the index up to which entries are already committed.
+    pub(crate) fn initial_disks(&self) -> (BTreeMap<Server, Saved>, Index) {
         let script = Script::parse(&self.preamble());
         script.map(|script| (script.disks, script.committed)).unwrap_or_default()
     }

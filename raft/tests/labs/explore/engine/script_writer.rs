@@ -1,7 +1,7 @@
 //! Converts a history of actions to a script, which can be played in the simulated world under the judge.
 //!
 //! In a script, messages that the exploration considers lost stay in flight and are never delivered. A message is
-//! therefore identified by its link, its topic and its position among the matching ones.
+//! therefore identified by its link, its topic and its position among the matching messages.
 
 use super::bounds::Bounds;
 use super::server::{Caller, Packet, snapshot_data};
@@ -18,13 +18,13 @@ pub(crate) struct NotDeterministic;
 pub(crate) fn script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
     match States::new(bounds) {
         Ok(begun) => write(bounds, begun, path).map(|(script, ..)| script),
-        // A server violated a property when it started. The first lines of the script are sufficient to show that.
+        // A server violated a property at startup, so the preamble is enough to reproduce it.
         Err(_) => Ok(bounds.preamble()),
     }
 }
 
-/// Returns the script of a history that violates nothing. It ends with the expectation that every server is in the
-/// explored state. If the simulated world ends in a different state, one of the two is wrong.
+/// Returns the script for a history with no violation. The script ends by checking that every server is in the explored
+/// state. If the simulated world ends in a different state, either the exploration or the simulation is wrong.
 pub(crate) fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
     let begun = States::new(bounds).map_err(|_| NotDeterministic)?;
     let (mut out, states, row) = write(bounds, begun, path)?;
@@ -54,7 +54,7 @@ fn write(
     (mut states, first): (States, Vec<u32>),
     path: &[Action],
 ) -> Result<(String, States, Vec<u32>), NotDeterministic> {
-    let mut script_writer = ScriptWriter { lines: Vec::new(), under_way: Vec::new() };
+    let mut script_writer = ScriptWriter { lines: Vec::new(), in_flight: Vec::new() };
     let (mut row, mut after) = (first, Vec::new());
     let mut possible = Vec::new();
     for &action in path {
@@ -63,7 +63,7 @@ fn write(
             return Err(NotDeterministic);
         }
         script_writer.add(&states, &row, action);
-        script_writer.under_way.extend(states.sent(&row, action));
+        script_writer.in_flight.extend(states.sent(&row, action));
         if states.after(&row, action, &mut after).is_err() {
             break;
         }
@@ -76,7 +76,7 @@ fn write(
 struct ScriptWriter {
     lines: Vec<String>,
     /// The messages that will be in flight in the script, in the order in which they were sent.
-    under_way: Vec<Packet>,
+    in_flight: Vec<Packet>,
 }
 
 impl ScriptWriter {
@@ -96,7 +96,7 @@ impl ScriptWriter {
                 self.lines.push(format!("snapshot {} {index} {}", server(place), snapshot_data(index)));
             }
             Action::Server(place, ServerAction::Change(voters)) => {
-                let voters: Vec<String> = states.named(voters).iter().map(Server::to_string).collect();
+                let voters: Vec<String> = states.servers_in(voters).iter().map(Server::to_string).collect();
                 self.lines.push(format!("change {} voters={}", server(place), voters.join(",")));
             }
             Action::Server(place, ServerAction::Transfer(to)) => {
@@ -114,32 +114,33 @@ impl ScriptWriter {
                 let of_it = |packet: &&mut Packet| {
                     packet.from == server(place) && matches!(packet.message, Message::Request(_))
                 };
-                self.under_way.iter_mut().filter(of_it).for_each(|packet| packet.caller = Caller::Gone);
+                self.in_flight.iter_mut().filter(of_it).for_each(|packet| packet.caller = Caller::Gone);
             }
             Action::Deliver(place) => {
                 let number = self.message("deliver", states, row, place);
-                self.under_way.remove(number);
+                self.in_flight.remove(number);
             }
             Action::Duplicate(place) => drop(self.message("repeat", states, row, place)),
             Action::Fail(place) => {
                 let number = self.message("fail", states, row, place);
-                self.under_way[number].caller = Caller::GaveUp;
+                self.in_flight[number].caller = Caller::TimedOut;
             }
         }
     }
 
-    /// Adds a line about the message at that position of the state. Returns its position in the script.
+    /// Adds a line for the message at position `place` in the state. Returns the message's position among those in
+    /// flight in the script.
     fn message(&mut self, verb: &str, states: &States, row: &[u32], place: u8) -> usize {
-        let packet = states.packet(states.under_way(row)[place as usize]);
-        let given_up = |packet: &Packet| packet.caller == Caller::GaveUp;
-        // If there are several, the older ones were lost.
+        let packet = states.packet(states.in_flight(row)[place as usize]);
+        let given_up = |packet: &Packet| packet.caller == Caller::TimedOut;
+        // If several messages match, the older ones were lost.
         let same = |other: &Packet| {
             (other.from, other.to, &other.message, given_up(other))
                 == (packet.from, packet.to, &packet.message, given_up(packet))
         };
-        let number = self.under_way.iter().rposition(same).expect("every message in flight was sent");
+        let number = self.in_flight.iter().rposition(same).expect("every message in flight was sent");
         let key = |packet: &Packet| (packet.from, packet.to, packet.topic());
-        let before = self.under_way[..number].iter().filter(|other| key(other) == key(packet)).count();
+        let before = self.in_flight[..number].iter().filter(|other| key(other) == key(packet)).count();
         let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
         let topic = packet.topic().word();
         self.lines.push(format!("{verb} {}->{} {topic}{ordinal}", packet.from, packet.to));

@@ -1,30 +1,30 @@
 //! A breadth-first search through all states, so the first history that violates a property is a shortest one.
 //!
-//! The search stores every state, and the state from which it was first reached. States are compared completely and not
-//! by their hashes, so two different states are never confused.
+//! The search stores every state, along with the state from which it was first reached. States are compared in full
+//! rather than by hash, so two different states are never confused.
 
 use super::bounds::Bounds;
 use super::states::{Action, States};
-use crate::properties::Broken;
+use crate::properties::PropertyViolation;
 use hashbrown::HashTable;
 use rustc_hash::{FxBuildHasher, FxHashSet};
-use scenario::Reached;
+use scenario::ExplorationProgress;
 use std::hash::BuildHasher;
 
 /// The result of a search.
-pub(crate) enum Found {
-    /// The search visited every state within the bounds, and every property holds in all of them. Contains some
-    /// histories and the last one.
-    Nothing(Vec<Vec<Action>>),
+pub(crate) enum SearchResult {
+    /// The search visited every state within the bounds and found no violation. Contains some sample histories and the
+    /// last one.
+    NoViolation(Vec<Vec<Action>>),
     /// A shortest history that violates a property.
-    Counterexample(Vec<Action>, Broken),
+    Counterexample(Vec<Action>, PropertyViolation),
     /// The search stopped at the maximum number of states or actions without finding a violation. Contains a
     /// description of its progress.
     Unfinished(String),
 }
 
-/// All visited states, numbered from 0.
-struct Seen {
+/// The visited set. States are numbered from 0.
+struct VisitedSet {
     /// The rows of the states, concatenated.
     rows: Vec<u32>,
     /// The end of each row.
@@ -36,9 +36,15 @@ struct Seen {
     hasher: FxBuildHasher,
 }
 
-impl Seen {
-    fn new() -> Seen {
-        Seen { rows: vec![], ends: vec![], parents: vec![], table: HashTable::new(), hasher: FxBuildHasher }
+impl VisitedSet {
+    fn new() -> VisitedSet {
+        VisitedSet {
+            rows: vec![],
+            ends: vec![],
+            parents: vec![],
+            table: HashTable::new(),
+            hasher: FxBuildHasher,
+        }
     }
 
     fn row(&self, number: u32) -> &[u32] {
@@ -52,7 +58,7 @@ impl Seen {
     /// Adds a state. Returns `false` if it has been visited before.
     fn add(&mut self, new: &[u32], parent: u32) -> bool {
         let hash = self.hasher.hash_one(new);
-        let Seen { rows, ends, parents, table, hasher } = self;
+        let VisitedSet { rows, ends, parents, table, hasher } = self;
         if table.find(hash, |number| row(rows, ends, *number) == new).is_some() {
             return false;
         }
@@ -77,29 +83,31 @@ const PROGRESS_INTERVAL: u32 = 1 << 15;
 struct Search<'a> {
     bounds: &'a Bounds,
     states: States,
-    seen: Seen,
-    reached: Reached,
+    seen: VisitedSet,
+    reached: ExplorationProgress,
     /// The hashes of the observable part of each state, if a digest is requested.
     observed: Option<FxHashSet<u64>>,
 }
 
-/// Searches within the bounds. With `digest`, also computes a digest of everything that is observable. If no violation
-/// is found, returns `samples` histories, spread over all states, and the last one.
+/// Searches within the bounds. If `digest` is set, also computes a digest of all observable behaviour. If no violation
+/// is found, returns `samples` histories spread across the visited states, plus the last one.
 pub(crate) fn search(
     bounds: &Bounds,
     digest: bool,
     samples: u32,
-    progress: &mut dyn FnMut(&Reached),
-) -> (Reached, Found) {
+    progress: &mut dyn FnMut(&ExplorationProgress),
+) -> (ExplorationProgress, SearchResult) {
     let (states, first) = match States::new(bounds) {
         Ok(begun) => begun,
-        Err(broken) => return (Reached::default(), Found::Counterexample(Vec::new(), broken)),
+        Err(broken) => {
+            return (ExplorationProgress::default(), SearchResult::Counterexample(Vec::new(), broken));
+        }
     };
-    let (reached, observed) = (Reached::default(), digest.then(FxHashSet::default));
-    let mut search = Search { bounds, states, seen: Seen::new(), reached, observed };
-    search.see(&first, 0);
+    let (reached, observed) = (ExplorationProgress::default(), digest.then(FxHashSet::default));
+    let mut search = Search { bounds, states, seen: VisitedSet::new(), reached, observed };
+    search.visit(&first, 0);
     let found = search.run(samples, progress);
-    search.count();
+    search.update_statistics();
     if let Some(observed) = &search.observed {
         let sum = observed.iter().fold(0, |sum, hash| sum ^ hash);
         search.reached.observed = Some((observed.len() as u64, format!("{sum:016x}")));
@@ -108,15 +116,15 @@ pub(crate) fn search(
 }
 
 impl Search<'_> {
-    fn run(&mut self, samples: u32, progress: &mut dyn FnMut(&Reached)) -> Found {
+    fn run(&mut self, samples: u32, progress: &mut dyn FnMut(&ExplorationProgress)) -> SearchResult {
         let (mut level_end, mut next) = (1, 0);
         let (mut actions, mut current, mut after) = (Vec::new(), Vec::new(), Vec::new());
         while next < self.seen.len() {
             if next == level_end {
                 self.reached.depth += 1;
                 level_end = self.seen.len();
-                if let Some(why) = self.too_deep() {
-                    return Found::Unfinished(why);
+                if let Some(why) = self.check_depth_limit() {
+                    return SearchResult::Unfinished(why);
                 }
             }
             current.clear();
@@ -127,24 +135,24 @@ impl Search<'_> {
                     Ok(false) => {}
                     Ok(true) => {
                         self.reached.steps += 1;
-                        self.see(&after, next);
+                        self.visit(&after, next);
                     }
                     Err(broken) => {
                         let mut path = history(&mut self.states, &self.seen, next);
                         path.push(action);
                         self.reached.depth = path.len() as u32;
-                        return Found::Counterexample(path, broken);
+                        return SearchResult::Counterexample(path, broken);
                     }
                 }
             }
             next += 1;
             self.reached.open = u64::from(self.seen.len() - next);
             if next.is_multiple_of(PROGRESS_INTERVAL) {
-                self.count();
+                self.update_statistics();
                 progress(&self.reached);
             }
             if u64::from(self.seen.len()) >= self.bounds.get("states") && next < self.seen.len() {
-                return Found::Unfinished(format!(
+                return SearchResult::Unfinished(format!(
                     "the search stopped at {} states; all histories of up to {} actions were covered, but \
                      not longer ones",
                     self.seen.len(),
@@ -155,10 +163,12 @@ impl Search<'_> {
         let last = u64::from(self.seen.len() - 1);
         let spread =
             (1..=u64::from(samples) + 1).map(|place| (last * place / (u64::from(samples) + 1)) as u32);
-        Found::Nothing(spread.map(|number| history(&mut self.states, &self.seen, number)).collect())
+        SearchResult::NoViolation(
+            spread.map(|number| history(&mut self.states, &self.seen, number)).collect(),
+        )
     }
 
-    fn see(&mut self, row: &[u32], parent: u32) {
+    fn visit(&mut self, row: &[u32], parent: u32) {
         if self.seen.add(row, parent)
             && let Some(observed) = &mut self.observed
         {
@@ -166,20 +176,20 @@ impl Search<'_> {
         }
     }
 
-    fn too_deep(&self) -> Option<String> {
+    fn check_depth_limit(&self) -> Option<String> {
         let (depth, most) = (u64::from(self.reached.depth), self.bounds.get("depth"));
         (most > 0 && depth >= most)
             .then(|| format!("all histories of up to {depth} actions were covered, but not longer ones"))
     }
 
-    fn count(&mut self) {
+    fn update_statistics(&mut self) {
         self.reached.states = u64::from(self.seen.len());
-        (self.reached.servers, self.reached.messages, self.reached.changes) = self.states.parts();
+        (self.reached.servers, self.reached.messages, self.reached.changes) = self.states.interned_counts();
     }
 }
 
 /// Returns the actions that lead to a state.
-fn history(states: &mut States, seen: &Seen, mut number: u32) -> Vec<Action> {
+fn history(states: &mut States, seen: &VisitedSet, mut number: u32) -> Vec<Action> {
     let (mut path, mut actions, mut after) = (Vec::new(), Vec::new(), Vec::new());
     while number > 0 {
         let parent = seen.parents[number as usize];

@@ -1,11 +1,12 @@
 //! A server in an exploration: a core, its disk, and the effects that are waiting for writes.
 //!
-//! It uses a core like the driver does: it passes inputs to the core, writes to the disk, and sends messages once
-//! [`Release`] permits it. But the complete state is a single value that can be copied, compared and hashed.
+//! It drives a core the way the driver does: it passes inputs to the core, writes to the disk, and sends messages once
+//! [`Release`] permits it. Unlike the driver, it keeps its complete state in a single value that can be copied,
+//! compared and hashed.
 //!
 //! Never: depends on other servers' states, or counts events.
 
-use crate::properties::Broken;
+use crate::properties::PropertyViolation;
 use crate::script::{Message, Topic};
 use raft::core::{
     Call, Config, Core, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Term, Timer,
@@ -22,7 +23,7 @@ use std::hash::{Hash, Hasher};
 pub(super) struct ServerState {
     pub(super) core: Core,
     release: Release,
-    /// The state that would certainly survive a crash.
+    /// The state that is guaranteed to survive a crash.
     pub(super) disk: Saved,
     /// Writes that are not durable yet, and whether each was the last of its step.
     pub(super) unsynced: Vec<(Write, bool)>,
@@ -38,9 +39,9 @@ pub(super) struct ServerState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Caller {
     /// The caller is waiting.
-    Waits,
+    Waiting,
     /// The call has timed out, but the caller still accepts the reply.
-    GaveUp,
+    TimedOut,
     /// No caller is waiting, because it has crashed or the request is a duplicate.
     Gone,
 }
@@ -56,7 +57,7 @@ pub(super) struct Packet {
 
 impl Packet {
     pub(super) fn topic(&self) -> Topic {
-        Topic::of(self.message.request())
+        Topic::from_request(self.message.request())
     }
 }
 
@@ -76,9 +77,9 @@ pub(super) enum Event<'a> {
     Change(Vec<Server>),
     /// An administrator requests a leadership transfer to that server.
     Transfer(Server),
-    /// The given number of unsynced writes becomes durable, starting with the first.
+    /// The given number of unsynced writes become durable, oldest first.
     Sync(usize),
-    /// The server crashes and restarts. The given number of unsynced writes survives.
+    /// The server crashes and restarts. The given number of unsynced writes survive.
     Crash(usize),
     /// That peer has crashed and is no longer waiting for replies.
     PeerCrashed(Server),
@@ -89,8 +90,8 @@ pub(super) struct Outcome {
     pub(super) server: ServerState,
     /// All messages that were sent, even if no server is waiting for them.
     pub(super) sent: Vec<Packet>,
-    /// A property that this server has violated, regardless of the others.
-    pub(super) broken: Option<Broken>,
+    /// A property that this server has violated on its own, regardless of the other servers.
+    pub(super) broken: Option<PropertyViolation>,
 }
 
 /// Returns the service's state at that index.
@@ -150,7 +151,7 @@ impl ServerState {
         hasher.finish()
     }
 
-    /// Returns the numbers of writes that a sync may cover. It ends between two steps.
+    /// Returns the possible numbers of writes that a sync can cover. A sync always ends on a step boundary.
     pub(super) fn sync_points(&self) -> impl Iterator<Item = usize> + '_ {
         self.unsynced.iter().zip(1..).filter(|((_, last), _)| *last).map(|(_, number)| number)
     }
@@ -160,7 +161,7 @@ impl EventContext<'_> {
     fn run(&mut self, event: &Event<'_>) {
         let server = &mut self.out.server;
         match event {
-            Event::Arrives(packet) => self.arrives(packet),
+            Event::Arrives(packet) => self.receive(packet),
             Event::Fails(packet) => {
                 let from = if packet.from == self.identity.me { packet.to } else { packet.from };
                 let req = packet.message.request().clone();
@@ -188,12 +189,12 @@ impl EventContext<'_> {
                 let theirs = server.calls.values_mut().filter(|(from, ..)| from == peer);
                 theirs.for_each(|(_, _, caller)| *caller = Caller::Gone);
             }
-            // `after` has handled it.
+            // Already handled in `after`.
             Event::Crash(_) => {}
         }
     }
 
-    fn arrives(&mut self, packet: &Packet) {
+    fn receive(&mut self, packet: &Packet) {
         let from = packet.from;
         match packet.message.clone() {
             Message::Request(req) => {
@@ -203,7 +204,7 @@ impl EventContext<'_> {
                 self.step(Input::Request { from, call, req });
             }
             Message::Reply(req, rep) => {
-                let late = packet.caller == Caller::GaveUp;
+                let late = packet.caller == Caller::TimedOut;
                 self.step(Input::Reply { from, req, rep: Some(rep), late });
             }
         }
@@ -221,14 +222,14 @@ impl EventContext<'_> {
         let asked = |call: Call| server.calls.get(&call).map(|(_, req, _)| req);
         known.extend(server.core.membership().others(me));
         if let Err(what) = sanity::check(me, &effects, |to| known.contains(&to), asked) {
-            panic!("the core of {me} made no sense: {what}");
+            panic!("the core of {me} returned invalid output: {what}");
         }
         if after.term < before.term || after.commit_index < before.commit_index {
             let sentence = format!(
                 "{me} went back from term {} and commit index {} to term {} and commit index {}",
                 before.term, before.commit_index, after.term, after.commit_index
             );
-            self.complain("State Machine Safety", "Figure 2", sentence);
+            self.report_violation("State Machine Safety", "Figure 2", sentence);
         }
         self.perform(effects);
     }
@@ -247,7 +248,7 @@ impl EventContext<'_> {
                     server.release.wrote();
                     server.unsynced.push((write, false));
                 }
-                Effect::Apply { index, .. } => self.delivered(index),
+                Effect::Apply { index, .. } => self.record_delivery(index),
                 Effect::Restore(snap) => {
                     server.delivered = snap.index;
                     if snap.data != snapshot_data(snap.index).as_bytes() {
@@ -255,7 +256,7 @@ impl EventContext<'_> {
                         let data = String::from_utf8_lossy(&snap.data);
                         let sentence =
                             format!("{me} delivered the state {data:?} as a snapshot at index {index}");
-                        self.complain("State Machine Safety", "§7", sentence);
+                        self.report_violation("State Machine Safety", "§7", sentence);
                     }
                 }
                 effect @ (Effect::Send { .. } | Effect::Reply { .. }) => {
@@ -277,13 +278,13 @@ impl EventContext<'_> {
         }
     }
 
-    fn delivered(&mut self, index: Index) {
+    fn record_delivery(&mut self, index: Index) {
         let before = self.out.server.delivered;
         if index > before {
             self.out.server.delivered = index;
         } else {
             let sentence = format!("{} delivered entry {index} after entry {before}", self.identity.me);
-            self.complain("State Machine Safety", "Figure 2", sentence);
+            self.report_violation("State Machine Safety", "Figure 2", sentence);
         }
     }
 
@@ -306,7 +307,7 @@ impl EventContext<'_> {
         let from = self.identity.me;
         let packet = match effect {
             Effect::Send { to, req, .. } => {
-                Packet { from, to, message: Message::Request(req), caller: Caller::Waits }
+                Packet { from, to, message: Message::Request(req), caller: Caller::Waiting }
             }
             Effect::Reply { call, rep } => {
                 let Some((to, req, caller)) = self.out.server.calls.remove(&call) else { return };
@@ -317,18 +318,18 @@ impl EventContext<'_> {
         if self.identity.config.durability == Durability::Real
             && let Some(sentence) = unsupported_claim(&self.out.server.disk, &packet)
         {
-            self.complain("honest messages", "Figure 2", sentence);
+            self.report_violation("honest messages", "Figure 2", sentence);
         }
         self.out.sent.push(packet);
     }
 
-    fn complain(&mut self, property: &'static str, source: &'static str, sentence: String) {
-        self.out.broken.get_or_insert(Broken { property, source, sentence });
+    fn report_violation(&mut self, property: &'static str, source: &'static str, sentence: String) {
+        self.out.broken.get_or_insert(PropertyViolation { property, source, sentence });
     }
 }
 
-/// Describes what a message claims although it is not on its sender's disk, if anything (Figure 2: "updated on stable
-/// storage before responding to RPCs").
+/// Describes anything that a message claims but that is not on its sender's disk (Figure 2: "updated on stable storage
+/// before responding to RPCs").
 fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
     let (me, to) = (packet.from, packet.to);
     let knows_vote = |term: Term, vote: Server| {

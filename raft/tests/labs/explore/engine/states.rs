@@ -1,7 +1,8 @@
 //! The states of a whole cluster, and the possible actions in each of them.
 //!
-//! A state is a row of numbers. Each distinct server state and message is stored once and identified by a number. The
-//! effect of an event on a server state is computed once, however many cluster states contain it.
+//! A state is a row of numbers. Each distinct server state and message is interned and identified by a number. The
+//! effect of an event on a server state is computed only once, no matter how many cluster states contain that server
+//! state.
 //!
 //! Invariants
 //! - Numbers are assigned in the order of discovery, which depends only on the code and the bounds.
@@ -14,7 +15,7 @@
 use super::bounds::Bounds;
 use super::server::{Caller, Event, Identity, Outcome, Packet, ServerState};
 use super::summary::Summary;
-use crate::properties::{Broken, Change, History, View};
+use crate::properties::{Change, History, PropertyViolation, View};
 use crate::script::Message;
 use indexmap::IndexSet;
 use raft::core::{Config, Durability, Req, Server, Timer, UnsafeMode};
@@ -42,7 +43,7 @@ pub(crate) enum ServerAction {
     Timer(Timer),
     Propose,
     Snapshot,
-    /// An administrator requests these voters: one bit per server.
+    /// An administrator requests these voters, given as a bitmask of servers.
     Change(u8),
     /// An administrator requests a leadership transfer to the server at this position.
     Transfer(u8),
@@ -64,9 +65,9 @@ struct Transition {
     server: u32,
     /// All messages that were sent.
     sent: Box<[u32]>,
-    /// The messages among them that can ever arrive.
+    /// The sent messages that can arrive at all.
     kept: Rc<[u32]>,
-    broken: Option<Box<Broken>>,
+    broken: Option<Box<PropertyViolation>>,
 }
 
 /// The layout of a row: the budget, the history, the servers, then the messages in flight.
@@ -74,7 +75,7 @@ const BUDGET: usize = 0;
 const HISTORY: usize = 2;
 const SERVERS: usize = 3;
 
-/// The actions with a maximum number. The budget has four bits for each, in this order.
+/// The kinds of action that are limited in number. The budget has four bits for each, in this order.
 #[rustfmt::skip]
 const BUDGETS: [&str; 11] = [
     "timeouts", "heartbeats", "checks", "proposals", "snapshots", "crashes", "duplicates", "failures",
@@ -95,9 +96,9 @@ pub(super) struct States {
     config: Config,
     heartbeats: bool,
     /// The maximum number of servers that one change adds or removes.
-    apart: u32,
+    max_changed_servers: u32,
     /// The maximum number of messages on a link.
-    link: usize,
+    link_capacity: usize,
     server_states: IndexSet<ServerState, FxBuildHasher>,
     pub(super) summaries: Vec<Summary>,
     pub(super) packets: IndexSet<Packet, FxBuildHasher>,
@@ -106,12 +107,12 @@ pub(super) struct States {
 }
 
 impl States {
-    /// Returns the states within these bounds, and the row of the initial one.
-    pub(super) fn new(bounds: &Bounds) -> Result<(States, Vec<u32>), Broken> {
+    /// Creates the state space for these bounds, and returns it with the row of the initial state.
+    pub(super) fn new(bounds: &Bounds) -> Result<(States, Vec<u32>), PropertyViolation> {
         let servers = bounds.servers();
         let durability = if bounds.get("disk") > 0 { Durability::Real } else { Durability::Assumed };
         let config = Config {
-            members: bounds.members(),
+            members: bounds.has_membership_changes(),
             unsafe_mode: bounds.mode(),
             replicate: bounds.get("log") > 0,
             max_entries: bounds.get("entries") as usize,
@@ -119,14 +120,14 @@ impl States {
             ..Config::new(bounds.voters(), durability)
         };
         let mut states = States {
-            apart: if config.unsafe_mode == Some(UnsafeMode::NoNoopBarrier) {
+            max_changed_servers: if config.unsafe_mode == Some(UnsafeMode::NoNoopBarrier) {
                 1
             } else {
                 bounds.get("apart") as u32
             },
             config,
             heartbeats: bounds.get("heartbeats") > 0,
-            link: bounds.get("link") as usize,
+            link_capacity: bounds.get("link") as usize,
             server_states: IndexSet::default(),
             summaries: Vec::new(),
             packets: IndexSet::default(),
@@ -134,16 +135,16 @@ impl States {
             transitions: HashMap::default(),
             servers,
         };
-        let (saved, committed) = bounds.start();
-        states.histories.insert(History::of(&saved, committed));
+        let (saved, committed) = bounds.initial_disks();
+        states.histories.insert(History::from_disks(&saved, committed));
         let mut row = vec![0; SERVERS];
         for (place, key) in BUDGETS.iter().enumerate() {
             row[BUDGET + place / 8] |= (bounds.get(key) as u32) << (4 * (place % 8));
         }
         for server in states.servers.clone() {
             let disk = saved.get(&server).cloned().unwrap_or_default();
-            let outcome =
-                scenario::apart(|| ServerState::start(states.identity(server), disk)).map_err(went_wrong)?;
+            let outcome = scenario::run_unsimulated(|| ServerState::start(states.identity(server), disk))
+                .map_err(panic_violation)?;
             let transition = states.intern(outcome);
             row.push(transition.server);
         }
@@ -155,16 +156,16 @@ impl States {
     }
 
     /// Returns the numbers of distinct server states, messages and transitions so far.
-    pub(super) fn parts(&self) -> (u64, u64, u64) {
+    pub(super) fn interned_counts(&self) -> (u64, u64, u64) {
         (self.server_states.len() as u64, self.packets.len() as u64, self.transitions.len() as u64)
     }
 
     /// Returns a hash of the observable part of a state: the servers' states, their disks, and the messages in flight.
-    /// Private data of the cores and timers are excluded.
+    /// Timers and the cores' private data are excluded.
     pub(super) fn observable(&self, row: &[u32]) -> u64 {
         let mut hasher = FxHasher::default();
         (0..self.servers.len()).for_each(|server| self.summary(row, server).observable.hash(&mut hasher));
-        self.under_way(row).iter().for_each(|number| self.packet(*number).hash(&mut hasher));
+        self.in_flight(row).iter().for_each(|number| self.packet(*number).hash(&mut hasher));
         hasher.finish()
     }
 
@@ -173,7 +174,7 @@ impl States {
     }
 
     /// Returns the numbers of the messages in flight.
-    pub(super) fn under_way<'a>(&self, row: &'a [u32]) -> &'a [u32] {
+    pub(super) fn in_flight<'a>(&self, row: &'a [u32]) -> &'a [u32] {
         &row[SERVERS + self.servers.len()..]
     }
 
@@ -190,16 +191,17 @@ impl States {
             for timer in summary.timers.iter().filter(|timer| remaining(row, budget_of(**timer)) > 0) {
                 add(ServerAction::Timer(*timer));
             }
-            if summary.view.leads().is_some() && remaining(row, PROPOSALS) > 0 && self.config.replicate {
+            if summary.view.leader_term().is_some() && remaining(row, PROPOSALS) > 0 && self.config.replicate
+            {
                 add(ServerAction::Propose);
             }
             if summary.can_snapshot && remaining(row, SNAPSHOTS) > 0 {
                 add(ServerAction::Snapshot);
             }
-            if summary.view.leads().is_some() && remaining(row, CHANGES) > 0 {
+            if summary.view.leader_term().is_some() && remaining(row, CHANGES) > 0 {
                 self.changes(summary).for_each(|voters| add(ServerAction::Change(voters)));
             }
-            if summary.view.leads().is_some() && remaining(row, TRANSFERS) > 0 {
+            if summary.view.leader_term().is_some() && remaining(row, TRANSFERS) > 0 {
                 (0..self.servers.len() as u8).for_each(|to| add(ServerAction::Transfer(to)));
             }
             summary.sync_points.iter().for_each(|writes| add(ServerAction::Sync(*writes as u8)));
@@ -207,14 +209,14 @@ impl States {
                 (0..=summary.unsynced).for_each(|keep| add(ServerAction::Crash(keep as u8)));
             }
         }
-        for (place, number) in self.under_way(row).iter().enumerate() {
+        for (place, number) in self.in_flight(row).iter().enumerate() {
             let (place, packet) = (place as u8, self.packet(*number));
             out.push(Action::Deliver(place));
             if remaining(row, DUPLICATES) > 0 && matches!(packet.message, Message::Request(_)) {
                 out.push(Action::Duplicate(place));
             }
             if remaining(row, FAILURES) > 0
-                && packet.caller == Caller::Waits
+                && packet.caller == Caller::Waiting
                 && packet.message.request().replicates()
             {
                 out.push(Action::Fail(place));
@@ -225,13 +227,18 @@ impl States {
     /// Writes the state after an action to `next`. Returns `false` if the action changes nothing.
     ///
     /// # Errors
-    /// Returns the property that the action violates.
-    pub(super) fn after(&mut self, row: &[u32], action: Action, next: &mut Vec<u32>) -> Result<bool, Broken> {
+    /// Returns an error if the action violates a property.
+    pub(super) fn after(
+        &mut self,
+        row: &[u32],
+        action: Action,
+        next: &mut Vec<u32>,
+    ) -> Result<bool, PropertyViolation> {
         let (server, key) = self.event_of(row, action, next);
         let before = row[SERVERS + server];
         let transition = self.transition(before, server, key);
         if let Some(wrong) = &transition.broken {
-            return Err(Broken::clone(wrong));
+            return Err(PropertyViolation::clone(wrong));
         }
         let (after, kept) = (transition.server, transition.kept.clone());
         if after == before && kept.is_empty() && !matches!(key, EventKey::Fails(_)) {
@@ -239,7 +246,7 @@ impl States {
         }
         next[SERVERS + server] = after;
         if let EventKey::Server(ServerAction::Crash(_)) = key {
-            self.crashed(next, server);
+            self.handle_crash(next, server);
         }
         kept.iter().for_each(|number| self.send(next, *number));
         self.check(next, server, before)?;
@@ -253,8 +260,8 @@ impl States {
         sent.iter().map(|number| self.packet(*number).clone()).collect()
     }
 
-    /// Returns the server that the action affects, and the event for it. Writes the state to `next`, without the
-    /// event's effect on that server and without the messages that it sends.
+    /// Returns the server that the action affects, and the corresponding event. Writes the state to `next` without
+    /// applying the event to that server or adding the messages that it sends.
     fn event_of(&mut self, row: &[u32], action: Action, next: &mut Vec<u32>) -> (usize, EventKey) {
         next.clear();
         next.extend_from_slice(row);
@@ -277,8 +284,8 @@ impl States {
         }
     }
 
-    /// Like [`event_of`](States::event_of), for an action with a message. Removes the message from those in flight
-    /// unless it stays there.
+    /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from those in flight unless
+    /// the action keeps it there.
     fn message(&mut self, next: &mut Vec<u32>, action: Action, place: u8) -> (usize, EventKey) {
         let place = SERVERS + self.servers.len() + place as usize;
         let number = next[place];
@@ -286,38 +293,38 @@ impl States {
         match action {
             Action::Fail(_) => {
                 spend(next, FAILURES);
-                let given_up = Packet { caller: Caller::GaveUp, ..self.packet(number).clone() };
+                let given_up = Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
                 let caller = if matches!(given_up.message, Message::Request(_)) { from } else { to };
                 next[place] = self.packets.insert_full(given_up).0 as u32;
-                (self.place(caller), EventKey::Fails(number))
+                (self.index_of(caller), EventKey::Fails(number))
             }
             Action::Duplicate(_) => {
                 spend(next, DUPLICATES);
                 let copy = Packet { caller: Caller::Gone, ..self.packet(number).clone() };
                 next[place] = self.packets.insert_full(copy).0 as u32;
-                (self.place(to), EventKey::Arrives(number))
+                (self.index_of(to), EventKey::Arrives(number))
             }
             Action::Deliver(_) | Action::Server(..) => {
                 next.remove(place);
-                (self.place(to), EventKey::Arrives(number))
+                (self.index_of(to), EventKey::Arrives(number))
             }
         }
     }
 
     /// Returns the sets of voters that may be requested from a server.
     fn changes(&self, summary: &Summary) -> impl Iterator<Item = u8> {
-        let voters = summary.voters.iter().fold(0, |bits, server| bits | 1 << self.place(*server));
-        let (all, apart) = (1..1 << self.servers.len(), self.apart);
+        let voters = summary.voters.iter().fold(0, |bits, server| bits | 1 << self.index_of(*server));
+        let (all, apart) = (1..1 << self.servers.len(), self.max_changed_servers);
         all.filter(move |wanted: &u8| (1..=apart).contains(&(wanted ^ voters).count_ones()))
     }
 
-    /// Returns the servers in such a set.
-    pub(super) fn named(&self, bits: u8) -> Vec<Server> {
+    /// Returns the servers in a bitmask.
+    pub(super) fn servers_in(&self, bits: u8) -> Vec<Server> {
         let is_in = |(place, server): (usize, &Server)| (bits >> place & 1 == 1).then_some(*server);
         self.servers.iter().enumerate().filter_map(is_in).collect()
     }
 
-    fn place(&self, server: Server) -> usize {
+    fn index_of(&self, server: Server) -> usize {
         usize::from(server.0) - 1
     }
 
@@ -332,19 +339,19 @@ impl States {
                 EventKey::Server(ServerAction::Timer(timer)) => Event::Timer(timer),
                 EventKey::Server(ServerAction::Propose) => Event::Propose,
                 EventKey::Server(ServerAction::Snapshot) => Event::Snapshot,
-                EventKey::Server(ServerAction::Change(voters)) => Event::Change(self.named(voters)),
+                EventKey::Server(ServerAction::Change(voters)) => Event::Change(self.servers_in(voters)),
                 EventKey::Server(ServerAction::Transfer(to)) => Event::Transfer(self.servers[to as usize]),
                 EventKey::Server(ServerAction::Sync(writes)) => Event::Sync(writes as usize),
                 EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
             };
             let identity = self.identity(self.servers[server]);
-            let transition = match scenario::apart(|| from.after(identity, &event)) {
+            let transition = match scenario::run_unsimulated(|| from.after(identity, &event)) {
                 Ok(outcome) => self.intern(outcome),
                 Err(said) => Transition {
                     server: state,
                     sent: Box::default(),
                     kept: Rc::default(),
-                    broken: Some(Box::new(went_wrong(said))),
+                    broken: Some(Box::new(panic_violation(said))),
                 },
             };
             self.transitions.insert((state, key), transition);
@@ -355,17 +362,17 @@ impl States {
     fn intern(&mut self, outcome: Outcome) -> Transition {
         let (number, new) = self.server_states.insert_full(outcome.server);
         if new {
-            self.summaries.push(Summary::of(&self.server_states[number], &self.config));
+            self.summaries.push(Summary::new(&self.server_states[number], &self.config));
         }
         let sent = outcome.sent.into_iter().map(|packet| self.packets.insert_full(packet).0 as u32);
         let sent: Box<[u32]> = sent.collect();
-        let kept = sent.iter().copied().filter(|number| self.arrives(*number)).collect();
+        let kept = sent.iter().copied().filter(|number| self.can_arrive(*number)).collect();
         Transition { server: number as u32, sent, kept, broken: outcome.broken.map(Box::new) }
     }
 
-    /// Returns whether a message can ever arrive. A reply without a waiting caller cannot, nor can a heartbeat if the
-    /// bounds exclude them.
-    fn arrives(&self, number: u32) -> bool {
+    /// Returns whether a message can ever arrive. A reply cannot if no caller is waiting, and a heartbeat cannot if the
+    /// bounds exclude heartbeats.
+    fn can_arrive(&self, number: u32) -> bool {
         let packet = self.packet(number);
         match &packet.message {
             Message::Reply(..) if packet.caller == Caller::Gone => false,
@@ -374,21 +381,21 @@ impl States {
         }
     }
 
-    /// Adds a message after those on its link. If the link is full, its oldest message is lost.
+    /// Appends a message to its link. If the link is full, its oldest message is lost.
     fn send(&self, next: &mut Vec<u32>, number: u32) {
         let link = |number: u32| (self.packet(number).from, self.packet(number).to);
         let first = SERVERS + self.servers.len();
         let begin = first + next[first..].partition_point(|other| link(*other) < link(number));
         let end = begin + next[begin..].partition_point(|other| link(*other) == link(number));
         next.insert(end, number);
-        if end - begin >= self.link {
+        if end - begin >= self.link_capacity {
             next.remove(begin);
         }
     }
 
     /// Handles a server's crash: removes the replies on their way to it, and notifies the others that it is no longer
     /// waiting.
-    fn crashed(&mut self, next: &mut Vec<u32>, server: usize) {
+    fn handle_crash(&mut self, next: &mut Vec<u32>, server: usize) {
         let crashed = self.servers[server];
         let first = SERVERS + self.servers.len();
         for place in (first..next.len()).rev() {
@@ -411,13 +418,13 @@ impl States {
     }
 
     /// Checks the properties that a change to one server can violate.
-    fn check(&mut self, next: &mut [u32], changed: usize, before: u32) -> Result<(), Broken> {
+    fn check(&mut self, next: &mut [u32], changed: usize, before: u32) -> Result<(), PropertyViolation> {
         let views: Vec<&View> =
             (0..self.servers.len()).map(|server| &self.summary(next, server).view).collect();
         let before = &self.summaries[before as usize].view;
         let (servers, members) = (&self.servers, self.config.members);
-        let change = Change { servers, views: &views, changed, before, members };
-        if !change.matters() {
+        let change = Change { servers, views: &views, changed, before, membership_can_change: members };
+        if !change.is_relevant() {
             return Ok(());
         }
         let mut history = self.histories[next[HISTORY] as usize].clone();
@@ -444,6 +451,6 @@ fn spend(row: &mut [u32], place: usize) {
     row[BUDGET + place / 8] -= 1 << (4 * (place % 8));
 }
 
-fn went_wrong(said: String) -> Broken {
-    Broken { property: "no panic", source: "the handout", sentence: format!("the code {said}") }
+fn panic_violation(said: String) -> PropertyViolation {
+    PropertyViolation { property: "no panic", source: "the handout", sentence: format!("the code {said}") }
 }

@@ -1,4 +1,4 @@
-//! The properties of a server's state that an exploration needs, computed once per state.
+//! The facts about a server state that an exploration needs, computed once per state.
 
 use super::server::ServerState;
 use crate::properties::View;
@@ -12,7 +12,7 @@ pub(super) struct Summary {
     pub(super) delivered: Index,
     /// The timers that are running.
     pub(super) timers: Vec<Timer>,
-    /// The numbers of writes that a sync may cover.
+    /// The possible numbers of writes that a sync can cover.
     pub(super) sync_points: Vec<usize>,
     /// The number of writes that are not durable.
     pub(super) unsynced: usize,
@@ -27,8 +27,8 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn of(server: &ServerState, config: &Config) -> Summary {
-        let view = View::of(&server.core, &server.disk, config);
+    pub(super) fn new(server: &ServerState, config: &Config) -> Summary {
+        let view = View::from_core(&server.core, &server.disk, config);
         Summary {
             can_snapshot: server.delivered > view.log.base.0,
             view,

@@ -17,7 +17,7 @@ impl Message {
     }
 
     /// Returns whether the message asks a server to change its log or snapshot.
-    pub(crate) fn is_about_logs(&self) -> bool {
+    pub(crate) fn is_replication(&self) -> bool {
         matches!(self, Message::Request(Req::Append(_) | Req::Install(_)))
     }
 }
@@ -49,7 +49,7 @@ impl Topic {
     ];
 
     /// Returns the topic of a request and its reply.
-    pub(crate) fn of(req: &Req) -> Topic {
+    pub(crate) fn from_request(req: &Req) -> Topic {
         match req {
             Req::PreVote(_) => Topic::PreVote,
             Req::Vote(_) | Req::VoteNow(_) => Topic::Vote,

@@ -1,8 +1,10 @@
 //! Parses scripts.
 
 use super::message::Topic;
-use super::step::{Line, Script, Step, Way};
-use super::words::{ask, entry_at, expected, granted, members, number, saved, selector, timer, way};
+use super::step::{Line, LinkSet, Script, Step};
+use super::words::{
+    entry_at, expected, granted, link_set, members, number, saved, scripted_request, selector, timer,
+};
 use labrpc::decode;
 use raft::core::{Input, Server};
 use std::collections::BTreeMap;
@@ -11,14 +13,14 @@ impl Script {
     /// Parses a script.
     ///
     /// # Errors
-    /// Returns the first invalid line, or a line that names an unknown server.
+    /// Returns an error for the first invalid line, or for a line that names an unknown server.
     pub(crate) fn parse(text: &str) -> Result<Script, String> {
         let mut script = Script {
             servers: vec![],
             real: vec![],
             voters: None,
             mode: None,
-            skips: false,
+            skip_impossible: false,
             disks: BTreeMap::new(),
             replicate: false,
             durable: false,
@@ -31,7 +33,7 @@ impl Script {
         for (number, line) in text.lines().enumerate() {
             let line = line.split('#').next().unwrap_or("").trim();
             if !line.is_empty() && script.add(number + 1, line).is_none() {
-                return Err(format!("line {} cannot be read: {line}{}", number + 1, form(line)));
+                return Err(format!("line {} cannot be read: {line}{}", number + 1, usage_hint(line)));
             }
         }
         script.check()?;
@@ -66,15 +68,15 @@ impl Script {
         let (text, why) = line.split_once("--").unwrap_or((line, ""));
         let words: Vec<&str> = text.split_whitespace().collect();
         let (verb, rest) = words.split_first()?;
-        if self.set(verb, rest)?.is_none() {
-            let step = step(verb, rest, why.trim())?;
+        if self.parse_setting(verb, rest)?.is_none() {
+            let step = parse_step(verb, rest, why.trim())?;
             self.steps.push(Line { number, text: text.trim().to_owned(), step });
         }
         Some(())
     }
 
     /// Parses a line that defines the servers or their configuration. Returns `Some(None)` for any other line.
-    fn set(&mut self, verb: &str, rest: &[&str]) -> Option<Option<()>> {
+    fn parse_setting(&mut self, verb: &str, rest: &[&str]) -> Option<Option<()>> {
         let servers = || servers(rest);
         let size = || rest.first()?.parse().ok().filter(|size| *size > 0);
         match verb {
@@ -83,8 +85,8 @@ impl Script {
             "voters" => self.voters = Some(servers()?),
             "mode" => {
                 let name = *rest.first()?;
-                self.skips = name == "safe";
-                self.mode = if self.skips { None } else { Some(name.parse().ok()?) };
+                self.skip_impossible = name == "safe";
+                self.mode = if self.skip_impossible { None } else { Some(name.parse().ok()?) };
             }
             "disk" => drop(self.disks.insert(rest.first()?.parse().ok()?, saved(&rest[1..])?)),
             "replicate" => self.replicate = true,
@@ -103,8 +105,8 @@ fn servers(words: &[&str]) -> Option<Vec<Server>> {
     words.iter().map(|word| word.parse().ok()).collect()
 }
 
-/// Returns the correct form of a line that starts with this word, to be appended to the error message.
-fn form(line: &str) -> String {
+/// Returns a usage hint for a line, based on its first word, to be appended to the error message.
+fn usage_hint(line: &str) -> String {
     let forms = [
         ("elect", "elect s1 with s2 s3"),
         ("settle", "settle s1 s2 s3"),
@@ -129,7 +131,7 @@ fn form(line: &str) -> String {
     }
 }
 
-fn step(verb: &str, rest: &[&str], why: &str) -> Option<Step> {
+fn parse_step(verb: &str, rest: &[&str], why: &str) -> Option<Step> {
     let why = why.to_owned();
     let server = |place: usize| rest.get(place)?.parse::<Server>().ok();
     let all = rest.split_last().filter(|(last, _)| **last == "all").map(|(_, link)| link);
@@ -146,8 +148,10 @@ fn step(verb: &str, rest: &[&str], why: &str) -> Option<Step> {
         },
         "repeat" => Step::Repeat(selector(rest)?),
         "fail" => Step::Fail(selector(rest)?),
-        "cut" if rest.len() == 1 => Step::Cut(way(rest[0])?),
-        "heal" if rest.len() < 2 => Step::Heal(rest.first().map_or(Some(Way::All), |word| way(word))?),
+        "cut" if rest.len() == 1 => Step::Cut(link_set(rest[0])?),
+        "heal" if rest.len() < 2 => {
+            Step::Heal(rest.first().map_or(Some(LinkSet::All), |word| link_set(word))?)
+        }
         "settle" => Step::Settle(servers(rest)?),
         "elect" if rest.get(1) == Some(&"with") => Step::Elect(server(0)?, servers(&rest[2..])?),
         "change" => Step::Change(server(0)?, members(rest)?),
@@ -160,14 +164,14 @@ fn step(verb: &str, rest: &[&str], why: &str) -> Option<Step> {
             };
             Step::Exchange { between: (server(0)?, server(1)?), until, why }
         }
-        "propose" => Step::Propose(server(0)?, words(rest, 1)?),
-        "snapshot" => Step::Snapshot(server(0)?, rest.get(1)?.parse().ok()?, words(rest, 2)?),
+        "propose" => Step::Propose(server(0)?, join_words(rest, 1)?),
+        "snapshot" => Step::Snapshot(server(0)?, rest.get(1)?.parse().ok()?, join_words(rest, 2)?),
         "sync" => Step::Sync(server(0)?, number(rest, "writes")?),
         "crash" => Step::Crash(server(0)?, number(rest, "keep")?),
         "restart" => Step::Restart(server(0)?),
-        "given" => Step::Given(server(0)?, Box::new(input(rest.get(1)?)?)),
+        "given" => Step::Given(server(0)?, Box::new(decode_input(rest.get(1)?)?)),
         "joined" => Step::Joined(server(0)?, server(1)?),
-        "ask" => Step::Ask(ask(rest)?),
+        "ask" => Step::Ask(scripted_request(rest)?),
         "answer" => {
             let link = selector(rest.get(..2)?)?;
             let granted = rest.get(2).and_then(|word| granted(word));
@@ -177,24 +181,24 @@ fn step(verb: &str, rest: &[&str], why: &str) -> Option<Step> {
             }
             Step::Answer { link, granted, term: number(rest, "term")? }
         }
-        "expect" => expectation(rest, why)?,
+        "expect" => parse_expectation(rest, why)?,
         _ => return None,
     })
 }
 
 /// Joins one or more words.
-fn words(rest: &[&str], from: usize) -> Option<String> {
+fn join_words(rest: &[&str], from: usize) -> Option<String> {
     rest.get(from..).filter(|words| !words.is_empty()).map(|words| words.join(" "))
 }
 
 /// Decodes a recorded input.
-fn input(hex: &str) -> Option<Input> {
+fn decode_input(hex: &str) -> Option<Input> {
     let bytes =
         hex.as_bytes().chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
     decode(&bytes.collect::<Option<Vec<u8>>>()?).ok()
 }
 
-fn expectation(words: &[&str], why: String) -> Option<Step> {
+fn parse_expectation(words: &[&str], why: String) -> Option<Step> {
     let first = words.first()?;
     Some(match *first {
         "nothing" => Step::ExpectNothing { link: selector(&words[1..])?, why },

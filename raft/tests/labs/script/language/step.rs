@@ -12,24 +12,24 @@ pub(crate) struct Selector {
     /// `None` selects every topic.
     pub(crate) topic: Option<Topic>,
     /// The position among the matching messages; 0 is the oldest.
-    pub(crate) place: usize,
+    pub(crate) position: usize,
 }
 
 /// Directed links between servers. Each direction can be cut separately.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Way {
+pub(crate) enum LinkSet {
     Link(Server, Server),
     /// All links from and to this server.
     Around(Server),
     All,
 }
 
-impl Way {
+impl LinkSet {
     pub(crate) fn includes(self, from: Server, to: Server) -> bool {
         match self {
-            Way::Link(one, other) => (one, other) == (from, to),
-            Way::Around(server) => [from, to].contains(&server),
-            Way::All => true,
+            LinkSet::Link(one, other) => (one, other) == (from, to),
+            LinkSet::Around(server) => [from, to].contains(&server),
+            LinkSet::All => true,
         }
     }
 }
@@ -55,7 +55,7 @@ pub(crate) struct Expected {
 
 /// A request from a scripted server.
 #[derive(Clone, Debug)]
-pub(crate) struct Ask {
+pub(crate) struct ScriptedRequest {
     pub(crate) link: Selector,
     pub(crate) term: Term,
     /// The index and term of a candidate's last entry, or of the last entry that a snapshot covers.
@@ -84,8 +84,8 @@ pub(crate) enum Step {
     /// A call times out.
     TimeOut(Selector),
     /// Drops all messages on these links until they are healed.
-    Cut(Way),
-    Heal(Way),
+    Cut(LinkSet),
+    Heal(LinkSet),
     /// Delivers the messages between these servers, or between all if none are named.
     Settle(Vec<Server>),
     /// Elects the first server with the votes of the others.
@@ -99,10 +99,11 @@ pub(crate) enum Step {
         until: Option<(Server, Expected)>,
         why: String,
     },
-    Ask(Ask),
+    Ask(ScriptedRequest),
     Answer {
         link: Selector,
-        /// The reply to a vote request or pre-vote. A scripted server replies to other requests based on its log.
+        /// The reply to a vote or pre-vote request. For other requests, a scripted server derives its reply from its
+        /// log.
         granted: Option<bool>,
         term: Option<Term>,
     },
@@ -157,9 +158,9 @@ impl Step {
             | Step::Given(server, _)
             | Step::ExpectServer { server, .. } => (Some(*server), None),
             Step::Cut(way) | Step::Heal(way) => match way {
-                Way::Link(from, to) => (Some(*from), Some(*to)),
-                Way::Around(server) => (Some(*server), None),
-                Way::All => (None, None),
+                LinkSet::Link(from, to) => (Some(*from), Some(*to)),
+                LinkSet::Around(server) => (Some(*server), None),
+                LinkSet::All => (None, None),
             },
             Step::Joined(one, two)
             | Step::Transfer(one, two)
@@ -171,7 +172,7 @@ impl Step {
             | Step::DropAll(link)
             | Step::Fail(link)
             | Step::TimeOut(link)
-            | Step::Ask(Ask { link, .. })
+            | Step::Ask(ScriptedRequest { link, .. })
             | Step::Answer { link, .. }
             | Step::ExpectAnswer { link, .. }
             | Step::ExpectRequest { link, .. }
@@ -198,10 +199,10 @@ pub(crate) struct Script {
     pub(crate) real: Vec<Server>,
     /// The initial voters, if the membership can change.
     pub(crate) voters: Option<Vec<Server>>,
-    /// The step that membership changes leave out.
+    /// The step omitted from membership changes.
     pub(crate) mode: Option<UnsafeMode>,
     /// Whether impossible steps are skipped.
-    pub(crate) skips: bool,
+    pub(crate) skip_impossible: bool,
     pub(crate) disks: BTreeMap<Server, Saved>,
     pub(crate) replicate: bool,
     pub(crate) durable: bool,

@@ -1,7 +1,7 @@
 //! Parses the words of a script's lines. Each function returns `None` if a word is invalid.
 
 use super::message::Topic;
-use super::step::{Ask, Expected, Selector, Way};
+use super::step::{Expected, LinkSet, ScriptedRequest, Selector};
 use raft::core::{Entry, Hard, Index, Log, Membership, NotLeader, Role, Saved, Server, Snap, Term, Timer};
 
 /// Returns the name of a role in scripts.
@@ -19,7 +19,7 @@ fn role(word: &str) -> Option<Role> {
     roles.into_iter().find(|role| role_word(*role) == word)
 }
 
-/// Returns a role as it follows "is" in reports.
+/// Returns a role phrased to follow "is" in a report.
 pub(crate) fn role_name(role: Role) -> &'static str {
     match role {
         Role::Follower => "a follower",
@@ -46,12 +46,12 @@ pub(crate) fn timer(word: &str) -> Option<Timer> {
         .find(|timer| timer_word(*timer) == word)
 }
 
-/// Returns the text of `key=text` among the words.
+/// Finds `key=text` among the words and returns the text.
 pub(crate) fn value<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
     words.iter().find_map(|word| word.strip_prefix(key)?.strip_prefix('='))
 }
 
-/// Returns the number of `key=number`, which is optional.
+/// Parses an optional `key=number`.
 pub(crate) fn number<T: std::str::FromStr>(words: &[&str], key: &str) -> Option<Option<T>> {
     value(words, key).map_or(Some(None), |number| number.parse().ok().map(Some))
 }
@@ -67,18 +67,18 @@ pub(crate) fn selector(words: &[&str]) -> Option<Selector> {
         Some(Ok(ordinal)) => ordinal.checked_sub(1)?,
         Some(Err(_)) | None => 0,
     };
-    Some(Selector { from: from.parse().ok()?, to: to.parse().ok()?, topic, place })
+    Some(Selector { from: from.parse().ok()?, to: to.parse().ok()?, topic, position: place })
 }
 
 /// Parses `s1->s2`, or `s1` for all links from and to it.
-pub(crate) fn way(word: &str) -> Option<Way> {
+pub(crate) fn link_set(word: &str) -> Option<LinkSet> {
     match word.split_once("->") {
-        Some((from, to)) => Some(Way::Link(from.parse().ok()?, to.parse().ok()?)),
-        None => Some(Way::Around(word.parse().ok()?)),
+        Some((from, to)) => Some(LinkSet::Link(from.parse().ok()?, to.parse().ok()?)),
+        None => Some(LinkSet::Around(word.parse().ok()?)),
     }
 }
 
-/// Returns the entry of `key=index:term`, or (0, 0) if it is missing.
+/// Parses `key=index:term`, which defaults to (0, 0).
 pub(crate) fn entry_at(words: &[&str], key: &str) -> Option<(Index, Term)> {
     match value(words, key) {
         None => Some((0, 0)),
@@ -89,8 +89,8 @@ pub(crate) fn entry_at(words: &[&str], key: &str) -> Option<(Index, Term)> {
     }
 }
 
-pub(crate) fn ask(words: &[&str]) -> Option<Ask> {
-    Some(Ask {
+pub(crate) fn scripted_request(words: &[&str]) -> Option<ScriptedRequest> {
+    Some(ScriptedRequest {
         link: selector(words.get(..2)?)?,
         term: number(words, "term")??,
         last: entry_at(words, "log")?,
@@ -103,7 +103,7 @@ pub(crate) fn ask(words: &[&str]) -> Option<Ask> {
     })
 }
 
-/// Parses the terms of entries: "1,1,2", or an empty text.
+/// Parses a list of entry terms, such as "1,1,2". The list may be empty.
 fn terms(text: &str) -> Option<Vec<Term>> {
     text.split(',').filter(|term| !term.is_empty()).map(|term| term.parse().ok()).collect()
 }

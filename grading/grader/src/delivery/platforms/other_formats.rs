@@ -1,0 +1,132 @@
+//! The simpler export formats: PrairieLearn, Autolab, Classroom 50 and CodeGrade.
+
+use super::MAX_OUTPUT_CHARS;
+use crate::delivery::text::{sanitize, truncate};
+use crate::gradebook::Row;
+use crate::record::{Points, Status, TestResult, format_points};
+use jiff::Timestamp;
+use labs::error::CliError;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The placeholder that students see instead of a hidden test's name.
+const HIDDEN_TEST_NAME: &str = "a hidden test";
+
+/// Returns what a student is allowed to see about a test: its name, and why it did not pass.
+fn visible_details(result: &TestResult, hidden: &BTreeSet<String>) -> (String, String) {
+    if hidden.contains(&result.test) {
+        return (HIDDEN_TEST_NAME.to_owned(), String::new());
+    }
+    let why = result.report.as_ref().or(result.reason.as_ref()).map_or("", String::as_str);
+    (result.test.clone(), truncate(why, MAX_OUTPUT_CHARS))
+}
+
+fn points(result: &TestResult) -> f64 {
+    if result.status == Status::Passed { result.worth } else { 0.0 }
+}
+
+/// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and does not use up an
+/// attempt (see PrairieLearn's page on external grading).
+pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
+    let Points { points: all, open, most } = row.points("");
+    if open > 0.0 || most == 0.0 {
+        let message = "Some tests could not be graded. Submit again, or ask your instructor.";
+        return json!({ "gradable": false, "format_errors": [message], "message": message });
+    }
+    let tests = row.student.results().map(|result| {
+        let (name, output) = visible_details(result, hidden);
+        json!({ "name": name, "points": points(result), "max_points": result.worth, "output": output })
+    });
+    let score = (all / most).clamp(0.0, 1.0);
+    let mut told = json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
+    if let ceilings @ [_, ..] = &row.student.ceiling_messages(hidden)[..] {
+        told["message"] = json!(ceilings.join("\n"));
+    }
+    told
+}
+
+/// Returns the autograder output: text for the student, followed by a final line with each problem's points. Problems
+/// omitted from that line remain ungraded. The line contains no text other than names, because Autolab rewrites any
+/// word in it that precedes a colon.
+pub(super) fn autolab(row: &Row, hidden: &BTreeSet<String>) -> String {
+    let mut out = String::new();
+    for result in row.student.results().filter(|result| result.status != Status::Passed) {
+        let (name, why) = visible_details(result, hidden);
+        let word = if result.status == Status::Failed { "failed" } else { "not graded" };
+        out.push_str(&format!("{name}: {word}\n"));
+        why.lines().for_each(|line| out.push_str(&format!("  {line}\n")));
+    }
+    row.student.ceiling_messages(hidden).iter().for_each(|sentence| out.push_str(&format!("{sentence}\n")));
+    let parts = row.student.parts.keys().map(|part| (part, row.points(part)));
+    let scores: BTreeMap<&String, f64> =
+        parts.filter(|(_, points)| points.open == 0.0).map(|(part, points)| (part, points.points)).collect();
+    format!("{out}{}\n", json!({ "scores": scores }))
+}
+
+/// Returns `result.json`, with points as whole numbers. The runner identifies the submission with environment
+/// variables.
+pub(super) fn classroom50(
+    row: &Row,
+    hidden: &BTreeSet<String>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<Value, CliError> {
+    let all = fully_graded_total(row)?;
+    let whole = |points: f64| {
+        let is_whole = points.fract() == 0.0 && points >= 0.0;
+        is_whole.then_some(points as u64).ok_or_else(|| {
+            CliError::usage(format!(
+                "Classroom 50 only accepts whole points, but this result has {}. Change the points in \
+                 rubric.toml",
+                format_points(points)
+            ))
+        })
+    };
+    let mut tests = Vec::new();
+    for result in row.student.results() {
+        tests.push(json!({
+            "test-name": visible_details(result, hidden).0,
+            "passed": result.status == Status::Passed,
+            "score": whole(points(result))?,
+            "max-score": whole(result.worth)?,
+        }));
+    }
+    let of = |name: &str| variable(name).unwrap_or_default();
+    Ok(json!({
+        "schema": "classroom50/result/v1",
+        "classroom": of("CLASSROOM"),
+        "assignment": of("ASSIGNMENT"),
+        "submission": of("SUBMISSION_TAG"),
+        "commit": of("COMMIT_URL"),
+        "release": of("RELEASE_URL"),
+        "review": of("REVIEW_URL"),
+        "datetime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+        // A ceiling may produce fractions that the course did not choose, for example half of 25 points.
+        "score": whole(if row.student.is_limited() { all.points.floor() } else { all.points })?,
+        "max-score": whole(all.most)?,
+        "tests": tests,
+    }))
+}
+
+/// Returns the line that CodeGrade reads from file descriptor 3 of a Custom Test.
+pub(super) fn codegrade(row: &Row) -> Result<String, CliError> {
+    let all = fully_graded_total(row)?;
+    let points = format!("{}/{}", format_points(all.points.max(0.0)), format_points(all.most));
+    Ok(format!("{}\n", json!({ "tag": "points", "points": points })))
+}
+
+/// Returns the total, if every test is graded.
+fn fully_graded_total(row: &Row) -> Result<Points, CliError> {
+    let all = row.points("");
+    let Some(open) = row.student.results().find(|one| one.status == Status::NotGraded && one.worth > 0.0)
+    else {
+        return Ok(all);
+    };
+    Err(CliError::failed(format!(
+        "{} for {} could not be graded, and this platform would count it as failed, so nothing was written: {} \
+         Regrade it with `cargo grade rerun {}`",
+        open.test,
+        row.member.id,
+        sanitize(open.reason.as_deref().unwrap_or_default()),
+        row.member.id
+    )))
+}

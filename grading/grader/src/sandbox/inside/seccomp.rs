@@ -1,0 +1,178 @@
+//! Blocks system calls that neither test programs nor compilers need, and that a program could use to escape the
+//! sandbox.
+//!
+//! This is a deny list. An allow list would break correct code whenever a new standard library uses other calls.
+
+use seccompiler::{
+    SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Is, SeccompCondition, SeccompFilter,
+    SeccompRule, apply_filter, sock_filter,
+};
+use std::collections::BTreeMap;
+
+/// System calls that are blocked regardless of their arguments.
+const FORBIDDEN: &[libc::c_long] = &[
+    // Access to other processes: their memory, signals and priorities. `abort` and `raise` use `tgkill`.
+    libc::SYS_ptrace,
+    libc::SYS_process_vm_readv,
+    libc::SYS_process_vm_writev,
+    libc::SYS_kcmp,
+    libc::SYS_pidfd_getfd,
+    libc::SYS_pidfd_send_signal,
+    libc::SYS_kill,
+    libc::SYS_tkill,
+    libc::SYS_rt_sigqueueinfo,
+    libc::SYS_rt_tgsigqueueinfo,
+    libc::SYS_setpriority,
+    libc::SYS_ioprio_set,
+    // All processes of a program stay in one group, so that a single call can kill them.
+    libc::SYS_setsid,
+    libc::SYS_setpgid,
+    // Connections to existing sockets. Landlock does not protect Unix sockets on the host.
+    libc::SYS_connect,
+    // Shared memory and message queues, which all processes of a user can access.
+    libc::SYS_shmget,
+    libc::SYS_shmat,
+    libc::SYS_semget,
+    libc::SYS_msgget,
+    libc::SYS_mq_open,
+    libc::SYS_add_key,
+    libc::SYS_request_key,
+    libc::SYS_keyctl,
+    // Ways to bypass the other rules.
+    libc::SYS_io_uring_setup,
+    libc::SYS_io_uring_enter,
+    libc::SYS_io_uring_register,
+    libc::SYS_name_to_handle_at,
+    libc::SYS_open_by_handle_at,
+    libc::SYS_fanotify_init,
+    libc::SYS_unshare,
+    libc::SYS_setns,
+    libc::SYS_mount,
+    libc::SYS_umount2,
+    libc::SYS_move_mount,
+    libc::SYS_open_tree,
+    libc::SYS_fsopen,
+    libc::SYS_fsmount,
+    libc::SYS_mount_setattr,
+    libc::SYS_pivot_root,
+    libc::SYS_chroot,
+    // Access to kernel internals.
+    libc::SYS_bpf,
+    libc::SYS_perf_event_open,
+    libc::SYS_userfaultfd,
+    libc::SYS_personality,
+    libc::SYS_acct,
+    libc::SYS_quotactl,
+    libc::SYS_swapon,
+    libc::SYS_swapoff,
+    libc::SYS_reboot,
+    libc::SYS_kexec_load,
+    libc::SYS_init_module,
+    libc::SYS_finit_module,
+    libc::SYS_delete_module,
+    libc::SYS_syslog,
+    libc::SYS_settimeofday,
+    libc::SYS_clock_settime,
+    libc::SYS_clock_adjtime,
+    libc::SYS_adjtimex,
+    libc::SYS_sethostname,
+    libc::SYS_setdomainname,
+    libc::SYS_vhangup,
+];
+
+/// Mask for a socket's type, which is combined with flags.
+const SOCKET_TYPE_MASK: u64 = 0xf;
+
+/// Calls that are forbidden for certain arguments: the call, the argument's index, and the condition.
+fn conditional_rules() -> Vec<(libc::c_long, u8, Is, u64)> {
+    let number = |value: i32| u64::from(value.unsigned_abs());
+    let mut calls = vec![
+        // Only connected Unix stream sockets are allowed. A datagram socket could send to any receiver.
+        (libc::SYS_socket, 0, Is::Ne, number(libc::AF_UNIX)),
+        (libc::SYS_socket, 1, Is::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
+        (libc::SYS_socketpair, 1, Is::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
+        // The watcher's guard process ignores all signals except the two that cannot be ignored.
+        (libc::SYS_tgkill, 2, Is::Eq, number(libc::SIGKILL)),
+        (libc::SYS_tgkill, 2, Is::Eq, number(libc::SIGSTOP)),
+        // Signals that the kernel sends on behalf of a file to a process chosen by the file's owner.
+        (libc::SYS_fcntl, 1, Is::Eq, number(libc::F_SETOWN)),
+        (libc::SYS_fcntl, 1, Is::Eq, F_SETOWN_EX),
+        // Simulated keyboard input to a terminal.
+        (libc::SYS_ioctl, 1, Is::Eq, TIOCSTI),
+        (libc::SYS_ioctl, 1, Is::Eq, TIOCLINUX),
+        // Limits of other processes.
+        (libc::SYS_prlimit64, 0, Is::Ne, 0),
+    ];
+    let spaces = [
+        libc::CLONE_NEWUSER,
+        libc::CLONE_NEWNS,
+        libc::CLONE_NEWNET,
+        libc::CLONE_NEWPID,
+        libc::CLONE_NEWIPC,
+        libc::CLONE_NEWUTS,
+    ];
+    calls.extend(spaces.map(|space| (libc::SYS_clone, 0, Is::MaskedEq(number(space)), number(space))));
+    calls
+}
+
+const F_SETOWN_EX: u64 = 15;
+const TIOCSTI: u64 = 0x5412;
+const TIOCLINUX: u64 = 0x541c;
+
+/// Installs the filters for this process and all its descendants.
+pub(super) fn restrict() -> Result<(), String> {
+    let mut refused: BTreeMap<i64, Vec<SeccompRule>> =
+        FORBIDDEN.iter().map(|call| (*call, Vec::new())).collect();
+    for (call, place, is, value) in conditional_rules() {
+        let condition = SeccompCondition::new(place, Length::Dword, is, value)
+            .and_then(|one| SeccompRule::new(vec![one]));
+        refused.entry(call).or_default().push(condition.map_err(|why| why.to_string())?);
+    }
+    block_x32_calls()?;
+    install(refused, libc::EPERM)?;
+    // The arguments of `clone3` are in memory, which a filter cannot read. If the call is reported as missing,
+    // libraries fall back to `clone`.
+    install(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)
+}
+
+/// Blocks the x32 interface, in which some x86_64 kernels accept the same calls under other numbers. As seccomp(2)
+/// warns, a filter sees the same architecture for both.
+fn block_x32_calls() -> Result<(), String> {
+    /// This bit is set in all x32 call numbers.
+    const X32_BIT: u32 = 0x4000_0000;
+    if !cfg!(target_arch = "x86_64") {
+        return Ok(());
+    }
+    let step = |code: u32, jt, jf, k| sock_filter { code: code as u16, jt, jf, k };
+    let refuse = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
+    let program = [
+        // The system call number is the first field of the filter's input.
+        step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
+        step(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 0, 1, X32_BIT),
+        step(libc::BPF_RET | libc::BPF_K, 0, 0, refuse),
+        step(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),
+    ];
+    apply_filter(&program).map_err(install_error)
+}
+
+fn install_error(why: seccompiler::Error) -> String {
+    format!("cannot install the seccomp filter for system calls: {why}")
+}
+
+fn install(refused: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> Result<(), String> {
+    let processor = std::env::consts::ARCH.try_into().map_err(|_| {
+        format!(
+            "unsupported architecture {}; the sandbox supports x86_64, aarch64 and riscv64",
+            std::env::consts::ARCH
+        )
+    })?;
+    let filter = SeccompFilter::new(
+        refused,
+        SeccompAction::Allow,
+        SeccompAction::Errno(answer.unsigned_abs()),
+        processor,
+    );
+    let program: seccompiler::BpfProgram =
+        filter.and_then(TryInto::try_into).map_err(|why| format!("invalid list of system calls: {why}"))?;
+    apply_filter(&program).map_err(install_error)
+}

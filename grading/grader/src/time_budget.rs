@@ -1,0 +1,78 @@
+//! Limits the running time of a submission's tests, relative to the time that the reference solution took on the same
+//! machine.
+//!
+//! A slow program never fails a test. Tests that are stopped are *not graded*, and an instructor decides: `cargo grade
+//! settle NAME grade` runs them without a time limit.
+
+use crate::record::{Seeds, Test};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// The reference's time per run for each test, in milliseconds.
+pub type ReferenceTimes = BTreeMap<String, f64>;
+
+/// Maximum ratio of a submission's running time to the reference's.
+const MAX_SLOWDOWN: f64 = 20.0;
+/// The minimum time limit. Short tests say little about the speed of a machine that is also busy with other work.
+const MIN_LIMIT: Duration = Duration::from_secs(600);
+
+/// The time budget of one submission.
+#[derive(Debug)]
+pub struct TimeBudget<'a> {
+    reference: &'a ReferenceTimes,
+    /// `None` for no limit.
+    limit: Option<Duration>,
+    spent: Duration,
+    /// The time that the reference took for the same tests.
+    expected: Duration,
+}
+
+impl<'a> TimeBudget<'a> {
+    /// Creates the budget for these tests. `limit` is the course's own time limit, if any.
+    pub fn new(
+        reference: &'a ReferenceTimes,
+        tests: &[(&Test, Seeds)],
+        limit: Option<Duration>,
+    ) -> TimeBudget<'a> {
+        let all: Duration = tests.iter().map(|(test, seeds)| expected_time(reference, test, *seeds)).sum();
+        // Without measurements of the reference, only the course's own limit applies.
+        let usual = (!reference.is_empty()).then(|| all.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
+        TimeBudget { reference, limit: limit.or(usual), spent: Duration::ZERO, expected: Duration::ZERO }
+    }
+
+    /// Creates an unlimited budget, for submissions that staff have approved.
+    pub fn unlimited(reference: &'a ReferenceTimes) -> TimeBudget<'a> {
+        TimeBudget { reference, limit: None, spent: Duration::ZERO, expected: Duration::ZERO }
+    }
+
+    /// Returns whether the time limit is exceeded, for a run that started at `began`.
+    pub fn is_exhausted(&self, began: Instant) -> bool {
+        self.limit.is_some_and(|limit| self.spent + began.elapsed() >= limit)
+    }
+
+    /// Charges the time elapsed since `began` to the budget.
+    pub fn charge(&mut self, began: Instant, tests: &[&Test], seeds: Seeds) {
+        self.spent += began.elapsed();
+        self.expected += tests.iter().map(|test| expected_time(self.reference, test, seeds)).sum();
+    }
+
+    /// Explains why tests were stopped or not started.
+    pub fn stop_reason(&self) -> String {
+        let time = match (self.spent.as_secs() + 30) / 60 {
+            0 | 1 => "a minute".to_owned(),
+            minutes => format!("{minutes} minutes"),
+        };
+        let slower = self.spent.as_secs_f64() / self.expected.as_secs_f64();
+        let compared = if slower.is_finite() && slower >= 5.0 {
+            format!("this code is {slower:.0} times slower than the reference solution")
+        } else {
+            "this is the course's time limit".to_owned()
+        };
+        format!("Stopped after {time} of tests: {compared}.")
+    }
+}
+
+fn expected_time(reference: &ReferenceTimes, test: &Test, seeds: Seeds) -> Duration {
+    let run = reference.get(&test.name).copied().unwrap_or_default();
+    Duration::from_secs_f64(run * seeds.count as f64 / 1_000.0)
+}

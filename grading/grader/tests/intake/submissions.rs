@@ -1,0 +1,183 @@
+//! Tests of typical submissions.
+
+use super::{CODE, ELECTION, assert_note, extract_file, extract_folder, files, gzip, list, tar, zip};
+use labs::student_files::OWN_CORE;
+
+#[test]
+fn the_tree_may_be_at_any_depth() {
+    for path in [
+        ELECTION,
+        "my-raft/raft/src/core/election.rs",
+        "core/election.rs",
+        "src/core/election.rs",
+        "election.rs",
+        "lab 2/Election.rs",
+        "Raft\\Src\\Core\\Election.rs",
+        "election (1).rs",
+        "election-2.rs",
+        "election.rs.txt",
+        "./raft//src/core/election.rs",
+    ] {
+        for archive in [zip(&[(path, CODE)]), gzip(&tar(&[(path, CODE)])), tar(&[(path, CODE)])] {
+            let taken = extract_file("lab.zip", &archive);
+            assert_eq!(files(&taken), [ELECTION], "{path}: {taken:?}");
+            assert_eq!(taken.files[ELECTION], CODE);
+            assert_eq!(taken.review_reason, None);
+            assert_eq!(taken.missing.len(), list().files().len() - 1);
+        }
+    }
+}
+
+#[test]
+fn only_listed_files_are_extracted() {
+    let taken = extract_folder(&[
+        (ELECTION, CODE),
+        ("raft/src/driver.rs", b"mine"),
+        ("raft/src/core/helpers.rs", b"mine"),
+        ("raft/build.rs", b"mine"),
+        ("Cargo.toml", b"mine"),
+        (".cargo/config.toml", b"mine"),
+    ]);
+    assert_eq!(files(&taken), [ELECTION]);
+    assert_eq!(taken.ignored, ["raft/src/core/helpers.rs"]);
+    assert!(taken.notes.is_empty(), "{taken:?}");
+}
+
+#[test]
+fn kit_files_are_not_mistaken_for_student_files() {
+    let kits: &[(&str, &[u8])] = &[
+        ("tracecheck/src/read.rs", b"kit"),
+        ("labrpc/src/tcp/server.rs", b"kit"),
+        ("labs/scenario/src/machine.rs", b"kit"),
+    ];
+    let whole = extract_folder(&[&[(ELECTION, CODE)], kits].concat());
+    assert_eq!(files(&whole), [ELECTION], "{whole:?}");
+    let crate_alone =
+        extract_folder(&[("src/core/election.rs", CODE), ("tests/labs/explore/server.rs", b"kit")]);
+    assert_eq!(files(&crate_alone), [ELECTION], "{crate_alone:?}");
+}
+
+#[test]
+fn the_copy_in_the_most_complete_tree_counts() {
+    let taken = extract_folder(&[
+        ("backup/raft/src/core/election.rs", b"old"),
+        ("work/raft/src/core/election.rs", b"new"),
+        ("work/raft/src/core/replication.rs", b"new"),
+        ("older/raft/src/core/snapshot.rs", b"kept"),
+    ]);
+    assert_eq!(taken.files[ELECTION], b"new");
+    assert_eq!(taken.files["raft/src/core/snapshot.rs"], b"kept");
+    assert_note(
+        &taken.notes,
+        "`work/raft/src/core/election.rs` was used, not `backup/raft/src/core/election.rs`",
+    );
+}
+
+#[test]
+fn a_complete_copy_produces_one_note() {
+    let all = list();
+    let mut both = Vec::new();
+    for file in all.files() {
+        both.extend([(format!("lab/{file}"), CODE), (format!("lab copy/{file}"), &b"// Old.\n"[..])]);
+    }
+    let both: Vec<(&str, &[u8])> = both.iter().map(|(path, bytes)| (path.as_str(), *bytes)).collect();
+    let taken = extract_folder(&both);
+    assert!(taken.files.values().all(|bytes| bytes == CODE));
+    let [note] = &taken.notes[..] else { panic!("expected one note: {taken:?}") };
+    let begin = format!(
+        "The submission contains several versions of {} files. For example, `lab/kvclient",
+        both.len() / 2
+    );
+    assert!(note.starts_with(&begin), "{note}");
+}
+
+#[test]
+fn documents_are_not_read_as_archives() {
+    let taken =
+        extract_folder(&[(ELECTION, CODE), ("report.docx", b"PK\x03\x04"), ("slides.pptx", b"PK\x03\x04")]);
+    assert!(taken.notes.is_empty() && taken.review_reason.is_none(), "{taken:?}");
+}
+
+#[test]
+fn ambiguous_single_files_are_identified_by_their_region_markers() {
+    let snapshot = "raft/src/core/snapshot.rs";
+    let marked = extract_folder(&[("snapshot.rs", b"    // region lab2d: keep it\n")]);
+    assert_eq!(files(&marked), [snapshot]);
+    let unknown = extract_folder(&[("snapshot.rs", b"fn f() {}\n"), ("election.rs", CODE)]);
+    assert_eq!(files(&unknown), [ELECTION]);
+    assert_note(
+        &unknown.notes,
+        "`snapshot.rs` was ignored, because it could be kvserver/src/snapshot.rs or \
+        raft/src/core/snapshot.rs",
+    );
+}
+
+#[test]
+fn text_is_normalized_to_utf8_and_lf_without_changing_the_code() {
+    let code = "// é\r\nlet a = \"x\r\ny\";\r\n";
+    let plain = "// é\nlet a = \"x\ny\";\n";
+    let utf16: Vec<u8> =
+        "\u{feff}".chars().chain(code.chars()).flat_map(|letter| (letter as u16).to_le_bytes()).collect();
+    let marked = format!("\u{feff}{code}");
+    for bytes in [code.as_bytes(), marked.as_bytes(), &utf16, plain.as_bytes()] {
+        let taken = extract_folder(&[("election.rs", bytes)]);
+        assert_eq!(String::from_utf8_lossy(&taken.files[ELECTION]), plain);
+        assert!(taken.notes.is_empty());
+    }
+    let latin = extract_folder(&[("election.rs", b"fn f() {}\n// \xe9\n")]);
+    assert_eq!(latin.files[ELECTION], "fn f() {}\n// \u{fffd}\n".as_bytes());
+    assert_note(&latin.notes, "line 2, contains characters that are not UTF-8");
+}
+
+#[test]
+fn reads_nested_archives_and_skips_metadata() {
+    let inner = zip(&[("raft-lab/raft/src/core/election.rs", CODE)]);
+    let outer = zip(&[
+        ("hand in/lab2.zip", &inner),
+        ("__MACOSX/raft-lab/raft/src/core/._election.rs", b"\0\x05\x16\x07"),
+        ("__MACOSX/election.rs", b"\0\x05\x16\x07"),
+        (".DS_Store", b"\0"),
+        ("target/debug/build/x/election.rs", b"generated"),
+        ("report.pdf", b"%PDF"),
+    ]);
+    let taken = extract_file("alice.zip", &outer);
+    assert_eq!(taken.files[ELECTION], CODE);
+    assert!(taken.notes.is_empty(), "{taken:?}");
+    // One nested archive is common. Deeper ones are ignored.
+    let deeper = extract_file("alice.zip", &zip(&[("a.zip", &outer)]));
+    assert!(deeper.files.is_empty() && deeper.review_reason.is_some());
+    // The format is recognized by content, not by name.
+    assert_eq!(files(&extract_file("alice.rar", &inner)), [ELECTION]);
+    assert_eq!(files(&extract_folder(&[("lab.tar.gz", &inner)])), [ELECTION]);
+}
+
+#[test]
+fn an_empty_file_counts_as_missing() {
+    let taken = extract_folder(&[("raft/src/core/election.rs", b" \n"), ("raft/src/core/read.rs", CODE)]);
+    assert!(taken.missing.contains(&ELECTION.to_owned()));
+    assert_note(&taken.notes, "election.rs is empty");
+}
+
+#[test]
+fn a_submission_without_student_files_is_held_for_review() {
+    let taken = extract_folder(&[("essay.txt", b"Dear teacher")]);
+    assert!(
+        taken
+            .review_reason
+            .expect("a submission without lab files needs review")
+            .contains("contains none of the lab files")
+    );
+}
+
+/// This file selects the open style, regardless of its location and of any other files.
+#[test]
+fn own_core_replaces_the_guided_files_of_a_submission() {
+    for path in [OWN_CORE, "own_core.rs", "core/own_core (1).rs"] {
+        let taken = extract_folder(&[(path, CODE), ("raft/src/core/election.rs", b"// Given up.\n")]);
+        assert_eq!(files(&taken), [OWN_CORE], "{taken:?}");
+        assert!(
+            taken.review_reason.is_none() && !taken.missing.iter().any(|file| file == ELECTION),
+            "{taken:?}"
+        );
+    }
+}

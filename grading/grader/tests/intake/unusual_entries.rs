@@ -1,0 +1,223 @@
+//! Tests of unusual and malicious entries, which produce a note for the student and never harm the machine.
+
+use super::{
+    CODE, ELECTION, Fixture, assert_note, extract_file, extract_folder, files, gzip, list, random, tar, zip,
+};
+use grader::intake::{ExtractedFiles, Submission, extract};
+use std::io::{Cursor, Write};
+use zip::write::SimpleFileOptions;
+
+/// Creates a tar archive with one entry of any type, followed by an ordinary file.
+fn tar_with(kind: tar::EntryType, name: &[u8], link: &str, size: u64, bytes: &[u8]) -> Vec<u8> {
+    let mut header = tar::Header::new_gnu();
+    header.as_old_mut().name[..name.len()].copy_from_slice(name);
+    header.set_entry_type(kind);
+    header.as_old_mut().linkname[..link.len()].copy_from_slice(link.as_bytes());
+    header.set_size(size);
+    header.set_cksum();
+    let mut archive = header.as_bytes().to_vec();
+    archive.extend(bytes);
+    archive.resize(archive.len().next_multiple_of(512), 0);
+    archive.extend(tar(&[(ELECTION, CODE)]));
+    archive
+}
+
+#[track_caller]
+fn assert_extracted_with_note(taken: &ExtractedFiles, words: &str) {
+    assert_eq!(files(taken), [ELECTION], "{taken:?}");
+    assert_note(&taken.notes, words);
+}
+
+#[test]
+fn links_pipes_and_devices_in_archives_are_ignored() {
+    use tar::EntryType;
+    for (kind, words) in [
+        (EntryType::Symlink, "raft/src/core/read.rs` is a link"),
+        (EntryType::Link, "raft/src/core/read.rs` is a link"),
+        (EntryType::Char, "is neither a file nor a folder"),
+        (EntryType::Block, "is neither a file nor a folder"),
+        (EntryType::Fifo, "is neither a file nor a folder"),
+    ] {
+        let archive = tar_with(kind, b"raft/src/core/read.rs", "/etc/passwd", 0, b"");
+        assert_extracted_with_note(&extract_file("a.tar", &archive), words);
+    }
+    let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    archive
+        .add_symlink("raft/src/core/read.rs", "/etc/passwd", SimpleFileOptions::default())
+        .expect("a link");
+    archive.start_file(ELECTION, SimpleFileOptions::default()).expect("a file");
+    archive.write_all(CODE).expect("writing to memory succeeds");
+    let archive = archive.finish().expect("writing to memory succeeds").into_inner();
+    assert_extracted_with_note(&extract_file("a.zip", &archive), "raft/src/core/read.rs` is a link");
+}
+
+#[test]
+fn paths_outside_the_archive_are_harmless() {
+    for name in ["../../raft/src/core/read.rs", "/raft/src/core/read.rs", "C:\\raft\\src\\core\\read.rs"] {
+        let taken = extract_file("a.zip", &zip(&[(name, CODE)]));
+        assert_eq!(files(&taken), ["raft/src/core/read.rs"]);
+        assert_note(&taken.notes, "points outside the archive");
+        let taken =
+            extract_file("a.tar", &tar_with(tar::EntryType::Regular, name.as_bytes(), "", 4, b"code"));
+        assert_eq!(taken.files.len(), 2);
+        assert_note(&taken.notes, "points outside the archive");
+    }
+}
+
+#[test]
+fn names_with_invalid_or_control_characters_are_escaped() {
+    let taken =
+        extract_file("a.tar", &tar_with(tar::EntryType::Regular, b"L\xf6sung/core/read.rs", "", 4, b"code"));
+    assert_eq!(files(&taken), [ELECTION, "raft/src/core/read.rs"]);
+    let name = "\u{1b}[2J\u{202e}/snapshot.rs";
+    let taken = extract_file("a.zip", &zip(&[(name, CODE), ("election.rs", CODE)]));
+    assert!(taken.notes.iter().all(|note| !note.contains(['\u{1b}', '\u{202e}'])), "{taken:?}");
+}
+
+#[test]
+fn duplicate_entries_resolve_to_the_last_or_exact_match() {
+    let twice = tar(&[(ELECTION, b"old"), (ELECTION, b"new")]);
+    assert_eq!(extract_file("a.tar", &twice).files[ELECTION], b"new");
+    let letters = zip(&[
+        ("raft/src/core/Election.rs", b"old"),
+        (ELECTION, b"new"),
+        ("Raft/src/core/election.rs", b"old"),
+    ]);
+    let taken = extract_file("a.zip", &letters);
+    assert_eq!(taken.files[ELECTION], b"new");
+    assert_note(&taken.notes, "several versions of");
+}
+
+#[test]
+fn damaged_and_unsupported_files_are_held_for_review() {
+    let noise: Vec<u8> =
+        (0..20_000_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
+    let (whole, packed) = (zip(&[(ELECTION, &noise)]), gzip(&tar(&[("x", &noise), (ELECTION, CODE)])));
+    let mut encrypted = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    encrypted.start_file(ELECTION, SimpleFileOptions::default()).expect("a file");
+    let mut encrypted = encrypted.finish().expect("writing to memory succeeds").into_inner();
+    // Sets the first bit of the flags in both headers.
+    let entry = encrypted
+        .windows(4)
+        .position(|four| four == b"PK\x01\x02")
+        .expect("the archive has a central directory");
+    (encrypted[6], encrypted[entry + 8]) = (1, 1);
+    for (bytes, words) in [
+        (&whole[..whole.len() / 2], "is damaged"),
+        (&packed[..packed.len() / 2], "is damaged"),
+        (&encrypted, "is encrypted"),
+        (b"Rar!\x1a\x07\x01\0", "is a RAR archive"),
+        (b"7z\xbc\xaf\x27\x1c\0\x04", "is a 7z archive"),
+        (b"\xfd7zXZ\0\0", "is compressed with xz"),
+        (b"<html>Log in first</html>", "not an archive"),
+        (b"", "not an archive"),
+        (&gzip(CODE), "is compressed, but not an archive"),
+    ] {
+        let taken = extract_file("lab.zip", bytes);
+        assert!(taken.files.is_empty(), "{words}: {taken:?}");
+        assert!(taken.review_reason.as_ref().is_some_and(|why| why.contains(words)), "{words}: {taken:?}");
+    }
+}
+
+#[test]
+fn decompression_bombs_and_huge_numbers_of_files_are_limited() {
+    let zeros = vec![0; 64 << 20];
+    // A decompression bomb with the name of a student file is read only up to the size limit of a source file.
+    let taken = extract_file("a.zip", &zip(&[("raft/src/core/read.rs", &zeros), (ELECTION, CODE)]));
+    assert_extracted_with_note(&taken, "larger than 1 MiB");
+    assert!(taken.review_reason.is_some(), "what was too large may have been the student's work");
+    let many: Vec<String> = (0..2_000).map(|number| format!("{number}/election.rs")).collect();
+    let many: Vec<(&str, &[u8])> = many.iter().map(|name| (name.as_str(), CODE)).collect();
+    assert_note(
+        &extract_file("a.zip", &zip(&many)).notes,
+        "More than 500 files have the same name as a lab file",
+    );
+    let crowd = "x/".repeat(300);
+    let taken = extract_file("a.tar", &tar(&[(&format!("{crowd}election.rs"), CODE)]));
+    assert_eq!(files(&taken), [ELECTION]);
+    // A long-name record that claims to be a gigabyte long but is truncated.
+    let named = tar_with(tar::EntryType::GNULongName, b"././@LongLink", "", 1 << 30, b"x");
+    assert!(extract_file("a.tar", &named).review_reason.is_some());
+}
+
+#[cfg(unix)]
+#[test]
+fn an_archive_that_claims_billions_of_files_is_rejected() {
+    let real = zip(&[(ELECTION, CODE)]);
+    let list_at =
+        real.windows(4).position(|four| four == b"PK\x01\x02").expect("the archive has a central directory");
+    // The file is large enough for this many entries, so the zip crate would reserve memory for them. Only its end
+    // takes disk space.
+    let claimed = 1_u64 << 30;
+    let length_of_all = claimed * 48;
+    let mut end = real[list_at..real.len() - 22].to_vec();
+    let length = end.len() as u64;
+    let mut add = |bytes: &[u8]| end.extend(bytes);
+    add(b"PK\x06\x06");
+    add(&44_u64.to_le_bytes());
+    add(&[45, 0, 45, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+    [claimed, claimed, length, claimed].iter().for_each(|number| add(&number.to_le_bytes()));
+    add(b"PK\x06\x07\0\0\0\0");
+    add(&(length_of_all + length).to_le_bytes());
+    add(&1_u32.to_le_bytes());
+    add(b"PK\x05\x06\0\0\0\0\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\0\0");
+    use std::io::{Seek, SeekFrom};
+    let made = Fixture::new();
+    let path = made.add("a.zip", b"PK\x03\x04");
+    let mut file = std::fs::OpenOptions::new().write(true).open(&path).expect("the file exists");
+    file.seek(SeekFrom::Start(length_of_all)).expect("the file system supports sparse files");
+    file.write_all(&end).expect("the file is writable");
+    assert_note(&extract(&Submission::from_path(&path), &list()).notes, "`a.zip` is damaged");
+}
+
+#[test]
+fn damaged_archives_never_cause_a_panic() {
+    let inner = zip(&[("core/read.rs", CODE)]);
+    let all: &[(&str, &[u8])] = &[(ELECTION, CODE), ("more.zip", &inner)];
+    let mut next = random(1);
+    for archive in [zip(all), tar(all), gzip(&tar(all))] {
+        for _ in 0..150 {
+            let mut changed = archive.clone();
+            for _ in 0..=next(4) {
+                let at = next(changed.len());
+                changed[at] = next(256) as u8;
+            }
+            changed.truncate(changed.len() - next(2) * next(archive.len()));
+            let taken = extract_file("a.zip", &changed);
+            assert!(taken.review_reason.is_some() || !taken.files.is_empty(), "{taken:?}");
+        }
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn links_and_pipes_in_folders_are_ignored() {
+    let outside = Fixture::with_files(&[("read.rs", b"another student's")]);
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    let core = made.path().join("raft/src/core");
+    std::os::unix::fs::symlink(outside.path().join("read.rs"), core.join("read.rs")).expect("a link");
+    std::os::unix::fs::symlink(outside.path(), made.path().join("core")).expect("a link");
+    let pipe = std::process::Command::new("mkfifo")
+        .arg(core.join("snapshot.rs"))
+        .status()
+        .expect("mkfifo is installed");
+    assert!(pipe.success());
+    let taken = extract(&Submission::from_path(made.path()), &list());
+    assert_extracted_with_note(&taken, "raft/src/core/read.rs` is a link");
+    assert_note(&taken.notes, "`raft/src/core/snapshot.rs` is neither a file nor a folder");
+}
+
+#[cfg(unix)]
+#[test]
+fn sparse_files_are_not_read() {
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    let huge = std::fs::File::create(made.path().join("raft/src/core/read.rs")).expect("a file");
+    huge.set_len(1 << 40).expect("the file system supports sparse files");
+    assert_extracted_with_note(&extract(&Submission::from_path(made.path()), &list()), "larger than 1 MiB");
+}
+
+#[test]
+fn deeply_nested_folders_are_ignored() {
+    let deep = format!("{}election.rs", "a/".repeat(60));
+    assert_note(&extract_folder(&[(&deep, CODE)]).notes, "Folders more than 40 levels deep");
+}

@@ -1,0 +1,51 @@
+//! Tests of the time limit for a submission's tests.
+
+use grader::record::{Seeds, Test};
+use grader::time_budget::{ReferenceTimes, TimeBudget};
+use std::time::{Duration, Instant};
+
+const SEEDS: Seeds = Seeds { first: 0, count: 10, secret: false };
+
+fn test(name: &str) -> Test {
+    Test { name: name.to_owned(), part: "lab2a".to_owned(), points: 1.0, sentence: String::new() }
+}
+
+/// Returns the instant this many seconds ago.
+fn ago(seconds: u64) -> Instant {
+    Instant::now()
+        .checked_sub(Duration::from_secs(seconds))
+        .expect("the machine has been running longer than this")
+}
+
+#[test]
+fn submissions_far_slower_than_the_reference_are_stopped() {
+    let [first, second] = ["lab2a_01", "lab2a_02"].map(test);
+    // The reference takes 100 s for ten runs of each test.
+    let times = ReferenceTimes::from([("lab2a_01".to_owned(), 2_000.0), ("lab2a_02".to_owned(), 8_000.0)]);
+    let all = [(&first, SEEDS), (&second, SEEDS)];
+    let mut pace = TimeBudget::new(&times, &all, None);
+    assert!(!pace.is_exhausted(ago(700)) && pace.is_exhausted(ago(2_001)));
+    pace.charge(ago(1_200), &[&first], SEEDS);
+    assert!(!pace.is_exhausted(ago(790)) && pace.is_exhausted(ago(801)));
+    assert_eq!(
+        pace.stop_reason(),
+        "Stopped after 20 minutes of tests: this code is 60 times slower than the reference solution."
+    );
+}
+
+#[test]
+fn the_minimum_limit_and_the_courses_limit_apply() {
+    let (one, times) = (test("lab2a_01"), ReferenceTimes::from([("lab2a_01".to_owned(), 1.0)]));
+    let all = [(&one, SEEDS)];
+    assert!(!TimeBudget::new(&times, &all, None).is_exhausted(ago(590)));
+    let mut short = TimeBudget::new(&times, &all, Some(Duration::from_secs(60)));
+    assert!(short.is_exhausted(ago(61)));
+    // If the reference took as long, the code is not called slow.
+    let busy = ReferenceTimes::from([("lab2a_01".to_owned(), 6_000.0)]);
+    short = TimeBudget::new(&busy, &all, Some(Duration::from_secs(60)));
+    short.charge(ago(60), &[&one], SEEDS);
+    assert_eq!(short.stop_reason(), "Stopped after a minute of tests: this is the course's time limit.");
+    // There is no limit on a platform's machine, where the reference's times are unknown, or for approved submissions.
+    assert!(!TimeBudget::new(&ReferenceTimes::new(), &all, None).is_exhausted(ago(5_000)));
+    assert!(!TimeBudget::unlimited(&times).is_exhausted(ago(5_000)));
+}

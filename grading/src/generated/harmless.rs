@@ -1,0 +1,68 @@
+//! `grading/harmless.toml`: explains why generated mutants that no test finds are harmless.
+//!
+//! A surviving mutant without an explanation counts as a bug that the tests miss.
+
+use super::{GeneratedMutant, Sources};
+use labs::error::CliError;
+use labs::files::Files;
+use serde::Deserialize;
+
+/// Path of the file, relative to the workspace root.
+const PATH: &str = "grading/harmless.toml";
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Explanations {
+    /// One entry per explanation.
+    #[serde(default)]
+    harmless: Vec<Explanation>,
+}
+
+/// Why some changes to a function are harmless.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Explanation {
+    function: String,
+    /// The changes, as the command prints them.
+    changes: Vec<String>,
+    why: String,
+}
+
+impl Explanations {
+    pub(super) fn load(files: &Files) -> Result<Explanations, CliError> {
+        let text = files.get(PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+        toml_edit::de::from_str(&text)
+            .map_err(|why| CliError::usage(format!("{PATH}: {}", why.to_string().trim_end())))
+    }
+
+    /// Returns why this mutant is harmless, if the file explains it.
+    pub(super) fn reason_for(&self, one: &GeneratedMutant, sources: &Sources) -> Option<&str> {
+        let change = one.key(sources.text(&one.path));
+        let is_meant =
+            |argument: &&Explanation| argument.function == one.function && argument.changes.contains(&change);
+        self.harmless.iter().find(is_meant).map(|argument| argument.why.as_str())
+    }
+
+    /// Returns the function and change of each entry that no longer matches any of these mutants.
+    pub(super) fn stale(&self, all: &[GeneratedMutant], sources: &Sources) -> Vec<String> {
+        let known: std::collections::BTreeSet<(&str, String)> =
+            all.iter().map(|one| (one.function.as_str(), one.key(sources.text(&one.path)))).collect();
+        let named = self
+            .harmless
+            .iter()
+            .flat_map(|one| one.changes.iter().map(move |change| (one.function.as_str(), change.clone())));
+        named
+            .filter(|named| !known.contains(named))
+            .map(|(function, change)| format!("{function}: {change}"))
+            .collect()
+    }
+}
+
+/// Returns the entries of `grading/harmless.toml` whose change no longer exists.
+///
+/// # Errors
+/// Returns an error if the file or the solution cannot be read.
+pub fn stale_explanations(course: &crate::bench::Course) -> Result<Vec<String>, CliError> {
+    let sources = Sources::read(&course.workspace.root, &course.files)?;
+    Ok(Explanations::load(&course.files)?.stale(&sources.generate(|one| one.is_student_code)?, &sources))
+}

@@ -1,0 +1,250 @@
+//! The output of `--format json`: one object per line. `cargo kit page` reads it.
+//!
+//! `cargo kit mutants` prints a [`Line::Matrix`] for each package, a [`Line::Mutant`] for each mutant, and a
+//! [`Line::End`]; `cargo kit variants` does the same with [`Line::Variants`] and [`Line::Variant`]. A missing end line
+//! means that the command was interrupted.
+
+use scenario::line::{Cause, CauseKind};
+use serde::{Deserialize, Serialize};
+
+/// One line.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum Line {
+    /// The results for a package's mutants follow.
+    Matrix(Header),
+    /// The result for one mutant.
+    Mutant(MutantLine),
+    /// The results for a package's variants follow.
+    Variants(Header),
+    /// The result for one variant.
+    Variant(VariantLine),
+    /// The output is complete.
+    End {
+        /// Number of mutants or variants.
+        count: u64,
+    },
+}
+
+impl Line {
+    /// Returns the line as JSON, without a newline.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("strings and numbers serialize")
+    }
+}
+
+/// Describes the results that follow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    /// The package whose scenarios ran.
+    pub package: String,
+    /// The command that ran them.
+    #[serde(default)]
+    pub command: String,
+    /// The commit of the workspace ([`labs::git::Git::commit`]), if git could determine it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// Maximum number of seeds for each seeded scenario.
+    pub seeds: u64,
+    /// The names of the scenarios that ran, in order.
+    pub scenarios: Vec<String>,
+    /// The scenarios that do not depend on a seed and ran only once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub once: Vec<String>,
+}
+
+/// The result for one mutant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MutantLine {
+    /// Its id.
+    pub id: String,
+    /// The package whose scenarios ran it.
+    pub package: String,
+    /// The verdict.
+    pub verdict: MutantVerdict,
+    /// Number of seeds tried until a scenario failed: the smallest failing seed plus one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seeds: Option<u64>,
+    /// The rules and scenarios expected to find it; at least one of them must.
+    pub expect: Vec<String>,
+    /// Whether an expected rule or scenario found it; for an equivalent mutant, whether it survived.
+    pub as_expected: bool,
+    /// Whether it is declared equivalent to the reference.
+    pub equivalent: bool,
+    /// The findings in scenario order; a scenario that passed has none.
+    pub findings: Vec<Finding>,
+    /// What was skipped because the mutant had already been killed as expected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spared: Option<SkippedRuns>,
+    /// The compiler's output, if it does not compile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compiler: Option<String>,
+    /// Wall-clock build time in milliseconds.
+    pub build_ms: u64,
+    /// Wall-clock run time in milliseconds.
+    pub run_ms: u64,
+}
+
+/// Describes the runs that were skipped because a mutant was killed early.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SkippedRuns {
+    /// Number of seeds for each scenario that passed.
+    pub seeds: u64,
+    /// The scenarios that did not run.
+    pub not_run: Vec<String>,
+}
+
+impl MutantLine {
+    /// Returns whether the result is as desired: killed as expected, or equivalent and not killed.
+    pub fn is_ok(&self) -> bool {
+        let wanted = if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
+        self.verdict == wanted && self.as_expected
+    }
+
+    /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most frequent first.
+    pub fn detected_by(&self) -> Vec<(String, usize)> {
+        let mut named: std::collections::BTreeMap<String, usize> = Default::default();
+        for finding in self.findings.iter().filter(|finding| finding.kills()) {
+            *named.entry(finding.label()).or_default() += 1;
+        }
+        let mut named: Vec<(String, usize)> = named.into_iter().collect();
+        named.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        named
+    }
+}
+
+/// The verdict on a mutant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MutantVerdict {
+    /// At least one scenario failed.
+    Killed,
+    /// Every scenario passed with every seed.
+    Survived,
+    /// No scenario failed, but some gave no verdict. The mutant counts as neither killed nor survived.
+    NotJudged,
+    /// It does not compile; the corpus needs a fix.
+    NotBuilt,
+}
+
+/// The result for one variant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VariantLine {
+    /// Its id.
+    pub id: String,
+    /// The package whose scenarios ran it.
+    pub package: String,
+    /// Number of seeds for each seeded scenario.
+    pub seeds: u64,
+    /// The verdict.
+    pub verdict: VariantVerdict,
+    /// Number of runs with a verdict.
+    pub runs: u64,
+    /// The findings in scenario order; a scenario that passed has none.
+    pub findings: Vec<Finding>,
+    /// The compiler's output, if it does not compile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compiler: Option<String>,
+    /// Wall-clock build time in milliseconds.
+    pub build_ms: u64,
+    /// Wall-clock run time in milliseconds.
+    pub run_ms: u64,
+}
+
+/// The verdict on a variant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum VariantVerdict {
+    /// Every scenario passed with every seed.
+    Passed,
+    /// At least one scenario failed, although the variant is correct.
+    Failed,
+    /// No scenario failed, but some gave no verdict.
+    NotJudged,
+    /// It does not compile; the corpus needs a fix.
+    NotBuilt,
+}
+
+/// A scenario that did not pass with all its seeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// The scenario.
+    pub scenario: String,
+    /// Number of seeds tried until it failed.
+    pub seeds: u64,
+    /// The observation.
+    #[serde(flatten)]
+    pub seen: Observation,
+    /// The report that a student would read. For mutants, it is set only if one of the scenario's own expectations was
+    /// not met.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub report: Option<String>,
+}
+
+/// What was observed in a run that did not pass.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Observation {
+    /// The run failed with this cause.
+    Failed(Cause),
+    /// The test program crashed: a stack overflow, an abort, or an exit.
+    Died(String),
+    /// No verdict within the wall-clock limit for a run.
+    NotJudged(String),
+}
+
+impl Finding {
+    /// Returns whether this finding kills a mutant. A panic in the kit, a trace that cannot be written and a run
+    /// without a verdict do not.
+    pub fn kills(&self) -> bool {
+        match &self.seen {
+            Observation::Failed(cause) => {
+                let none =
+                    [CauseKind::Kit, CauseKind::Trace, CauseKind::NotImplemented, CauseKind::NotJudged];
+                !none.contains(&cause.kind)
+            }
+            Observation::Died(_) => true,
+            Observation::NotJudged(_) => false,
+        }
+    }
+
+    /// Returns what detected the bug: a rule's id, `scenario` for one of the scenario's own expectations, or how the
+    /// run ended.
+    pub fn label(&self) -> String {
+        let Observation::Failed(Cause { kind, rule, .. }) = &self.seen else {
+            let died = matches!(self.seen, Observation::Died(_));
+            return if died { "died" } else { "not judged" }.to_owned();
+        };
+        let rule = rule.as_deref().unwrap_or_default();
+        match kind {
+            CauseKind::Rule => rule.to_owned(),
+            CauseKind::Undecided => format!("{rule} undecided"),
+            CauseKind::Missed => format!("{rule} missed"),
+            CauseKind::Expectation => "scenario".to_owned(),
+            CauseKind::NotImplemented => "not implemented".to_owned(),
+            CauseKind::Panic => "panic".to_owned(),
+            CauseKind::Misused => "misused thread".to_owned(),
+            CauseKind::Stuck => "stuck".to_owned(),
+            CauseKind::NotJudged => "not judged".to_owned(),
+            CauseKind::Deadlock => "deadlock".to_owned(),
+            CauseKind::Livelock => "livelock".to_owned(),
+            CauseKind::TimeUp => "time up".to_owned(),
+            CauseKind::NotReproducible => "not reproducible".to_owned(),
+            CauseKind::Trace => "no trace".to_owned(),
+            CauseKind::Kit => "kit".to_owned(),
+        }
+    }
+
+    /// Returns the observation as one sentence.
+    pub fn sentence(&self) -> &str {
+        match &self.seen {
+            Observation::Failed(cause) => &cause.sentence,
+            Observation::Died(sentence) | Observation::NotJudged(sentence) => sentence,
+        }
+    }
+
+    /// Returns whether this finding matches `expected`, a rule's id or a scenario's name.
+    pub fn matches(&self, expected: &str) -> bool {
+        self.kills() && (self.scenario == expected || self.label() == expected)
+    }
+}

@@ -1,0 +1,79 @@
+//! Sends a request to each server in turn without waiting for unresponsive ones.
+//!
+//! Invariants
+//! - The next server is tried only when the previous one has failed, has no leader, or does not even return its status.
+//!   A slow request, such as a snapshot, therefore goes to one server only.
+//! - A skipped server may still respond: the first successful response wins, whichever server sends it.
+
+use crate::protocol::NodeClient;
+use futures::StreamExt;
+use futures::future::pending;
+use futures::stream::FuturesUnordered;
+use labrpc::context;
+use std::cell::Cell;
+use std::time::Duration;
+use tarpc::client::RpcError;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// How long to wait for a response before probing the server's status, and also the timeout for that probe. A healthy
+/// server answers the probe immediately.
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The servers, and whether each failed to respond last time. Unresponsive servers are tried last.
+pub(crate) struct Rotation {
+    pub(crate) nodes: Vec<(String, NodeClient)>,
+    silent: Vec<Cell<bool>>,
+}
+
+impl Rotation {
+    pub(crate) fn new(nodes: Vec<(String, NodeClient)>) -> Rotation {
+        let silent = nodes.iter().map(|_| Cell::new(false)).collect();
+        Rotation { nodes, silent }
+    }
+
+    /// Returns whether the server at this address failed to respond last time.
+    pub(crate) fn is_unresponsive(&self, address: &str) -> bool {
+        self.nodes.iter().zip(&self.silent).any(|((of, _), silent)| of == address && silent.get())
+    }
+
+    /// Yields the responses as they arrive, with the addresses of the servers.
+    pub(crate) fn ask<'a, T: 'a>(
+        &'a self,
+        question: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
+    ) -> impl StreamExt<Item = (&'a str, Result<T, RpcError>)> + Unpin {
+        let mut order: Vec<_> = self.nodes.iter().zip(&self.silent).collect();
+        order.sort_by_key(|(_, silent)| silent.get());
+        let turn = watch::Sender::new(0);
+        let ask =
+            |(place, ((address, node), silent)): (usize, (&'a (String, NodeClient), &'a Cell<bool>))| {
+                let (turn, mut reached) = (turn.clone(), turn.subscribe());
+                let pass_on = move || turn.send_modify(|now| *now = (place + 1).max(*now));
+                async move {
+                    // This cannot fail, because the sender is captured here.
+                    let _ = reached.wait_for(|now| *now >= place).await;
+                    let silence = async {
+                        while is_worth_waiting_for(node).await {}
+                        silent.set(true);
+                        pass_on();
+                        pending().await
+                    };
+                    let answer = tokio::select! {
+                        answer = question(node) => answer,
+                        answer = silence => answer,
+                    };
+                    silent.set(answer.is_err());
+                    pass_on();
+                    (address.as_str(), answer)
+                }
+            };
+        order.into_iter().enumerate().map(ask).collect::<FuturesUnordered<_>>()
+    }
+}
+
+/// Returns whether it is worth waiting longer for this server's response.
+async fn is_worth_waiting_for(node: &NodeClient) -> bool {
+    sleep(STATUS_TIMEOUT).await;
+    let told = timeout(STATUS_TIMEOUT, node.status(context())).await;
+    told.is_ok_and(|told| told.is_ok_and(|status| status.leader.is_some()))
+}

@@ -1,0 +1,82 @@
+//! When a response is lost, `kv` resends its write, and the retry must have no further effect.
+
+use crate::TestCluster;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+/// The connections whose responses were dropped, or `None` once responses pass through again.
+type StalledConnections = Arc<Mutex<Option<Vec<TcpStream>>>>;
+
+/// Starts a proxy in front of a server. The proxy drops the responses to requests that contain `text`. Returns its
+/// address.
+fn start_lossy_proxy(server: &str, text: &'static str, lost: &StalledConnections) -> String {
+    let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = socket.local_addr().expect("the socket is bound").to_string();
+    let (server, lost) = (server.to_owned(), lost.clone());
+    // The thread runs until the test ends.
+    thread::spawn(move || {
+        for caller in socket.incoming().flatten() {
+            let Ok(server) = TcpStream::connect(&server) else { continue };
+            let (mute, lost) = (Arc::<AtomicBool>::default(), lost.clone());
+            let (from, to, muted) = (clone(&server), clone(&caller), mute.clone());
+            thread::spawn(move || relay(from, to, |_| !muted.load(Ordering::SeqCst)));
+            let ends = [clone(&caller), clone(&server)];
+            let lose = move |bytes: &[u8]| {
+                if bytes.windows(text.len()).any(|part| part == text.as_bytes())
+                    && let Some(lost) = &mut *lost.lock().expect("no thread has panicked")
+                {
+                    mute.store(true, Ordering::SeqCst);
+                    lost.extend(ends.iter().map(clone));
+                }
+                true
+            };
+            thread::spawn(move || relay(caller, server, lose));
+        }
+    });
+    address
+}
+
+fn clone(stream: &TcpStream) -> TcpStream {
+    stream.try_clone().expect("a file descriptor is available")
+}
+
+/// Copies bytes while both sides are connected. `passes` inspects them first and may drop them.
+fn relay(mut from: TcpStream, mut to: TcpStream, mut passes: impl FnMut(&[u8]) -> bool) {
+    let mut bytes = vec![0; 1 << 16];
+    while let Ok(count @ 1..) = from.read(&mut bytes) {
+        if passes(&bytes[..count]) && to.write_all(&bytes[..count]).is_err() {
+            break;
+        }
+    }
+    // Signals the end of the stream to the reader.
+    let _ = to.shutdown(Shutdown::Write);
+}
+
+#[test]
+fn retried_import_does_not_undo_newer_writes() {
+    let three = TestCluster::start();
+    let lost: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
+    let servers: Vec<String> =
+        three.members.values().map(|server| start_lossy_proxy(server, "imported", &lost)).collect();
+    let servers = servers.join(",");
+    thread::scope(|scope| {
+        let options = ["import", "-", "--timeout", "60s", "--servers", &servers];
+        let importing = scope.spawn({
+            let three = &three;
+            move || three.kv(&options, "greeting,imported\n")
+        });
+        while three.kv(&["get", "greeting"], "").1 != "imported\n" {
+            assert!(!importing.is_finished(), "the import finished without writing");
+        }
+        three.ok(&["put", "greeting", "newer"]);
+        let broken =
+            lost.lock().expect("no thread has panicked").take().expect("the connections are taken only once");
+        assert!(!broken.is_empty() && !importing.is_finished(), "no response was dropped");
+        broken.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+        assert_eq!(importing.join().expect("the process exits").2, "imported 1 key from standard input\n");
+    });
+    assert_eq!(three.ok(&["get", "greeting"]), "newer\n");
+}

@@ -1,0 +1,61 @@
+//! Servers that accept connections but never respond. The timeout is one hour here, so waiting for any of them would
+//! block the test.
+
+use crate::{TestCluster, run};
+use kv_cluster::{Cluster, Options};
+use kvclient::Patience;
+use labrpc::context;
+use raft_words::Server;
+use std::net::TcpListener;
+use std::time::Duration;
+use tokio::task::LocalSet;
+
+const HOUR: Duration = Duration::from_secs(60 * 60);
+
+#[test]
+fn unresponsive_servers_do_not_block_requests() {
+    let mut three = TestCluster::start();
+    three.ok(&["put", "k", "v"]);
+    three.stop(0);
+    let hung = [three.members[&Server(1)].as_str(), "127.0.0.1:0"];
+    let hung = hung.map(|address| TcpListener::bind(address).expect("the address is free"));
+    let addresses = hung.iter().map(|socket| socket.local_addr().expect("the socket is bound").to_string());
+    let addresses: Vec<_> = addresses.chain(three.members.values().skip(1).cloned()).collect();
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    LocalSet::new().block_on(&runtime, async {
+        // The unresponsive servers first, then mixed with the others.
+        for order in [[0, 1, 2, 3], [2, 0, 1, 3]] {
+            let list = order.iter().map(|at| addresses[*at].clone()).collect();
+            let cluster = Cluster::new(list, Options { timeout: HOUR, ..Options::default() });
+            cluster.ask(async |node| node.status(context()).await).await.expect("two servers respond");
+            let members = cluster.members().await.expect("two servers respond");
+            assert_eq!(members, three.members);
+            let patience = Patience { attempt: HOUR, operation: HOUR, ..Patience::default() };
+            let mut client = cluster.client(patience).await.expect("two servers respond");
+            client.put("k", "w").await.expect("two of three servers are a quorum");
+            cluster.release_client(client).await;
+            let told = cluster.broadcast(&members, async |node| node.status(context()).await).await;
+            let answers: Vec<_> = told.values().map(Result::is_ok).collect();
+            assert_eq!(answers, [false, true, true]);
+        }
+    });
+}
+
+/// A server closes its first connection and then never responds. The first error is more helpful than a timeout.
+#[test]
+fn errors_contain_the_reason_from_an_earlier_attempt() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    for command in [&["get", "k"][..], &["put", "k", "v"]] {
+        let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = socket.local_addr().expect("the socket is bound").to_string();
+        std::thread::spawn(move || {
+            drop(socket.accept());
+            // The other connections stay open without a response.
+            socket.incoming().collect::<Vec<_>>()
+        });
+        let options = ["--servers", &address, "--timeout", "1500ms"];
+        let (code, _, said) = run(folder.path(), &[command, &options].concat(), "");
+        assert!(code == 3 && said.contains(&address) && !said.contains("timed out"), "{said}");
+    }
+}

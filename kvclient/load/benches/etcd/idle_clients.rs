@@ -1,0 +1,132 @@
+//! Many idle clients: watchers of one key, and services that renew their registration every few seconds.
+
+use crate::sides::{RaftlabCluster, Side};
+use kv_cluster::protocol::Consistency;
+use kv_cluster::{Cluster, Options};
+use kv_store::{Command, Done, Keys, LeaseId, Operation, Put, Read};
+use labrpc::context;
+use serde::Serialize;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::task::{JoinSet, LocalSet};
+use tokio::time::{Instant, sleep, sleep_until};
+
+const WATCHERS: usize = 1_000;
+const SERVICES: u32 = 10_000;
+/// Interval at which each service renews its lease.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(3);
+/// The TTL of a lease in seconds.
+const LEASE_TTL_SECONDS: i64 = 9;
+const ROUNDS: u32 = 5;
+/// Number of clients per connection.
+const CLIENTS_PER_CONNECTION: usize = 50;
+
+/// The resources that the servers need for these clients.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct IdleClientCost {
+    /// The maximum time from the start of a put until the last watcher has received the event, in milliseconds.
+    pub(crate) heard_ms: f64,
+    /// CPU time of all servers per second while the services renew their leases and the watchers wait.
+    pub(crate) processors: Option<f64>,
+    /// Memory of the largest server during this time.
+    pub(crate) megabytes: Option<(f64, f64)>,
+}
+
+/// Starts the clients and takes the measurements.
+pub(crate) fn measure_idle_clients(ours: &mut RaftlabCluster) -> Result<IdleClientCost, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|why| format!("cannot start a client thread: {why}"))?;
+    LocalSet::new().block_on(&runtime, measure(ours))
+}
+
+fn put(key: &str, lease: LeaseId) -> Command {
+    let value = Some("x".into());
+    Command::Do(Operation::Put(Put { key: key.into(), value, lease: Some(lease), previous: false }))
+}
+
+async fn execute(cluster: &Cluster, command: Command) -> Result<(), String> {
+    let ask = async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
+    let answer = cluster.send_once(Instant::now() + Duration::from_secs(10), ask).await;
+    answer.map_err(|why| why.to_string())?.map(drop).map_err(|why| why.to_string())
+}
+
+/// Watches one key and counts the events.
+async fn watch(cluster: Rc<Cluster>, at: usize, heard: Rc<Cell<usize>>, told: Rc<Notify>) {
+    let (nodes, mut from) = (cluster.nodes(), None);
+    loop {
+        let asked = nodes[at % nodes.len()].1.events(context(), Keys::One("crowd".into()), from, 4_000);
+        let Ok(Ok(Ok(more))) = asked.await else { continue };
+        from = Some(more.next);
+        heard.set(heard.get() + more.events.len());
+        told.notify_one();
+    }
+}
+
+/// Registers a service and keeps renewing it until the future is dropped.
+async fn serve(cluster: Rc<Cluster>, number: u32, ready: Rc<Cell<u32>>) -> Result<(), String> {
+    let lease = LeaseId::from(number) + 1;
+    execute(&cluster, Command::Grant { lease, seconds: LEASE_TTL_SECONDS }).await?;
+    execute(&cluster, put(&format!("services/crowd/{number}"), lease)).await?;
+    ready.set(ready.get() + 1);
+    // Spread the renewals evenly over time.
+    let mut next = Instant::now() + RENEWAL_INTERVAL * (number % 1_000) / 1_000;
+    loop {
+        sleep_until(next).await;
+        let left = cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
+        if !matches!(left.as_ref().map(|left| left.as_deref()), Ok(Ok([LEASE_TTL_SECONDS]))) {
+            return Err(format!("service {number} was not renewed: {left:?}"));
+        }
+        next += RENEWAL_INTERVAL;
+    }
+}
+
+async fn measure(ours: &mut RaftlabCluster) -> Result<IdleClientCost, String> {
+    let clusters: Vec<Rc<Cluster>> = (0..WATCHERS / CLIENTS_PER_CONNECTION)
+        .map(|_| Rc::new(Cluster::new(ours.addresses(), Options::default())))
+        .collect();
+    let of = |number: usize| clusters[number % clusters.len()].clone();
+    let (heard, told) = (Rc::new(Cell::new(0)), Rc::new(Notify::new()));
+    let mut watchers = JoinSet::new();
+    for number in 0..WATCHERS {
+        watchers.spawn_local(watch(of(number), number, heard.clone(), told.clone()));
+    }
+    let (mut services, ready) = (JoinSet::new(), Rc::new(Cell::new(0)));
+    for number in 0..SERVICES {
+        services.spawn_local(serve(of(number as usize), number, ready.clone()));
+    }
+    while ready.get() < SERVICES {
+        tokio::select! {
+            Some(ended) = services.join_next() => ended.map_err(|why| why.to_string())??,
+            () = sleep(Duration::from_millis(50)) => {}
+        }
+    }
+    // Every service renews at least once before the measurement.
+    sleep(2 * RENEWAL_INTERVAL).await;
+    let (began, before) = (Instant::now(), ours.servers().cpu_seconds());
+    sleep(3 * RENEWAL_INTERVAL).await;
+    let (time, after) = (began.elapsed().as_secs_f64(), ours.servers().cpu_seconds());
+    let mut heard_ms = 0.0_f64;
+    for _ in 0..ROUNDS {
+        let (began, should) = (Instant::now(), heard.get() + WATCHERS);
+        execute(&clusters[0], put("crowd", 0)).await?;
+        while heard.get() < should {
+            told.notified().await;
+        }
+        heard_ms = heard_ms.max(began.elapsed().as_secs_f64() * 1e3);
+    }
+    let all = Read { only_count: true, ..Read::of(Keys::with_prefix(b"services/crowd/")) };
+    let ask =
+        async |node: &kv_cluster::NodeClient| node.find(context(), all.clone(), Consistency::Strong).await;
+    match clusters[0].request(ask).await {
+        Ok(Ok(Ok(answer))) if matches!(&answer.done, Done::Read(found) if found.count == u64::from(SERVICES)) =>
+            {}
+        other => return Err(format!("some services are not registered: {other:?}")),
+    }
+    if let Some(ended) = services.try_join_next() {
+        ended.map_err(|why| why.to_string())??;
+    }
+    let processors = after.zip(before).map(|(after, before)| (after - before) / time);
+    Ok(IdleClientCost { heard_ms, processors, megabytes: ours.servers().memory_mb() })
+}

@@ -1,0 +1,197 @@
+//! The measurements for each side.
+
+use crate::grpc::{Etcd, RequestStyle};
+use crate::processes::Servers;
+use crate::sides::{RaftlabCluster, Side, first_write};
+use crate::watchers::watchers;
+use crate::{BenchCase, Task};
+use kv_load::{KeyDistribution, Kind, Length, Mix, Plan, Report, Store, Workload, run};
+use serde::Serialize;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+use tracecheck::linear::{self, Budget, Verdict};
+
+/// The size of each value in bytes.
+const VALUE_BYTES: usize = 128;
+/// The prefix of the keys that are read together.
+const RANGE_PREFIX: &str = "range/";
+
+/// One round's results for a given operation and number of clients.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Speed {
+    pub(crate) per_second: f64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+    pub(crate) failed: u64,
+    /// CPU time of all servers per operation, in microseconds.
+    pub(crate) servers_us: Option<f64>,
+}
+
+/// Measures an operation with the etcd protocol.
+pub(crate) fn etcd_speed(
+    store: Etcd,
+    servers: &Servers,
+    cell: BenchCase,
+    time: Duration,
+) -> Result<Speed, String> {
+    let form = match cell.task {
+        Task::Watch => {
+            let measured = labrpc::real::run(watchers(store, cell.clients, time));
+            return measured.map_err(|why| why.to_string())?;
+        }
+        Task::Transaction => RequestStyle::Transaction,
+        Task::Range => {
+            write_each(&store, RANGE_PREFIX, 1_000)?;
+            RequestStyle::Folder
+        }
+        Task::Put | Task::Get => RequestStyle::Single,
+    };
+    speed(&Etcd { form, ..store }, servers, cell, time)
+}
+
+pub(crate) fn speed(
+    store: &impl Store,
+    servers: &Servers,
+    cell: BenchCase,
+    time: Duration,
+) -> Result<Speed, String> {
+    let clients = cell.clients;
+    let kind = if matches!(cell.task, Task::Get | Task::Range) { Kind::Get } else { Kind::Put };
+    let mut work = Workload { mix: Mix::only(kind), value_bytes: VALUE_BYTES, ..Workload::default() };
+    if cell.task == Task::Range {
+        work.prefix = RANGE_PREFIX.to_owned();
+    }
+    let (warm_up, length) = (time / 5, Length::Time(time));
+    let plan = Plan { clients, warm_up, length, work, ..Plan::default() };
+    let before = servers.cpu_seconds();
+    let report = run(store, &plan, |_| {}).map_err(|why| why.to_string())?;
+    // Include the warm-up operations.
+    let all = report.operations as f64 * 1.2;
+    let used = servers.cpu_seconds().zip(before).map(|(after, before)| (after - before) * 1e6 / all);
+    let Report { per_second, latency, failed, .. } = report;
+    Ok(Speed { per_second, p50_ms: latency.p50_ms, p99_ms: latency.p99_ms, failed, servers_us: used })
+}
+
+/// Writes `keys` distinct keys, once each. Returns the elapsed time in seconds.
+fn write_each(store: &impl Store, prefix: &str, keys: u64) -> Result<f64, String> {
+    let (mix, choice, prefix) = (Mix::only(Kind::Put), KeyDistribution::Each, prefix.to_owned());
+    let work = Workload { mix, choice, prefix, keys, value_bytes: VALUE_BYTES, ..Workload::default() };
+    let plan = Plan { clients: 256, length: Length::Operations(keys), work, ..Plan::default() };
+    let report = run(store, &plan, |_| {}).map_err(|why| why.to_string())?;
+    if report.failed > 0 {
+        return Err(format!("some keys were not written: {:?}", report.errors));
+    }
+    Ok(report.seconds)
+}
+
+/// The effect of a leader failure.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Failover {
+    /// The longest time without a successful operation, in milliseconds.
+    pub(crate) silence_ms: f64,
+    /// The number of operations that were rejected or have an unknown outcome.
+    pub(crate) failed: u64,
+    /// Whether the history is linearizable, which means that no acknowledged write was lost.
+    pub(crate) history: String,
+    pub(crate) operations: u64,
+}
+
+/// Kills the leader while clients write and read, and checks their history.
+pub(crate) fn failover<S: Side>(side: &mut S, folder: &Path) -> Result<Failover, String> {
+    let path = folder.join(format!("{}-history.jsonl", S::NAME));
+    let plan = Plan {
+        clients: 64,
+        // Slow enough to check the history quickly, and fast enough to detect when the servers are available again.
+        rate: Some(4_000.0),
+        length: Length::Time(Duration::from_secs(6)),
+        work: Workload {
+            keys: 500,
+            prefix: "failover/".to_owned(),
+            value_bytes: VALUE_BYTES,
+            ..Workload::default()
+        },
+        history: Some(path.clone()),
+        ..Plan::default()
+    };
+    let (store, leader) = (side.store(), side.leader()?);
+    let working = thread::spawn(move || run(&store, &plan, |_| {}));
+    thread::sleep(Duration::from_secs(3));
+    side.servers().kill(leader);
+    let report =
+        working.join().map_err(|_| "a client thread has panicked")?.map_err(|why| why.to_string())?;
+    let file = File::open(&path).map_err(|why| format!("cannot read the history: {why}"))?;
+    let loaded = linear::formats::load(BufReader::new(file), None).map_err(|why| why.to_string())?;
+    let history = match linear::check(&loaded.history, Budget::default()) {
+        Verdict::Linearizable { .. } => "no writes were lost".to_owned(),
+        Verdict::Violation(why) => format!("NOT LINEARIZABLE: {}", why.sentence),
+        Verdict::Unknown(why) => format!("inconclusive: {why}"),
+    };
+    let Report { longest_silence_ms: silence_ms, failed, operations, .. } = report;
+    Ok(Failover { silence_ms, failed, history, operations })
+}
+
+/// The effect of replacing a server on clients.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ReplacementLatency {
+    /// The maximum latency while a follower was replaced, in milliseconds.
+    pub(crate) follower_ms: f64,
+    /// The maximum latency while the leader was replaced, in milliseconds.
+    pub(crate) leader_ms: f64,
+}
+
+/// Replaces a follower and then the leader while clients write and read.
+pub(crate) fn measure_replacement(
+    ours: &mut RaftlabCluster,
+    program: &Path,
+    folder: &Path,
+) -> Result<ReplacementLatency, String> {
+    let mut longest = |of_leader: bool| {
+        let leader = ours.leader()?;
+        let gone = if of_leader { leader } else { (0..3).find(|at| *at != leader).unwrap_or_default() };
+        let work =
+            Workload { prefix: "replaced/".to_owned(), value_bytes: VALUE_BYTES, ..Workload::default() };
+        let (length, rate) = (Length::Time(Duration::from_secs(4)), Some(4_000.0));
+        let plan = Plan { clients: 64, rate, length, work, ..Plan::default() };
+        let store = ours.store();
+        let working = thread::spawn(move || run(&store, &plan, |_| {}));
+        thread::sleep(Duration::from_secs(2));
+        ours.replace(program, folder, gone)?;
+        let report =
+            working.join().map_err(|_| "a client thread has panicked")?.map_err(|why| why.to_string())?;
+        if report.failed > 0 {
+            return Err(format!("operations failed while a server was replaced: {:?}", report.errors));
+        }
+        Ok(report.latency.max_ms)
+    };
+    Ok(ReplacementLatency { follower_ms: longest(false)?, leader_ms: longest(true)? })
+}
+
+/// The cost of many keys.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct LargeStoreCost {
+    pub(crate) keys: u64,
+    /// The time taken to write the keys, in seconds.
+    pub(crate) seconds: f64,
+    /// Memory of the largest server: total, and without file-backed pages.
+    pub(crate) megabytes: Option<(f64, f64)>,
+    /// The time from restarting all killed servers to the first successful write.
+    pub(crate) restart_ms: f64,
+    /// Memory after the restart.
+    pub(crate) megabytes_after: Option<(f64, f64)>,
+}
+
+/// Writes many keys, kills all servers, and starts them again.
+pub(crate) fn measure_large_store(side: &mut impl Side, keys: u64) -> Result<LargeStoreCost, String> {
+    let seconds = write_each(&side.store(), "many/", keys)?;
+    let megabytes = side.servers().memory_mb();
+    side.servers().stop();
+    let begin = Instant::now();
+    side.servers().start_all().map_err(|why| format!("cannot restart the servers: {why}"))?;
+    first_write(side)?;
+    let restart_ms = begin.elapsed().as_secs_f64() * 1e3;
+    let megabytes_after = side.servers().memory_mb();
+    Ok(LargeStoreCost { keys, seconds, megabytes, restart_ms, megabytes_after })
+}

@@ -1,0 +1,70 @@
+//! Detects clients that connect without TLS to a server that requires it, and responds with an explanation.
+
+use std::collections::BTreeMap;
+use std::io::{self, Cursor, ErrorKind};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::io::{
+    AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Chain, Join, ReadHalf, WriteHalf, join, split,
+};
+use tokio::time::timeout;
+
+/// A socket whose first byte has already been read.
+pub type Socket<S> = Join<Chain<Cursor<Vec<u8>>, ReadHalf<S>>, WriteHalf<S>>;
+
+/// The first byte of every TLS connection.
+const HANDSHAKE: u8 = 0x16;
+/// How long to drain the rest of a rejected request.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Minimum interval between log messages with the same text.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Inspects the first byte of a connection. A plain HTTP request gets an explanatory response, because people often
+/// send one by hand.
+pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Socket<S>> {
+    let (mut from, mut to) = split(socket);
+    let mut first = vec![0];
+    from.read_exact(&mut first).await?;
+    if first[0].is_ascii_uppercase() {
+        to.write_all(tls_required_response().as_bytes()).await?;
+        to.shutdown().await?;
+        // Closing a socket with unread data can discard the response, and a request may arrive in several pieces.
+        let rest = async { while from.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {} };
+        let _ = timeout(DRAIN_TIMEOUT, rest).await;
+        return Err(rejection_error(
+            "rejected an HTTP request without TLS. Clients must use https:// and a certificate",
+        ));
+    }
+    if first[0] != HANDSHAKE {
+        warn_limited(
+            "rejected a connection without TLS: this server requires it. Either all servers and clients use \
+             TLS, or none",
+        );
+    }
+    Ok(join(Cursor::new(first).chain(from), to))
+}
+
+fn rejection_error(why: &'static str) -> io::Error {
+    warn_limited(why);
+    io::Error::new(ErrorKind::InvalidData, why)
+}
+
+fn tls_required_response() -> String {
+    let why = "this server requires TLS. Use https:// and a certificate of the cluster, for example `curl \
+        --cacert ca.pem --cert kv.pem --key kv-key.pem`";
+    let body = format!("{{\"success\":false,\"error\":\"{why}\"}}\n");
+    let length = body.len();
+    format!(
+        "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
+    )
+}
+
+/// Logs a rate-limited warning about clients, some of which retry several times per second.
+pub fn warn_limited(why: &'static str) {
+    static LAST_LOGGED: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
+    let mut said = LAST_LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    if said.get(why).is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+        said.insert(why, Instant::now());
+        tracing::warn!("{why}");
+    }
+}

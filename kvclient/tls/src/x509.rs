@@ -1,0 +1,60 @@
+//! Reads the expiry date and the names of certificates.
+
+use rustls::pki_types::CertificateDer;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+use x509_parser::prelude::FromDer;
+
+/// When the certificates expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// When the certificate of this server or client expires.
+    pub certificate: SystemTime,
+    /// When the CA certificate expires.
+    pub authority: SystemTime,
+}
+
+/// Returns when a certificate and its CA expire. `own` may include intermediate certificates; `authorities` must not be
+/// empty.
+pub(crate) fn expiry_times(
+    own: &[CertificateDer<'_>],
+    authorities: &[CertificateDer<'_>],
+) -> Result<Expiry, x509_parser::error::X509Error> {
+    let (own, authorities) = (parsed(own)?, parsed(authorities)?);
+    let first = own.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
+    // During CA rotation there are two CAs, usually with the same name.
+    let signed =
+        |by: &&X509Certificate<'_>| own.iter().any(|one| one.verify_signature(Some(by.public_key())).is_ok());
+    let authority = authorities.iter().filter(signed).map(expiry_time).max();
+    let authority = authority.or_else(|| authorities.iter().map(expiry_time).max());
+    Ok(Expiry { certificate: first, authority: authority.unwrap_or(UNIX_EPOCH) })
+}
+
+/// Returns the host names and IP addresses in a certificate.
+pub(crate) fn subject_alt_names(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return Vec::new() };
+    let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
+    let name = |name: &GeneralName<'_>| match name {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        GeneralName::IPAddress(bytes) => match (<[u8; 4]>::try_from(*bytes), <[u8; 16]>::try_from(*bytes)) {
+            (Ok(v4), _) => Some(Ipv4Addr::from(v4).to_string()),
+            (_, Ok(v6)) => Some(Ipv6Addr::from(v6).to_string()),
+            _ => None,
+        },
+        _ => None,
+    };
+    names.value.general_names.iter().filter_map(name).collect()
+}
+
+fn parsed<'a>(
+    certificates: &'a [CertificateDer<'_>],
+) -> Result<Vec<X509Certificate<'a>>, x509_parser::error::X509Error> {
+    certificates.iter().map(|one| Ok(X509Certificate::from_der(one)?.1)).collect()
+}
+
+fn expiry_time(certificate: &X509Certificate<'_>) -> SystemTime {
+    let seconds = certificate.validity().not_after.timestamp();
+    UNIX_EPOCH + Duration::from_secs(seconds.try_into().unwrap_or(0))
+}

@@ -1,0 +1,253 @@
+//! Servers of two versions form one cluster, and both versions of `kv` work with them. A cluster is upgraded one server
+//! at a time under load, and can be downgraded.
+
+use crate::cluster::Program;
+use kv_process::free_addresses;
+use nix::sys::signal::Signal;
+use std::env;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Longer than any step takes, even on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Version {
+    /// The released version in `RAFTLAB_OLD_PROGRAMS`.
+    Old,
+    /// The version built for this test.
+    New,
+}
+use Version::{New, Old};
+
+impl Version {
+    /// Returns the path of `kvserver` or `kv` in this version.
+    fn program(self, name: &str) -> PathBuf {
+        let folder = match self {
+            Old => env::var_os("RAFTLAB_OLD_PROGRAMS").map(PathBuf::from).expect(
+                "RAFTLAB_OLD_PROGRAMS must name a directory with the released programs kvserver and kv, as \
+                 built by .ci/nightly",
+            ),
+            New => Path::new(env!("CARGO_BIN_EXE_kvserver"))
+                .parent()
+                .expect("programs are in a directory")
+                .to_owned(),
+        };
+        let program = folder.join(name);
+        assert!(program.is_file(), "{} is missing; build raftlab-kvserver and raftlab-kv", program.display());
+        program
+    }
+}
+
+/// Three servers of either version. They are stopped at the end of the test.
+pub(super) struct MixedCluster {
+    addresses: Vec<SocketAddr>,
+    pub(super) servers: [Option<Program>; 3],
+    /// Declared last, so that it is deleted after the servers have stopped.
+    folder: tempfile::TempDir,
+}
+
+impl MixedCluster {
+    pub(super) fn start(versions: [Version; 3]) -> MixedCluster {
+        let addresses = free_addresses(3).expect("three ports");
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let mut three = MixedCluster { folder, addresses, servers: [const { None }; 3] };
+        (1..).zip(versions).for_each(|(server, version)| three.run(server, version));
+        three
+    }
+
+    /// Starts a server with its existing data.
+    pub(super) fn run(&mut self, server: usize, version: Version) {
+        let nodes: Vec<String> =
+            (1..).zip(&self.addresses).map(|(number, address)| format!("s{number}={address}")).collect();
+        let mut command = kv_process::command(version.program("kvserver"));
+        command.args(["run", "--id", &format!("s{server}"), "--cluster-nodes", &nodes.join(",")]);
+        command.args(["--api-listen", "off", "--storage-data"]).arg(self.folder.path());
+        // This forces a server that was stopped to receive a snapshot from a server of the other version.
+        command.args(["--storage-snapshot-size", "4KiB", "--storage-trailing-entries", "5"]);
+        self.servers[server - 1] = Some(Program::start(&mut command));
+    }
+
+    pub(super) fn stop(&mut self, server: usize) {
+        let mut process = self.servers[server - 1].take().expect("the server is running");
+        process.signal(Signal::SIGTERM);
+        assert!(process.wait_for_exit().success(), "s{server} did not stop cleanly");
+    }
+
+    pub(super) fn kv(&self, version: Version) -> Kv {
+        let servers: Vec<String> = self.addresses.iter().map(SocketAddr::to_string).collect();
+        Kv { program: version.program("kv"), servers: servers.join(",") }
+    }
+
+    /// Stops a server once that is safe, and restarts it with another version.
+    pub(super) fn switch_version(&mut self, server: usize, version: Version) {
+        for asking in [Old, New] {
+            self.kv(asking).run_ok(&format!("cluster may-stop s{server} --wait"));
+        }
+        self.stop(server);
+        self.run(server, version);
+    }
+
+    /// Switches all servers to `version` one at a time, and checks that both versions of `kv` work.
+    fn switch_all(&mut self, version: Version) {
+        for server in 1..=3 {
+            self.switch_version(server, version);
+            for asking in [Old, New] {
+                self.kv(asking).run_all_commands(server);
+            }
+        }
+    }
+}
+
+/// The `kv` command of one version.
+#[derive(Clone)]
+pub(super) struct Kv {
+    program: PathBuf,
+    servers: String,
+}
+
+impl Kv {
+    /// Returns the key that this version writes to.
+    pub(super) fn name(&self) -> &'static str {
+        if self.program == Old.program("kv") { "old" } else { "new" }
+    }
+
+    /// Runs a command. Returns whether it succeeded, and its output.
+    pub(super) fn run(&self, command: &str) -> (bool, String) {
+        let mut kv = Command::new(&self.program);
+        kv.args(["--servers", &self.servers, "--timeout", "20s"]).args(command.split(' '));
+        let output = kv.stdin(Stdio::null()).output().expect("kv starts");
+        let said = [output.stdout, output.stderr].concat();
+        (output.status.success(), String::from_utf8(said).expect("the output is text").trim().to_owned())
+    }
+
+    /// Runs a command that must succeed.
+    pub(super) fn run_ok(&self, command: &str) -> String {
+        let (done, said) = self.run(command);
+        assert!(done, "{} {command}: {said}", self.program.display());
+        said
+    }
+
+    /// Repeats a command until it succeeds.
+    pub(super) fn retry(&self, command: &str) -> String {
+        let since = Instant::now();
+        loop {
+            match self.run(command) {
+                (true, said) => return said,
+                (false, said) => {
+                    assert!(since.elapsed() < TIMEOUT, "{} {command}: {said}", self.program.display())
+                }
+            }
+        }
+    }
+
+    /// Runs every kind of command. Those that take a server are run against `server`.
+    fn run_all_commands(&self, server: usize) {
+        self.retry("status");
+        self.run_ok("put greeting hello");
+        assert_eq!(self.run_ok("get greeting"), "hello");
+        assert_eq!(self.run_ok("cas greeting hello bye"), self.run_ok("cas greeting bye bye"));
+        assert!(self.run_ok("list gr").contains("bye"));
+        self.run_ok("snapshot");
+        assert_eq!(self.members(), 3);
+        // A server that is receiving a snapshot cannot become the leader.
+        self.retry(&format!("cluster transfer s{server}"));
+        self.run_ok(&format!("cluster leave s{server}"));
+        // For a few seconds, a leader of the released version mistakes this for the request that it handled before the
+        // server was removed.
+        let since = Instant::now();
+        while self.members() < 3 {
+            assert!(since.elapsed() < TIMEOUT, "s{server} was not added");
+            self.run_ok(&format!("cluster join s{server}"));
+        }
+        self.retry("status");
+    }
+
+    fn members(&self) -> usize {
+        self.run_ok("cluster peers").lines().skip(1).count()
+    }
+}
+
+/// Appends increasing numbers to a key until `end` is set. Returns the expected value.
+pub(super) fn append(kv: &Kv, key: &str, end: &AtomicBool) -> String {
+    let numbers = (1..).take_while(|_| !end.load(Ordering::Relaxed));
+    numbers
+        .map(|number| {
+            kv.run_ok(&format!("append {key} {number},"));
+            format!("{number},")
+        })
+        .collect()
+}
+
+#[test]
+#[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
+fn rolling_upgrade_and_downgrade_lose_no_writes() {
+    let mut three = MixedCluster::start([Old; 3]);
+    let clients = [Old, New].map(|version| three.kv(version));
+    clients[0].retry("status");
+    clients[0].run_ok("put before kept");
+    let end = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let working = clients.each_ref().map(|kv| {
+            let (key, end) = (kv.name(), &end);
+            (key, scope.spawn(move || append(kv, key, end)))
+        });
+        // After a panic, the other threads must still stop.
+        let changed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            three.switch_all(New);
+            three.switch_all(Old);
+        }));
+        end.store(true, Ordering::Relaxed);
+        for (key, client) in working {
+            let written = client.join().expect("every append succeeds");
+            assert!(changed.is_err() || written.len() > 100, "too few writes: {written}");
+            for kv in &clients {
+                assert!(changed.is_err() || kv.run_ok(&format!("get {key}")) == written, "{key} lost writes");
+            }
+        }
+        changed.unwrap_or_else(|why| std::panic::resume_unwind(why));
+    });
+    assert_eq!(clients[1].run_ok("get before"), "kept");
+}
+
+#[test]
+#[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
+fn cluster_with_one_released_server_can_be_created() {
+    for old in 0..3 {
+        let mut versions = [New; 3];
+        versions[old] = Old;
+        let three = MixedCluster::start(versions);
+        for version in [Old, New] {
+            three.kv(version).run_all_commands(old + 1);
+        }
+    }
+}
+
+#[test]
+#[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
+fn released_servers_cannot_join_a_cluster_with_the_store() {
+    let mut three = MixedCluster::start([New; 3]);
+    let kv = three.kv(New);
+    kv.retry("status");
+    kv.run_ok("put greeting hello");
+    three.stop(3);
+    three.run(3, Old);
+    let refuses = three.servers[2].take().expect("the server was started").wait_for_exit();
+    assert!(!refuses.success(), "a released server started with the store's data");
+
+    let address = free_addresses(1).expect("a port")[0];
+    let mut command = kv_process::command(Old.program("kvserver"));
+    command.args(["run", "--id", "s4", "--cluster-nodes", &format!("s4={address}"), "--api-listen", "off"]);
+    command.args(["--cluster-join", &three.addresses[0].to_string(), "--storage-data"]);
+    let newcomer = Program::start(command.arg(three.folder.path()));
+    newcomer.wait_for_line("but this cluster runs `store`");
+    kv.run_ok("append greeting !");
+    assert_eq!(kv.run_ok("get greeting"), "hello!");
+    three.run(3, New);
+    kv.retry("cluster may-stop s1");
+    assert_eq!(kv.members(), 3);
+}

@@ -1,0 +1,268 @@
+//! Compares the exact bytes on the wire with those of released binaries. The two versions talk to each other during a
+//! cluster upgrade.
+
+use kv_cluster::handshake::{Hello, Purpose, ServerIdentity, Welcome};
+use kv_cluster::protocol::{
+    Consistency, Disk, Lease, Member, NodeError, NodeRpcRequest, NodeRpcResponse, NodeStatus,
+    OperationResult, Page, ReadInfo, ReadValue,
+};
+use kvclient::protocol::{
+    KvCall, KvOutcome, KvRpcRequest, KvRpcResponse, Op, Refusal, Request, Response, Server, Status,
+};
+use labrpc::schema::{Node, Stamp};
+use labrpc::{Packet, encode};
+use raft::core::reserved::with_members;
+use raft::core::{
+    AppendArgs, AppendReply, Conflict, Entry, InstallArgs, InstallReply, Membership, Role, TimeoutArgs,
+    TimeoutReply, VoteArgs, VoteReply,
+};
+use raft::{RaftRpcRequest, RaftRpcResponse};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+/// The messages as encoded by the build at commit 780dd1a, each as a name and its bytes. That build is deployed, so
+/// existing lines must never change. Later releases add lines.
+const RELEASED: &str = include_str!("released.txt");
+
+/// The current messages: the name, the bytes, and a readable form.
+#[derive(Default)]
+struct EncodedMessages(Vec<(String, String, String)>);
+
+impl EncodedMessages {
+    /// Adds these messages, numbered from 1.
+    fn add_all<T: Serialize + Debug>(&mut self, name: &str, messages: impl IntoIterator<Item = T>) {
+        for (number, message) in (1..).zip(messages) {
+            let bytes = encode(&message).iter().map(|byte| format!("{byte:02x}")).collect();
+            self.0.push((format!("{name}.{number}"), bytes, format!("{message:?}")));
+        }
+    }
+}
+
+fn text(text: &str) -> String {
+    text.to_owned()
+}
+
+fn calls() -> Vec<KvCall> {
+    let key = || text("k");
+    vec![
+        KvCall::Get { key: key() },
+        KvCall::Put { key: key(), value: text("v") },
+        KvCall::Append { key: key(), value: text("v") },
+        KvCall::Cas { key: key(), from: text("a"), to: text("b") },
+        KvCall::Delete { key: key() },
+    ]
+}
+
+fn outcomes() -> Vec<KvOutcome> {
+    vec![
+        KvOutcome::Done {},
+        KvOutcome::Value { value: text("v") },
+        KvOutcome::Swapped { swapped: true },
+        KvOutcome::Failed {},
+        KvOutcome::Unknown {},
+    ]
+}
+
+/// The handshake, and the frame around each message.
+fn handshake(sent: &mut EncodedMessages) {
+    let identity = || ServerIdentity { disk: 1, start: 2, drawn: 3, members: vec![Server(1), Server(2)] };
+    let hello = |purpose| Hello {
+        cluster: Some(text("kv")),
+        from: Server(1).into(),
+        to: Some(Server(2)),
+        purpose,
+        card: Some(identity()),
+    };
+    sent.add_all("hello", [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello));
+    let welcome = Welcome { cluster: text("kv"), server: Server(2), card: identity() };
+    sent.add_all("welcome", [Ok(welcome), Err(text("why"))]);
+    let stamp = Some(Stamp { node: Node::Client(1), inc: 2, seq: 3 });
+    sent.add_all(
+        "packet",
+        [Node::Client(4), Server(5).into()].map(|from| Packet { from, stamp, body: 6_u8 }),
+    );
+}
+
+/// Requests from clients, which servers also forward.
+fn key_value(sent: &mut EncodedMessages) {
+    let request = |call| Request { op: Op { client_id: 1, op_id: 2 }, call };
+    sent.add_all(
+        "kv.request",
+        calls().into_iter().map(|call| KvRpcRequest::Request { request: request(call) }),
+    );
+    let forward = KvRpcRequest::Forward { request: request(calls().remove(0)) };
+    sent.add_all(
+        "kv.ask",
+        [forward, KvRpcRequest::ServerJoin { server: Server(1) }, KvRpcRequest::Status {}],
+    );
+    sent.add_all(
+        "kv.done",
+        outcomes().into_iter().map(|outcome| KvRpcResponse::Request(Response::Done(outcome))),
+    );
+    let refused = |why| KvRpcResponse::Forward(Response::Refused { why, taken: true });
+    sent.add_all("kv.refused", [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refused));
+    let status = KvRpcResponse::Status(Status { joined: true, coord_term: Some(7) });
+    sent.add_all("kv.answer", [KvRpcResponse::ServerJoin(()), status]);
+}
+
+/// Requests from programs to a server.
+fn node(sent: &mut EncodedMessages) {
+    use NodeRpcRequest as Ask;
+    use NodeRpcResponse as Answer;
+    let (s1, s2) = (Server(1), Server(2));
+    sent.add_all("node.operate", calls().into_iter().map(|call| Ask::Operate { call }));
+    let kinds = [Consistency::Strong, Consistency::Leader, Consistency::Stale];
+    sent.add_all("node.read", kinds.map(|consistency| Ask::Read { key: text("k"), consistency }));
+    let lease = || Lease { client_id: 1, last_op: 2 };
+    let list =
+        Ask::List { prefix: text("p"), after: Some(text("a")), most: 3, consistency: Consistency::Strong };
+    let join = Ask::Join { server: s1, address: Some(text("a")), instead_of: Some(s2) };
+    sent.add_all(
+        "node.ask",
+        [
+            list,
+            Ask::Status {},
+            Ask::Lease {},
+            Ask::Snapshot {},
+            Ask::GiveBack { lease: lease() },
+            Ask::Transfer { to: Some(s1) },
+            join,
+            Ask::Leave { server: s1 },
+        ],
+    );
+    sent.add_all(
+        "node.refused",
+        [
+            NodeError::NoLeader,
+            NodeError::Unknown,
+            NodeError::Invalid(text("why")),
+            NodeError::TooLarge(text("why")),
+            NodeError::NoSpace,
+            NodeError::Busy,
+            NodeError::UnderWay,
+            NodeError::Removed,
+            NodeError::Stopping,
+        ]
+        .map(|why| Answer::Leave(Err(why))),
+    );
+    let how = ReadInfo { consistency: Consistency::Leader, index: 1, age_ms: Some(2) };
+    let keys = BTreeMap::from([(text("k"), text("v"))]);
+    sent.add_all(
+        "node.answer",
+        [
+            Answer::Operate(Ok(OperationResult { outcome: KvOutcome::Done {}, index: 1 })),
+            Answer::Read(Ok(ReadValue { value: text("v"), how })),
+            Answer::List(Ok(Page { keys, more: true, how })),
+            Answer::Status(status(Role::Leader, [true, false, false])),
+            Answer::Status(status(Role::Follower, [false, true, false])),
+            Answer::Status(status(Role::Candidate, [false, false, true])),
+            Answer::Status(status(Role::PreCandidate, [false, false, false])),
+            Answer::Lease(lease()),
+            Answer::Snapshot(Ok(1)),
+            Answer::GiveBack(()),
+            Answer::Transfer(Ok(s1)),
+            Answer::Join(Ok(())),
+            Answer::Leave(Ok(())),
+        ],
+    );
+}
+
+/// Every number is different, so that swapped fields are detected.
+fn status(role: Role, [ready, changing, removed]: [bool; 3]) -> NodeStatus {
+    let member = Member {
+        server: Server(1),
+        address: text("address"),
+        http: Some(text("http")),
+        votes: true,
+        heard_ms: Some(21),
+        matched: Some(22),
+        refused: Some(text("refused")),
+    };
+    NodeStatus {
+        cluster: text("kv"),
+        server: Server(1),
+        version: text("version"),
+        incarnation: 2,
+        up_ms: 3,
+        role,
+        term: 4,
+        leader: Some(Server(5)),
+        ready,
+        last_index: 6,
+        commit_index: 7,
+        applied_index: 8,
+        snapshot_index: 9,
+        log_bytes: 10,
+        keys: 11,
+        disk: Disk { free_bytes: 12, nearly_full: true },
+        members: vec![member],
+        changing,
+        removed,
+        founders: vec![Server(13)],
+    }
+}
+
+/// Messages between Raft servers.
+fn raft(sent: &mut EncodedMessages) {
+    use RaftRpcRequest as Ask;
+    use RaftRpcResponse as Answer;
+    let vote = VoteArgs { term: 1, candidate: Server(2), last_index: 3, last_term: 4 };
+    let entries = vec![Entry { term: 5, command: Some(vec![6]) }, Entry { term: 7, command: None }];
+    let leader = Server(2);
+    let append = AppendArgs { term: 1, leader, prev_index: 3, prev_term: 4, entries, commit: 8, round: 9 };
+    let data = vec![6, 7];
+    let install = InstallArgs { term: 1, leader, last_index: 3, last_term: 4, offset: 5, data, done: true };
+    sent.add_all(
+        "raft.ask",
+        [
+            Ask::PreVote { args: vote },
+            Ask::RequestVote { args: vote },
+            Ask::AppendEntries { args: append },
+            Ask::InstallSnapshot { args: install },
+            Ask::TimeoutNow { args: TimeoutArgs { term: 1, leader } },
+            Ask::RequestVoteNow { args: vote },
+        ],
+    );
+    let granted = VoteReply { term: 1, granted: true };
+    let conflict = Some(Conflict { term: Some(2), index: 3 });
+    sent.add_all(
+        "raft.answer",
+        [
+            Answer::PreVote(granted),
+            Answer::RequestVote(granted),
+            Answer::AppendEntries(AppendReply { term: 1, success: true, conflict }),
+            Answer::InstallSnapshot(InstallReply { term: 1, received: 2, installed: true }),
+            Answer::TimeoutNow(TimeoutReply { term: 1 }),
+            Answer::RequestVoteNow(granted),
+        ],
+    );
+    // Snapshots and the log contain the membership.
+    let members = Membership::of([Server(1)]).joint([Server(2), Server(3)]).with_learners([Server(4)]);
+    sent.add_all("raft.members", [with_members(Some(&members), vec![5])]);
+}
+
+#[test]
+fn message_encoding_matches_the_released_version() {
+    let mut sent = EncodedMessages::default();
+    handshake(&mut sent);
+    key_value(&mut sent);
+    node(&mut sent);
+    raft(&mut sent);
+    let released: BTreeMap<&str, &str> = RELEASED.lines().filter_map(|line| line.split_once(' ')).collect();
+    let mut complaints = Vec::new();
+    for (name, now, message) in &sent.0 {
+        match released.get(name.as_str()) {
+            Some(then) if then == now => {}
+            Some(then) => complaints.push(format!(
+                "{name} is encoded differently than in released programs, so servers of both versions could \
+                 not communicate during an upgrade. Restore the order and types of existing fields and \
+                 variants, and add new ones at the end, in a new type or in a new call.\n  {message}\n  \
+                 then {then}\n  now  {now}"
+            )),
+            None => complaints.push(format!("missing line in released.txt:\n{name} {now}")),
+        }
+    }
+    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+    assert_eq!(sent.0.len(), released.len(), "some released messages are no longer tested");
+}

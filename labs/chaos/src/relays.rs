@@ -1,0 +1,215 @@
+//! Proxies between the servers. Each direction from one server to another has its own relay and port, which applies the
+//! network conditions.
+//!
+//! The relays carry TCP streams, so bytes are never lost or reordered: a simulated loss delays the data and everything
+//! after it. A cut appears as silence, even to servers that are trying to connect.
+//!
+//! Invariant: bytes from one server to another are subject to the conditions of that direction, whichever server opened
+//! the connection.
+
+use crate::conditions::{Conditions, NetworkConditions};
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use std::cell::RefCell;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener as Port};
+use std::rc::Rc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::spawn_local;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// Maximum number of bytes per read.
+const CHUNK_BYTES: usize = 16 << 10;
+/// Maximum number of chunks in transit. Beyond that, the sender has to wait, as on a real connection.
+const MAX_CHUNKS_IN_TRANSIT: usize = 256;
+/// TCP's first retransmission timeout; it doubles each time.
+const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
+/// After a cut is healed, TCP may wait up to this much longer, because of its retransmission backoff.
+const MAX_DELAY_AFTER_CUT: Duration = Duration::from_secs(1);
+
+/// All active relays. Dropping them closes every port and connection.
+pub(crate) struct Relays {
+    /// The address at which each server reaches each other one.
+    addresses: Vec<Vec<SocketAddr>>,
+    stop: Option<oneshot::Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Relays {
+    /// Opens the relays between servers at these addresses.
+    pub(crate) fn open(
+        servers: &[SocketAddr],
+        conditions: &NetworkConditions,
+        seed: u64,
+    ) -> io::Result<Relays> {
+        let (mut addresses, mut ports) = (Vec::new(), Vec::new());
+        for from in 0..servers.len() {
+            let mut row = Vec::new();
+            for (to, server) in servers.iter().enumerate() {
+                if from == to {
+                    row.push(*server);
+                    continue;
+                }
+                let port = Port::bind((Ipv4Addr::LOCALHOST, 0))?;
+                port.set_nonblocking(true)?;
+                row.push(port.local_addr()?);
+                ports.push((port, *server, conditions.subscribe(from, to), conditions.subscribe(to, from)));
+            }
+            addresses.push(row);
+        }
+        let (stop, stopped) = oneshot::channel();
+        let thread = thread::Builder::new().name("lines".to_owned()).spawn(move || {
+            // If the runtime cannot start, there are no connections and the servers cannot elect a leader, which the
+            // run reports.
+            let _ = labrpc::real::run(async move {
+                let random = Rc::new(RefCell::new(Pcg64Mcg::seed_from_u64(seed)));
+                for (port, server, there, back) in ports {
+                    spawn_local(accept_loop(port, server, there, back, random.clone()));
+                }
+                // An error means that the relays were dropped.
+                let _ = stopped.await;
+            });
+        })?;
+        Ok(Relays { addresses, stop: Some(stop), thread: Some(thread) })
+    }
+
+    /// Returns the address at which one server reaches the other.
+    pub(crate) fn address(&self, from: usize, to: usize) -> SocketAddr {
+        self.addresses[from][to]
+    }
+}
+
+impl Drop for Relays {
+    fn drop(&mut self) {
+        drop(self.stop.take());
+        if let Some(thread) = self.thread.take() {
+            // The panic message was already printed.
+            let _ = thread.join();
+        }
+    }
+}
+
+type Random = Rc<RefCell<Pcg64Mcg>>;
+type ConditionsReceiver = watch::Receiver<Conditions>;
+
+/// Accepts one server's connections to another.
+async fn accept_loop(
+    port: Port,
+    server: SocketAddr,
+    there: ConditionsReceiver,
+    back: ConditionsReceiver,
+    random: Random,
+) {
+    let Ok(port) = TcpListener::from_std(port) else { return };
+    loop {
+        match port.accept().await {
+            Ok((socket, _)) => {
+                spawn_local(relay_connection(socket, server, there.clone(), back.clone(), random.clone()));
+            }
+            Err(_) => sleep(Duration::from_millis(10)).await,
+        }
+    }
+}
+
+async fn relay_connection(
+    from: TcpStream,
+    server: SocketAddr,
+    mut there: ConditionsReceiver,
+    mut back: ConditionsReceiver,
+    random: Random,
+) {
+    // TCP's first packets are also subject to the network conditions.
+    if wait_until_open(&mut there, &random).await.is_none()
+        || wait_until_open(&mut back, &random).await.is_none()
+    {
+        return;
+    }
+    // Nothing is listening. The peer learns this when its connection closes.
+    let Ok(to) = TcpStream::connect(server).await else { return };
+    // Disable Nagle's algorithm. If this fails, small messages are merely slower.
+    let _ = (from.set_nodelay(true), to.set_nodelay(true));
+    let ((from_reads, from_writes), (to_reads, to_writes)) = (from.into_split(), to.into_split());
+    spawn_local(forward(from_reads, to_writes, there, random.clone()));
+    forward(to_reads, from_writes, back, random).await;
+}
+
+/// Waits until a direction is open. Returns `None` if the run has ended. After a cut, there is an extra delay, because
+/// TCP retries only periodically.
+async fn wait_until_open(way: &mut ConditionsReceiver, random: &Random) -> Option<()> {
+    let since = Instant::now();
+    if way
+        .wait_for(|conditions| !conditions.cut)
+        .await
+        .ok()
+        .is_some_and(|_| since.elapsed() < RETRANSMISSION_TIMEOUT)
+    {
+        return Some(());
+    }
+    let most = since.elapsed().min(MAX_DELAY_AFTER_CUT).as_millis() as u64;
+    let wait = random.borrow_mut().random_range(0..=most);
+    sleep(Duration::from_millis(wait)).await;
+    way.has_changed().ok().map(|_| ())
+}
+
+/// Relays bytes in one direction until one side closes the connection.
+async fn forward(
+    mut reads: OwnedReadHalf,
+    mut writes: OwnedWriteHalf,
+    mut way: ConditionsReceiver,
+    random: Random,
+) {
+    let (send, mut underway) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS_IN_TRANSIT);
+    let reading = async move {
+        let mut piece = vec![0; CHUNK_BYTES];
+        // The end of the stream is delayed like its bytes, because the channel closes after them.
+        while let Ok(count @ 1..) = reads.read(&mut piece).await {
+            if send.send((Instant::now(), piece[..count].to_vec())).await.is_err() {
+                return;
+            }
+        }
+    };
+    let writing = async move {
+        // When the connection will be idle again.
+        let mut free = Instant::now();
+        while let Some((sent, piece)) = underway.recv().await {
+            let conditions = *way.borrow();
+            let due = (sent + chunk_delay(&conditions, &random)).max(free);
+            free = due + transmission_time(piece.len(), conditions.bytes_per_second);
+            sleep_until(free).await;
+            if wait_until_open(&mut way, &random).await.is_none() || writes.write_all(&piece).await.is_err() {
+                return;
+            }
+        }
+        if wait_until_open(&mut way, &random).await.is_some() {
+            // The socket may already be closed.
+            let _ = writes.shutdown().await;
+        }
+    };
+    tokio::join!(reading, writing);
+}
+
+/// Returns the delay of a chunk, including retransmissions.
+fn chunk_delay(conditions: &Conditions, random: &Random) -> Duration {
+    let mut random = random.borrow_mut();
+    let jitter = conditions.jitter.as_micros() as u64;
+    let mut time = conditions.delay + Duration::from_micros(random.random_range(0..=jitter));
+    let mut again = RETRANSMISSION_TIMEOUT;
+    while random.random_range(0..1000) < conditions.lost && again < 8 * RETRANSMISSION_TIMEOUT {
+        time += again;
+        again *= 2;
+    }
+    time
+}
+
+/// Returns the transmission time for this many bytes.
+fn transmission_time(bytes: usize, bytes_per_second: u32) -> Duration {
+    if bytes_per_second == 0 {
+        return Duration::ZERO;
+    }
+    Duration::from_secs_f64(bytes as f64 / f64::from(bytes_per_second))
+}

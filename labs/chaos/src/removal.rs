@@ -1,0 +1,88 @@
+//! Removes a server from the cluster and adds it again, as an administrator would: by retrying until it succeeds.
+
+use crate::hosts::Host;
+use kv_cluster::protocol::NodeError;
+use kv_cluster::{Cluster, Options};
+use labrpc::context;
+use raft_words::Server;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+/// Delay between two attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How long the administrator keeps trying to add the server back. If that fails, the run reports it.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The temporary removal of a server, carried out on a separate thread. Dropping this stops the thread.
+pub(crate) struct TemporaryRemoval {
+    over: Arc<AtomicBool>,
+    given_up: Arc<AtomicBool>,
+    administrator: JoinHandle<()>,
+}
+
+impl TemporaryRemoval {
+    /// Removes the server. Requests are sent from `host`.
+    pub(crate) fn begin(
+        cluster: &str,
+        servers: &[SocketAddr],
+        server: Server,
+        host: Option<Host>,
+    ) -> io::Result<TemporaryRemoval> {
+        let (over, given_up) = (Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
+        let (ends, gives_up) = (over.clone(), given_up.clone());
+        let addresses: Vec<String> = servers.iter().map(SocketAddr::to_string).collect();
+        let options =
+            Options { cluster: Some(cluster.to_owned()), timeout: Duration::from_secs(5), tls: None };
+        let administrator = thread::Builder::new().name("administrator".to_owned()).spawn(move || {
+            // If the thread cannot enter the network namespace, it cannot send requests, which the run will report.
+            if host.is_none_or(|host| host.enter().is_ok()) {
+                let _ = labrpc::real::run(remove_and_rejoin(
+                    Cluster::new(addresses, options),
+                    server,
+                    &ends,
+                    &gives_up,
+                ));
+            }
+        })?;
+        Ok(TemporaryRemoval { over, given_up, administrator })
+    }
+
+    /// Returns whether the thread has finished.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.administrator.is_finished()
+    }
+
+    /// Requests that the server be added back.
+    pub(crate) fn request_rejoin(&self) {
+        self.over.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Drop for TemporaryRemoval {
+    fn drop(&mut self) {
+        self.given_up.store(true, Ordering::Relaxed);
+        self.request_rejoin();
+    }
+}
+
+async fn remove_and_rejoin(cluster: Cluster, server: Server, over: &AtomicBool, given_up: &AtomicBool) {
+    let done = |answer| matches!(answer, Ok(Ok::<(), NodeError>(())));
+    let is_over = || over.load(Ordering::Relaxed);
+    while !is_over() && !done(cluster.request(async |node| node.leave(context(), server).await).await) {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    while !is_over() {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    let end = Instant::now() + REJOIN_TIMEOUT;
+    while !given_up.load(Ordering::Relaxed)
+        && Instant::now() < end
+        && !done(cluster.request(async |node| node.join(context(), server, None, None).await).await)
+    {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}

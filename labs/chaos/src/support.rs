@@ -1,0 +1,56 @@
+//! Checks which faults this machine supports. Most need nothing special; some need permissions or programs that not
+//! every machine has.
+
+use crate::conditions::Conditions;
+use crate::disks::{DiskThrottle, unshare_mounts};
+use crate::fault::Kind;
+use crate::network::Network;
+use std::io;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::thread;
+
+/// Checks whether each server can have its own network here.
+///
+/// # Errors
+/// Returns an error that says what is missing.
+pub fn check_hosts_supported() -> Result<(), String> {
+    // Try every kind of rule that a fault may need.
+    let fault_conditions = Conditions { cut: true, lost: 1, bytes_per_second: 1, ..Conditions::default() };
+    Network::open(1, true, 0)
+        .and_then(|network| network.begin(0, vec![(0, 1)], fault_conditions))
+        .map_err(|why| format!("requires root, and the programs `ip` and `nft` ({why})"))
+}
+
+/// Checks whether this machine supports a kind of fault, given the servers' data folder and whether they run on
+/// separate hosts.
+///
+/// # Errors
+/// Returns an error that says what is missing.
+pub fn check_fault_supported(kind: Kind, folder: &Path, hosts: bool) -> Result<(), String> {
+    match kind {
+        Kind::Vanish if !hosts => Err("requires separate hosts (`--network hosts`)".to_owned()),
+        Kind::Delay if hosts => Err("requires proxies (`--network proxies`)".to_owned()),
+        Kind::Clock => {
+            let tried = Command::new("unshare")
+                .args(["--time", "--monotonic", "1", "--boottime", "1", "true"])
+                .stderr(Stdio::null())
+                .status();
+            if tried.is_ok_and(|status| status.success()) {
+                Ok(())
+            } else {
+                Err("requires root and `unshare`, to give processes their own clock (a time namespace)"
+                    .to_owned())
+            }
+        }
+        Kind::SlowDisk => DiskThrottle::new(folder).map(drop).map_err(|why| {
+            format!("requires root, cgroups v1 and a real disk under {} ({why})", folder.display())
+        }),
+        // Mount namespaces are per thread, so probe on a new thread to leave the current one unaffected.
+        Kind::FullDisk => thread::spawn(unshare_mounts)
+            .join()
+            .unwrap_or_else(|_| Err(io::Error::other("it panicked")))
+            .map_err(|why| format!("requires root, to mount a small disk ({why})")),
+        _ => Ok(()),
+    }
+}

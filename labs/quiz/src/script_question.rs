@@ -1,0 +1,176 @@
+//! `cargo labs quiz --script`: the student writes a script that makes their code and a changed copy of it behave
+//! differently. Unlike a multiple-choice answer, this cannot be guessed.
+
+use crate::changed::MutatedProgram;
+use crate::cli::Arguments;
+use crate::fork::{Fork, describe_state};
+use crate::maker::QuestionMaker;
+use crate::played::ReplayedRun;
+use crate::question::{Moment, change_location, format_diff};
+use crate::run::Trace;
+use crate::what_next::table;
+use labs::error::CliError;
+use labs::step::Script;
+use labs::targets::{Binary, Workspace};
+use mutants::coverage::blocks_covered_by;
+use mutants::sharing;
+use scenario::ddmin;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::process::ExitCode;
+use tracecheck::schema::Record;
+
+/// The change that the student was last asked about, and the code it belongs to.
+#[derive(Debug, Serialize, Deserialize)]
+struct ScriptQuestion {
+    code: String,
+    /// The number of the change, counting from 1.
+    number: usize,
+    /// A run in which the change has an effect.
+    shown_in: Script,
+}
+
+/// Asks for a script, checks the student's script, or prints a short solution.
+///
+/// # Errors
+/// Returns an error if the code cannot be built or run, or the script cannot be played.
+pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, CliError> {
+    let part = &arguments.part;
+    let workspace = Workspace::current()?;
+    let changed = MutatedProgram::open(&workspace, part, arguments.changes)?;
+    if !changed.has_scripts() {
+        return Err(CliError::usage(format!(
+            "{part} does not support scripts; choose a part of lab 2, or \
+            lab4a"
+        )));
+    }
+    let note = sharing::copy_directory(&workspace.root, "mutants")
+        .map_err(CliError::failed)?
+        .join(format!("script-{part}.json"));
+    let mut maker = QuestionMaker::new(changed, part, arguments.seed())?;
+    maker.with_scripts = true;
+    if script.is_none() && !arguments.reveal {
+        return ask(&mut maker, part, &note);
+    }
+    let again = format!("start with `cargo labs quiz {part} --script`");
+    let asked: ScriptQuestion = std::fs::read(note)
+        .ok()
+        .and_then(|text| serde_json::from_slice(&text).ok())
+        .ok_or_else(|| CliError::usage(format!("there is no current script question; {again}")))?;
+    if asked.code != maker.code().fingerprint {
+        return Err(CliError::usage(format!(
+            "your code has changed since the script question was asked; \
+            {again}"
+        )));
+    }
+    match script {
+        None => reveal(&maker, &asked),
+        Some(script) => judge(&maker, asked.number, script),
+    }
+}
+
+fn ask(maker: &mut QuestionMaker, part: &str, note: &Path) -> Result<ExitCode, CliError> {
+    let Some((number, moment)) = maker.find_in_runs(|this, played, _| Ok(this.visible_change_in(played)))?
+    else {
+        return Err(CliError::failed(format!(
+            "no small change to this code has a visible effect in a script for {part}"
+        )));
+    };
+    let code = maker.code();
+    let asked = ScriptQuestion { code: code.fingerprint.clone(), number, shown_in: moment.script };
+    std::fs::write(note, serde_json::to_vec(&asked).unwrap_or_default())
+        .map_err(|why| CliError::failed(format!("cannot write {}: {why}", note.display())))?;
+    println!(
+        "What if your code had this change?\n\n{}\nWrite a script in which a server behaves differently \
+         because of it. It can start like this:\n\n  {}\n  timeout s1\n\nraft/tests/labs/script/mod.rs \
+         describes the script language. To check your script: cargo labs quiz {part} --script FILE",
+        format_diff(maker.change(number), &code.sources),
+        asked.shown_in.head.replace('\n', "\n  ")
+    );
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Removes all unnecessary steps from the script, and prints the shortest version that still shows the difference.
+fn reveal(maker: &QuestionMaker, asked: &ScriptQuestion) -> Result<ExitCode, CliError> {
+    let file = maker.folder().join("short.script");
+    let with = |steps: &[String]| Script { head: asked.shown_in.head.clone(), steps: steps.to_vec() }.text();
+    let binary = &maker.code().suites[0].binary;
+    let shows = |steps: &[String]| {
+        std::fs::write(&file, with(steps)).ok()?;
+        let own = maker.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
+        Fork::between(&own, &maker.play_script(binary, asked.number, &file).ok()?)
+    };
+    let short = ddmin(&asked.shown_in.steps, |steps| shows(steps).is_some());
+    print!("{}", with(&short));
+    Ok(ExitCode::SUCCESS)
+}
+
+fn judge(maker: &QuestionMaker, number: usize, script: &Path) -> Result<ExitCode, CliError> {
+    let script = std::path::absolute(script)
+        .and_then(|script| std::fs::File::open(&script).map(|_| script))
+        .map_err(|why| CliError::usage(format!("cannot open the script {}: {why}", script.display())))?;
+    let binary = &maker.code().suites[0].binary;
+    let (own, other) = (maker.play_script(binary, 0, &script)?, maker.play_script(binary, number, &script)?);
+    if let Some(told) = describe_divergence(&own, &other) {
+        println!("Correct: the two versions behave differently.\n\n{told}");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let change = maker.change(number);
+    let marks = blocks_covered_by(binary, |probe| probe.play(&script, None).map(drop))?;
+    let why = if marks.contains(&change.block) {
+        "The script reaches {}, but the change makes no difference there."
+    } else {
+        "The script never reaches {}."
+    };
+    println!("Both versions behave the same. {}", why.replace("{}", &change_location(change)));
+    if let Some(cause) = own.line.cause {
+        println!(
+            "The script stops early: {} To see the run: cargo labs play {}",
+            cause.sentence,
+            script.display()
+        );
+    }
+    Ok(ExitCode::from(1))
+}
+
+/// Describes where these runs diverge and what happens then. Returns `None` if they are the same.
+fn describe_divergence(own: &Trace, other: &Trace) -> Option<String> {
+    let (at, rest) = own.diverges_from(other)?;
+    let records = own.records();
+    let (before, own_rest) = records.split_at(at.min(records.len()));
+    let fork = Fork::at(&records, at, &rest);
+    let next = |rest: &[Record]| {
+        let step: Vec<&Record> = match fork {
+            Some(fork) => fork.step.rest(rest).collect(),
+            None => rest.iter().take(1).collect(),
+        };
+        let state = step.iter().rev().find_map(|record| Some((record.at.node, record.state?)));
+        let state = state.map(|(node, state)| format!("  {node} {}.\n", describe_state(&state)));
+        format!("{}{}", table(step.into_iter(), false), state.unwrap_or_default())
+    };
+    Some(format!(
+        "{}\nThen your code does this:\n\n{}\nWith the change, it does this instead:\n\n{}",
+        table(before.iter(), true),
+        next(own_rest),
+        next(&rest)
+    ))
+}
+
+impl QuestionMaker {
+    /// Selects a change that affects this run, and returns it with the run up to that point as a script.
+    fn visible_change_in(&mut self, played: &ReplayedRun) -> Option<(usize, Moment)> {
+        let (script, _) = played.run.script.as_ref()?;
+        let mut parted = Vec::new();
+        for (fork, outcomes) in self.unused_forks(played) {
+            let changes = outcomes.values().flatten().filter(|number| self.belongs_to_part(**number));
+            parted.extend(changes.map(|number| (*number, fork.step.t_ns)));
+        }
+        let (number, t_ns) = self.rng.choice(&parted).copied()?;
+        Some((number, Moment::at(script, t_ns)))
+    }
+
+    /// Plays a script with this change. Number 0 is the unchanged code.
+    fn play_script(&self, binary: &Binary, number: usize, script: &Path) -> Result<Trace, CliError> {
+        Trace::from_script(&self.changed.program(binary, number), script)
+    }
+}

@@ -1,0 +1,201 @@
+//! Finds keywords, attributes and types that a server's code must not contain.
+//!
+//! Because of soundness bugs in the compiler, two patterns can convert between arbitrary types without `unsafe`: nested
+//! references with different lifetimes (rust-lang/rust#25860, #84591 and #100051), and a trait that is implemented for
+//! all types and whose associated type is chosen by a `dyn` (rust-lang/rust#57893).
+
+use super::Findings;
+use super::names::{is_path_separator, is_punct, unraw};
+use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
+use std::collections::BTreeSet;
+
+/// Types without mutable state. A `static` of one of these types is a constant table.
+const IMMUTABLE_TYPES: &[&str] = &[
+    "bool", "char", "str", "f32", "f64", "u8", "u16", "u32", "u64", "u128", "usize", "i8", "i16", "i32",
+    "i64", "i128", "isize", "Duration", "static",
+];
+/// Attributes that affect the linker or the runtime environment.
+const LINKER_ATTRIBUTES: &[&str] = &[
+    "no_mangle",
+    "export_name",
+    "link_section",
+    "link_name",
+    "link",
+    "global_allocator",
+    "used",
+    "panic_handler",
+    "no_main",
+    "no_std",
+];
+const USE_ORDINARY_RUST: &str = "ordinary Rust is enough here";
+
+pub(super) fn scan(tokens: &TokenStream, found: &mut Findings) {
+    let mut traits = Traits::default();
+    scan_tokens(tokens, found, &mut traits);
+    for (name, at) in &traits.with_assoc_type {
+        if traits.blanket.contains(name) {
+            let what = format!(
+                "`dyn {name}` sets an associated type of a trait that all types implement, which can \
+                 convert between arbitrary types"
+            );
+            found.forbid(*at, what, USE_ORDINARY_RUST);
+        }
+    }
+}
+
+#[derive(Default)]
+struct Traits {
+    /// The traits in `impl<T> Name for T`.
+    blanket: BTreeSet<String>,
+    /// The traits in `dyn Name<…, Output = …>`, with their locations.
+    with_assoc_type: Vec<(String, Span)>,
+}
+
+fn scan_tokens(tokens: &TokenStream, found: &mut Findings, traits: &mut Traits) {
+    let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
+    for (at, token) in tokens.iter().enumerate() {
+        let (before, rest) = (&tokens[..at], &tokens[at + 1..]);
+        match token {
+            TokenTree::Group(group) => {
+                let is_attribute = group.delimiter() == Delimiter::Bracket
+                    && matches!(before, [.., sign] if is_punct(Some(sign), '#') || is_punct(Some(sign), '!'));
+                if is_attribute {
+                    check_attribute(group, found);
+                }
+                scan_tokens(&group.stream(), found, traits);
+            }
+            TokenTree::Ident(word) => check_keyword(word, before, rest, found, traits),
+            TokenTree::Punct(sign) if sign.as_char() == '&' => {
+                check_nested_reference(sign.span(), rest, found)
+            }
+            TokenTree::Punct(_) | TokenTree::Literal(_) => {}
+        }
+    }
+}
+
+fn check_keyword(
+    word: &Ident,
+    before: &[TokenTree],
+    rest: &[TokenTree],
+    found: &mut Findings,
+    traits: &mut Traits,
+) {
+    let at = word.span();
+    let is_lifetime = is_punct(before.last(), '\'');
+    match word.to_string().as_str() {
+        "unsafe" => found.forbid(
+            at,
+            "`unsafe` can change any memory, including that of the tests".to_owned(),
+            USE_ORDINARY_RUST,
+        ),
+        "extern" => found.forbid(
+            at,
+            "`extern` calls code outside Rust or renames a crate".to_owned(),
+            "import with `use`",
+        ),
+        "static" if !is_lifetime && !is_constant_table(rest) => {
+            let what = "`static` creates state that all servers share".to_owned();
+            found.forbid(
+                at,
+                what,
+                "store it in the server, which is passed to every function; use `const` for a fixed value",
+            );
+        }
+        "mod" if is_punct(rest.get(1), ';') => {
+            let name = rest[0].to_string();
+            let what = format!("`mod {name};` includes another file, which is not submitted");
+            found.forbid(at, what, "write the module in this file as `mod name { … }`");
+        }
+        "dyn" => {
+            let end = rest.iter().position(|token| is_punct(Some(token), '<'));
+            let arguments = rest
+                .iter()
+                .skip_while(|token| !is_punct(Some(token), '<'))
+                .take_while(|token| !is_punct(Some(token), '>'));
+            let chooses = arguments.filter(|token| is_punct(Some(token), '=')).count() > 0;
+            if let Some(TokenTree::Ident(name)) =
+                end.and_then(|end| rest.get(end.checked_sub(1)?)).filter(|_| chooses)
+            {
+                traits.with_assoc_type.push((unraw(name), at));
+            }
+        }
+        "impl" if is_punct(rest.first(), '<') => traits.blanket.extend(blanket_impl_trait(rest)),
+        _ => {}
+    }
+}
+
+/// Returns the trait's name if this is a blanket impl: `impl<T: …> Name<…> for T`.
+fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
+    let body = rest.iter().position(
+        |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
+    )?;
+    let word = |token: &TokenTree| if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None };
+    let place = rest[..body].iter().position(|token| word(token).is_some_and(|word| word == "for"))?;
+    let subject = word(rest.get(place + 1)?)?;
+    let mut depth = 0;
+    let mut end_of_parameters = 0;
+    for (at, token) in rest[..place].iter().enumerate() {
+        depth += i32::from(is_punct(Some(token), '<')) - i32::from(is_punct(Some(token), '>'));
+        if depth == 0 {
+            end_of_parameters = at;
+            break;
+        }
+    }
+    let is_parameter = rest[..end_of_parameters].iter().filter_map(word).any(|name| name == subject);
+    let ends = rest.get(place + 2).and_then(word).is_none_or(|next| next == "where");
+    (is_parameter && ends).then(|| rest.get(end_of_parameters + 1).and_then(word)).flatten()
+}
+
+/// Returns whether a `static` is a constant table: not `mut`, and made of plain values.
+fn is_constant_table(rest: &[TokenTree]) -> bool {
+    let kind = rest.iter().take_while(|token| !is_punct(Some(token), '=')).skip(1);
+    fn plain_type(token: &TokenTree) -> bool {
+        match token {
+            TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|one| word == one),
+            TokenTree::Group(group) => group.stream().into_iter().all(|token| plain_type(&token)),
+            TokenTree::Punct(_) | TokenTree::Literal(_) => true,
+        }
+    }
+    is_punct(rest.get(1), ':') && !is_path_separator(&rest[1..]) && kind.clone().all(plain_type)
+}
+
+/// Finds `&'a &'b`, with or without `mut`.
+fn check_nested_reference(at: Span, rest: &[TokenTree], found: &mut Findings) {
+    let words: Vec<String> =
+        rest.iter().take(7).map(ToString::to_string).filter(|word| word != "mut").collect();
+    if let [first, outer, second, third, inner, ..] = &words[..]
+        && (first.as_str(), second.as_str(), third.as_str()) == ("'", "&", "'")
+        && outer != inner
+        && inner != "static"
+    {
+        let what = format!("`&'{outer} &'{inner}` can make a reference outlive its value");
+        found.forbid(at, what, "omit the lifetimes, or pass only the inner reference");
+    }
+}
+
+fn check_attribute(group: &Group, found: &mut Findings) {
+    let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
+    for (at, token) in tokens.iter().enumerate() {
+        match token {
+            // `#[cfg_attr(…, path = "…")]` and `#[unsafe(no_mangle)]`.
+            TokenTree::Group(inner) => check_attribute(inner, found),
+            TokenTree::Ident(word) if word == "path" && at == 0 && is_punct(tokens.get(1), '=') => {
+                found.forbid(
+                    word.span(),
+                    "`#[path]` includes another file, which is not submitted".to_owned(),
+                    "move its contents into this file",
+                );
+            }
+            TokenTree::Ident(word)
+                if LINKER_ATTRIBUTES.iter().any(|one| word == one) && !is_punct(tokens.get(at + 1), ':') =>
+            {
+                found.forbid(
+                    word.span(),
+                    format!("`{word}` replaces part of the program that runs the tests"),
+                    "remove the attribute",
+                );
+            }
+            _ => {}
+        }
+    }
+}

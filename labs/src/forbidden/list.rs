@@ -1,0 +1,150 @@
+//! The paths that a server's code must not use, with their effects and the alternatives.
+
+/// The message for any path that starts with one of these prefixes.
+pub(super) struct Entry {
+    pub(super) paths: &'static [&'static str],
+    pub(super) does: &'static str,
+    pub(super) instead: &'static str,
+}
+
+const LEAVE_TO_KIT: &str = "leave it to the kit";
+const STORE_IN_SERVER: &str = "store it in the server, which is passed to every function";
+
+/// `core` and `alloc` count as `std`. Macros end with `!`.
+pub(super) const FORBIDDEN: &[Entry] = &[
+    Entry {
+        paths: &["std::fs", "std::os", "tokio::fs", "labrpc::real"],
+        does: "accesses files, which outlive crashes and runs",
+        instead: "to make data durable, use Raft's `Effect::Write` or the server's disk",
+    },
+    Entry {
+        paths: &[
+            "std::include!",
+            "std::include_str!",
+            "std::include_bytes!",
+            "include!",
+            "include_str!",
+            "include_bytes!",
+        ],
+        does: "includes another file, which is not submitted",
+        instead: "move its contents into this file",
+    },
+    Entry {
+        paths: &["std::net", "tokio::net", "labrpc::tcp", "tarpc::serde_transport"],
+        does: "opens connections outside the simulated network",
+        instead: "use the RPCs of the kit to reach other servers",
+    },
+    Entry {
+        paths: &["std::process", "tokio::process", "tokio::signal"],
+        does: "starts or ends programs, and could end the test program itself",
+        instead: "return an error, or panic: a panic is reported for this server",
+    },
+    Entry {
+        paths: &["std::thread", "tokio::runtime", "tokio::task::spawn_blocking"],
+        does: "starts or stops threads, but a server has only one",
+        instead: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs neither",
+    },
+    Entry {
+        paths: &["std::thread_local!", "thread_local!", "tokio::task_local!", "tokio::task::LocalKey"],
+        does: "creates state that all servers share",
+        instead: STORE_IN_SERVER,
+    },
+    Entry {
+        paths: &["std::env", "std::env!", "std::option_env!", "env!", "option_env!"],
+        does: "reads the machine's environment, which differs on the grading machine",
+        instead: "pass the value as an argument",
+    },
+    Entry {
+        paths: &["std::arch", "std::alloc::GlobalAlloc", "std::alloc::System"],
+        does: "depends on the processor or the memory allocator",
+        instead: "ordinary Rust is fast enough here",
+    },
+    Entry {
+        paths: &[
+            "std::io::stdin",
+            "std::io::stdout",
+            "std::io::stderr",
+            "std::io::pipe",
+            "std::print!",
+            "std::println!",
+            "std::eprint!",
+            "std::eprintln!",
+            "tokio::io::stdin",
+            "tokio::io::stdout",
+            "tokio::io::stderr",
+        ],
+        does: "prints output that the trace does not record",
+        instead: "call `println!` without a path, which uses the kit's version",
+    },
+    Entry {
+        paths: &[
+            "std::panic::catch_unwind",
+            "std::panic::resume_unwind",
+            "std::panic::set_hook",
+            "std::panic::take_hook",
+            "std::panic::update_hook",
+        ],
+        does: "hides from the tests that the code panicked",
+        instead: "return an error if an operation can fail",
+    },
+    Entry {
+        paths: &[
+            "labrpc::emit",
+            "labrpc::JsonLines",
+            "labrpc::Recorder",
+            "labrpc::Sink",
+            "labrpc::reply_with_stamp",
+            "labrpc::offer_prints",
+            "labrpc::Served",
+            "labrpc::ServiceHandler",
+            "tracing::subscriber",
+            "tracing::dispatcher",
+            "tracing::Dispatch",
+            "tracing::Subscriber",
+        ],
+        does: "writes or diverts the trace by which a run is judged",
+        instead: LEAVE_TO_KIT,
+    },
+    Entry {
+        paths: &["tokio::world", "tokio::inner"],
+        does: "changes which server a task belongs to",
+        instead: LEAVE_TO_KIT,
+    },
+];
+
+/// Constructs that legitimate code may also use.
+pub(super) const SUSPICIOUS: &[Entry] = &[
+    Entry {
+        paths: &[
+            "std::boxed::Box::leak",
+            "Box::leak",
+            "String::leak",
+            "Vec::leak",
+            "std::string::String::leak",
+            "std::vec::Vec::leak",
+        ],
+        does: "never frees memory",
+        instead: "store the value in the server",
+    },
+    Entry {
+        paths: &["std::mem::forget"],
+        does: "is rarely needed here",
+        instead: "check whether ordinary code would do",
+    },
+];
+
+/// Returns whether this crate or module contains forbidden items. Re-exporting it under another name would hide which
+/// of them are used.
+pub(super) fn contains_forbidden(path: &[String]) -> bool {
+    let prefix = format!("{}::", path.join("::"));
+    FORBIDDEN.iter().flat_map(|entry| entry.paths).any(|refused| refused.starts_with(&prefix))
+}
+
+/// Returns the entry for this path or one of its prefixes.
+pub(super) fn find(list: &'static [Entry], path: &[String]) -> Option<&'static Entry> {
+    let begins = |refused: &str| {
+        let mut segments = path.iter();
+        refused.split("::").all(|segment| segments.next().is_some_and(|own| own == segment))
+    };
+    list.iter().find(|entry| entry.paths.iter().any(|refused| begins(refused)))
+}

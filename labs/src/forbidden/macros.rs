@@ -1,0 +1,89 @@
+//! Finds paths that a file's own macros assemble, as in `pick!(std, fs)` with `$a::$b`, and code in the strings of
+//! serde attributes.
+
+use super::Findings;
+use super::names::{Names, is_path_separator, is_punct, unraw};
+use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
+
+/// A macro call with more names than this is treated as data.
+const MAX_NAMES: usize = 64;
+
+pub(super) fn scan(names: &Names, tokens: &TokenStream, found: &mut Findings) {
+    let joins = builds_paths(tokens);
+    check_calls(names, tokens, joins, found);
+}
+
+/// Returns whether a macro in the file contains `$a::` or `::$a`.
+fn builds_paths(tokens: &TokenStream) -> bool {
+    let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
+    (0..tokens.len()).any(|at| {
+        let rest = &tokens[at..];
+        match rest {
+            [TokenTree::Group(group), ..] => builds_paths(&group.stream()),
+            [sign, TokenTree::Ident(word), after @ ..] if is_punct(Some(sign), '$') && word != "crate" => {
+                is_path_separator(after)
+            }
+            [_, _, sign, ..] => is_path_separator(rest) && is_punct(Some(sign), '$'),
+            _ => false,
+        }
+    })
+}
+
+fn check_calls(names: &Names, tokens: &TokenStream, joins: bool, found: &mut Findings) {
+    let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
+    for (at, token) in tokens.iter().enumerate() {
+        let TokenTree::Group(group) = token else { continue };
+        check_calls(names, &group.stream(), joins, found);
+        match &tokens[..at] {
+            [.., TokenTree::Ident(name), sign]
+                if joins && is_punct(Some(sign), '!') && names.defined.contains(&unraw(name)) =>
+            {
+                let mut words = Vec::new();
+                collect_idents(&group.stream(), &mut words);
+                check_pairs(names, &words, found);
+            }
+            [.., sign] if is_punct(Some(sign), '#') && group.delimiter() == Delimiter::Bracket => {
+                check_attribute_strings(names, group.stream(), found)
+            }
+            _ => {}
+        }
+    }
+}
+
+fn collect_idents(tokens: &TokenStream, words: &mut Vec<Ident>) {
+    for token in tokens.clone() {
+        match token {
+            TokenTree::Ident(word) if words.len() < MAX_NAMES => words.push(word),
+            TokenTree::Group(group) => collect_idents(&group.stream(), words),
+            _ => {}
+        }
+    }
+}
+
+/// Checks every pair of names, because the macro may join any two.
+fn check_pairs(names: &Names, words: &[Ident], found: &mut Findings) {
+    for first in words {
+        for second in words {
+            names.check_all(&[unraw(first), unraw(second)], second.span(), found);
+        }
+    }
+}
+
+/// Checks attributes such as `#[serde(default = "std::env::temp_dir")]`, which calls that function.
+fn check_attribute_strings(names: &Names, attribute: TokenStream, found: &mut Findings) {
+    let mut tokens = attribute.into_iter();
+    let (Some(TokenTree::Ident(name)), Some(TokenTree::Group(arguments))) = (tokens.next(), tokens.next())
+    else {
+        return;
+    };
+    if name != "serde" {
+        return;
+    }
+    for token in arguments.stream() {
+        let TokenTree::Literal(literal) = token else { continue };
+        let code = literal.to_string().trim_matches(['"', 'r', '#']).to_owned();
+        let path: Vec<String> =
+            code.split("::").map(|word| word.trim().trim_start_matches("r#").to_owned()).collect();
+        names.check_all(&path, literal.span(), found);
+    }
+}

@@ -1,0 +1,90 @@
+//! Finds constructs that a server's code must not contain, because they reach beyond the server: files, threads, or
+//! state that all servers share. The grader holds files with such constructs for review, so the student's kit warns
+//! about them in advance.
+//!
+//! The check works on tokens, so comments, strings and similar names are not reported. It follows renamed imports. The
+//! code does not have to compile; files that are not valid Rust are left to the compiler.
+//!
+//! Code under `#[cfg(test)]` may contain anything, because it is not part of a graded build.
+//!
+//! Correct code is never rejected. Constructs that also have legitimate uses are only flagged for a reviewer. Anything
+//! that this check misses is confined by the sandbox.
+
+mod constructs;
+mod list;
+mod macros;
+mod names;
+mod review;
+mod test_code;
+
+pub use review::held_for_review;
+pub(crate) use review::note;
+
+use names::Names;
+use proc_macro2::{Span, TokenStream};
+use std::collections::BTreeMap;
+
+/// A construct that a server's code must not contain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// The line number, counted from 1.
+    pub line: usize,
+    /// The column, counted from 1.
+    pub column: usize,
+    /// The construct and its effect, as a sentence without a full stop.
+    pub what: String,
+    /// A short description of the alternative.
+    pub instead: &'static str,
+}
+
+impl std::fmt::Display for Finding {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}:{}: {}; {}", self.line, self.column, self.what, self.instead)
+    }
+}
+
+/// Returns the forbidden constructs in the file at `path`, ordered by line. The path is relative to the workspace root,
+/// with `/` as the separator.
+pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
+    scan(path, text).refused.into_values().collect()
+}
+
+/// Returns constructs that have legitimate uses, but that a reviewer should check.
+pub fn find_suspicious(path: &str, text: &str) -> Vec<Finding> {
+    scan(path, text).noted.into_values().collect()
+}
+
+/// Findings by location, at most one per location.
+#[derive(Default)]
+struct Findings {
+    refused: BTreeMap<(usize, usize), Finding>,
+    noted: BTreeMap<(usize, usize), Finding>,
+}
+
+impl Findings {
+    fn forbid(&mut self, at: Span, what: String, instead: &'static str) {
+        let found = finding_at(at, what, instead);
+        self.refused.entry((found.line, found.column)).or_insert(found);
+    }
+
+    fn flag(&mut self, at: Span, what: String, instead: &'static str) {
+        let found = finding_at(at, what, instead);
+        self.noted.entry((found.line, found.column)).or_insert(found);
+    }
+}
+
+fn finding_at(at: Span, what: String, instead: &'static str) -> Finding {
+    let start = at.start();
+    Finding { line: start.line, column: start.column + 1, what, instead }
+}
+
+fn scan(path: &str, text: &str) -> Findings {
+    let mut found = Findings::default();
+    let Ok(tokens) = text.parse::<TokenStream>() else { return found };
+    let tokens = test_code::strip(tokens);
+    let names = Names::collect(path, &tokens);
+    constructs::scan(&tokens, &mut found);
+    names.scan(&tokens, &mut found);
+    macros::scan(&names, &tokens, &mut found);
+    found
+}

@@ -1,0 +1,280 @@
+//! Resolves names to paths, following plain, renamed and glob imports.
+//!
+//! Imports apply to the whole file, regardless of the module that contains them.
+
+use super::Findings;
+use super::list::{FORBIDDEN, SUSPICIOUS, contains_forbidden, find};
+use proc_macro2::{Delimiter, Ident, Spacing, Span, TokenStream, TokenTree};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The maximum length of a chain of import aliases to follow.
+const MAX_ALIAS_DEPTH: usize = 8;
+
+/// Keywords that can precede a path.
+const PATH_KEYWORDS: &[&str] = &[
+    "as", "await", "box", "break", "dyn", "else", "for", "if", "impl", "in", "match", "move", "mut", "ref",
+    "return", "where", "while", "yield",
+];
+/// Keywords that precede a newly defined name.
+const DEFINITION_KEYWORDS: &[&str] =
+    &["fn", "mod", "struct", "enum", "trait", "type", "let", "use", "macro_rules"];
+
+pub(super) struct Names {
+    /// The name of the file's crate, and the module path of the file.
+    module: Vec<String>,
+    imports: Vec<Import>,
+    /// The imported path of each name.
+    aliases: BTreeMap<String, Vec<String>>,
+    /// The names that the file defines itself.
+    pub(super) defined: BTreeSet<String>,
+}
+
+struct Import {
+    path: Vec<String>,
+    at: Span,
+    name: String,
+    is_all: bool,
+    is_public: bool,
+}
+
+impl Names {
+    pub(super) fn collect(path: &str, tokens: &TokenStream) -> Names {
+        let mut module: Vec<String> = path
+            .trim_end_matches(".rs")
+            .split('/')
+            .filter(|part| *part != "src")
+            .map(str::to_owned)
+            .collect();
+        if module.last().is_some_and(|last| last == "mod" || last == "lib") {
+            module.pop();
+        }
+        let mut names =
+            Names { module, imports: Vec::new(), aliases: BTreeMap::new(), defined: BTreeSet::new() };
+        names.gather(tokens);
+        names.aliases = names
+            .imports
+            .iter()
+            .filter(|import| !import.is_all)
+            .map(|import| (import.name.clone(), import.path.clone()))
+            .collect();
+        names
+    }
+
+    fn gather(&mut self, tokens: &TokenStream) {
+        let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
+        for (at, token) in tokens.iter().enumerate() {
+            match token {
+                TokenTree::Group(group) => self.gather(&group.stream()),
+                // `impl Trait + use<'a>` is not an import.
+                TokenTree::Ident(word) if word == "use" && !is_punct(tokens.get(at + 1), '<') => {
+                    let tree = tokens[at + 1..].iter().take_while(|token| !is_punct(Some(token), ';'));
+                    let is_public = at > 0 && follows_pub(&tokens[..at]);
+                    self.import(&tree.cloned().collect::<Vec<_>>(), &[], is_public);
+                }
+                TokenTree::Ident(word)
+                    if ["fn", "mod", "struct", "enum", "trait", "type"].iter().any(|kind| word == kind) =>
+                {
+                    self.defined.extend(tokens.get(at + 1).and_then(name));
+                }
+                TokenTree::Ident(word) if word == "macro_rules" => {
+                    self.defined.extend(tokens.get(at + 2).and_then(name))
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Collects the imports in a use tree whose path prefix is `above`.
+    fn import(&mut self, tree: &[TokenTree], above: &[String], is_public: bool) {
+        for branch in tree.split(|token| is_punct(Some(token), ',')) {
+            let mut path = above.to_vec();
+            let mut renamed = None;
+            let (mut last, mut is_all, mut was_as) = (None, false, false);
+            for token in branch {
+                match token {
+                    TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
+                        self.import(&group.stream().into_iter().collect::<Vec<_>>(), &path, is_public);
+                        last = None;
+                    }
+                    TokenTree::Ident(word) if word == "as" => was_as = true,
+                    TokenTree::Ident(word) if was_as => renamed = Some(unraw(word)),
+                    TokenTree::Ident(word) => {
+                        last = Some(word.span());
+                        // `std::io::{self}` imports `std::io`.
+                        if word != "self" || path.is_empty() {
+                            path.push(unraw(word));
+                        }
+                    }
+                    TokenTree::Punct(sign) if sign.as_char() == '*' => {
+                        (last, is_all) = (Some(sign.span()), true)
+                    }
+                    _ => {}
+                }
+            }
+            if let (Some(at), Some(name)) = (last, renamed.or_else(|| path.last().cloned())) {
+                self.imports.push(Import { path, at, name, is_all, is_public });
+            }
+        }
+    }
+
+    /// Returns the paths that this path could resolve to. `core` and `alloc` are replaced by `std`.
+    pub(super) fn resolve_all(&self, path: &[String]) -> Vec<Vec<String>> {
+        let mut meanings = vec![self.resolve(path)];
+        let all = self.imports.iter().filter(|import| import.is_all && !self.defined.contains(&path[0]));
+        meanings.extend(all.map(|import| self.resolve(&[&import.path, path].concat())));
+        meanings
+    }
+
+    fn resolve(&self, path: &[String]) -> Vec<String> {
+        let mut path = path.to_vec();
+        for _ in 0..MAX_ALIAS_DEPTH {
+            let ups = path.iter().take_while(|segment| *segment == "super" || *segment == "self").count();
+            // `self::name` and `super::name` may refer to imports of this file.
+            let name = path.get(ups).cloned().unwrap_or_default();
+            match self.aliases.get(&name) {
+                Some(meaning) => {
+                    path.splice(..=ups, meaning.iter().cloned());
+                    if meaning.first() == Some(&name) {
+                        break;
+                    }
+                }
+                None => break,
+            }
+        }
+        match path.first().map(String::as_str) {
+            Some("core" | "alloc") if path.len() > 1 => path[0] = "std".to_owned(),
+            Some("crate") => path[0] = self.module.first().cloned().unwrap_or_default(),
+            _ => {}
+        }
+        path
+    }
+
+    /// Finds uses of forbidden paths.
+    pub(super) fn scan(&self, tokens: &TokenStream, found: &mut Findings) {
+        for import in &self.imports {
+            let path = self.resolve(&import.path);
+            if import.is_public && contains_forbidden(&path) {
+                let what = format!(
+                    "`{}` is re-exported as a whole, which hides the items that are used",
+                    path.join("::")
+                );
+                found.forbid(import.at, what, "import it where it is needed, without `pub`");
+            } else if path.len() > 1 {
+                // An import includes both a module and a macro with the same name.
+                self.check(&path, import.at, found);
+                self.check(&as_macro(path), import.at, found);
+            }
+        }
+        self.scan_paths(tokens, found);
+    }
+
+    fn scan_paths(&self, tokens: &TokenStream, found: &mut Findings) {
+        let tokens: Vec<TokenTree> = tokens.clone().into_iter().collect();
+        for (at, token) in tokens.iter().enumerate() {
+            match token {
+                TokenTree::Group(group) => self.scan_paths(&group.stream(), found),
+                TokenTree::Ident(first) if begins_path(&tokens[..at]) => {
+                    let (path, length) = path_at(&tokens[at..]);
+                    let next = &tokens[at + length..];
+                    let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
+                    let is_called = matches!(next.first(), Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis);
+                    // A single name is a variable or a type unless it is called. Names that the file defines itself are
+                    // allowed.
+                    if !self.defined.contains(&path[0]) && (path.len() > 1 || is_macro || is_called) {
+                        for meaning in self.resolve_all(&path) {
+                            self.check(
+                                &if is_macro { as_macro(meaning) } else { meaning },
+                                first.span(),
+                                found,
+                            );
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Checks every path that this path could resolve to.
+    pub(super) fn check_all(&self, path: &[String], at: Span, found: &mut Findings) {
+        for meaning in self.resolve_all(path) {
+            self.check(&meaning, at, found);
+        }
+    }
+
+    fn check(&self, path: &[String], at: Span, found: &mut Findings) {
+        let say = |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.does);
+        if let Some(entry) = find(FORBIDDEN, path) {
+            found.forbid(at, say(entry), entry.instead);
+        } else if let Some(entry) = find(SUSPICIOUS, path) {
+            found.flag(at, say(entry), entry.instead);
+        }
+    }
+}
+
+fn as_macro(mut path: Vec<String>) -> Vec<String> {
+    path.last_mut().into_iter().for_each(|last| last.push('!'));
+    path
+}
+
+/// Returns the name without the `r#` prefix of a raw identifier.
+pub(super) fn unraw(word: &Ident) -> String {
+    word.to_string().trim_start_matches("r#").to_owned()
+}
+
+fn name(token: &TokenTree) -> Option<String> {
+    if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None }
+}
+
+pub(super) fn is_punct(token: Option<&TokenTree>, sign: char) -> bool {
+    matches!(token, Some(TokenTree::Punct(punct)) if punct.as_char() == sign)
+}
+
+/// Returns whether the tokens start with `::`.
+pub(super) fn is_path_separator(tokens: &[TokenTree]) -> bool {
+    matches!(tokens, [TokenTree::Punct(first), TokenTree::Punct(second), ..]
+        if first.as_char() == ':' && first.spacing() == Spacing::Joint && second.as_char() == ':')
+}
+
+fn follows_pub(before: &[TokenTree]) -> bool {
+    let last = match before {
+        [rest @ .., TokenTree::Group(_)] => rest.last(),
+        _ => before.last(),
+    };
+    last.and_then(name).is_some_and(|word| word == "pub")
+}
+
+/// Returns whether a path can start after these tokens: not after `.`, in the middle of another path, or as the name of
+/// a definition.
+fn begins_path(before: &[TokenTree]) -> bool {
+    let is = |word: &Ident, list: &[&str]| list.iter().any(|one| word == one);
+    match before {
+        // In `return ::std::…`, the path does not start with `return`.
+        [.., TokenTree::Ident(word), first, second]
+            if is_path_separator(&[first.clone(), second.clone()]) =>
+        {
+            is(word, PATH_KEYWORDS)
+        }
+        // In `0..name`, `name` is not a field.
+        [.., first, second] if is_punct(Some(second), '.') => is_punct(Some(first), '.'),
+        [.., last] if is_punct(Some(last), '\'') => false,
+        [.., TokenTree::Ident(word)] => !is(word, DEFINITION_KEYWORDS),
+        _ => true,
+    }
+}
+
+/// Returns the path that starts here and its number of tokens. Generic arguments (`<…>`) are omitted.
+fn path_at(tokens: &[TokenTree]) -> (Vec<String>, usize) {
+    let mut path: Vec<String> = tokens.first().and_then(name).into_iter().collect();
+    let mut at = 1;
+    while is_path_separator(&tokens[at..]) {
+        match tokens.get(at + 2) {
+            Some(TokenTree::Ident(word)) => {
+                path.push(unraw(word));
+                at += 3;
+            }
+            _ => break,
+        }
+    }
+    (path, at)
+}

@@ -1,0 +1,126 @@
+//! Removes code under `#[cfg(test)]`, such as the student's own tests. Graded builds do not compile it, because they
+//! build the student's files as libraries and the tests as separate programs.
+//!
+//! Everything that a build without `test` may compile is retained. This includes unrecognized items and all macro
+//! input, because a macro may drop the attribute and keep the item.
+
+use super::names::is_punct;
+use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
+
+/// Built-in attributes that either do not pass the item to a macro, or do so only after `cfg` has been applied.
+const BUILTIN_ATTRIBUTES: &[&str] =
+    &["allow", "cfg", "deny", "derive", "doc", "expect", "forbid", "inline", "must_use", "warn"];
+
+/// Returns the items or statements, excluding those that exist only in tests.
+pub(super) fn strip(tokens: TokenStream) -> TokenStream {
+    let tokens: Vec<TokenTree> = tokens.into_iter().collect();
+    let (mut kept, mut rest) = (Vec::new(), &tokens[..]);
+    while let Some((token, after)) = rest.split_first() {
+        let (attributes, below) = split_attributes(rest);
+        let plain = attributes.iter().take_while(|one| is_builtin(one)).count();
+        let is_for_tests = attributes[..plain].iter().any(|one| is_test_only(one));
+        if let Some(length) = item_length(below).filter(|_| is_for_tests) {
+            rest = &below[length..];
+        } else if plain < attributes.len() {
+            // Any other attribute may be a macro.
+            let given = rest.len() - below.len() + item_length(below).unwrap_or(below.len());
+            kept.extend_from_slice(&rest[..given]);
+            rest = &rest[given..];
+        } else if !attributes.is_empty() {
+            kept.extend_from_slice(&rest[..rest.len() - below.len()]);
+            rest = below;
+        } else {
+            let of_a_macro = match &kept[..] {
+                [.., sign, TokenTree::Ident(_)] | [.., sign] => is_punct(Some(sign), '!'),
+                [] => false,
+            };
+            kept.push(match token {
+                TokenTree::Group(group) if is_block(token) && !of_a_macro => {
+                    Group::new(Delimiter::Brace, strip(group.stream())).into()
+                }
+                _ => token.clone(),
+            });
+            rest = after;
+        }
+    }
+    kept.into_iter().collect()
+}
+
+/// Splits the tokens into the leading attributes and the rest.
+fn split_attributes(mut tokens: &[TokenTree]) -> (Vec<Vec<TokenTree>>, &[TokenTree]) {
+    let mut attributes = Vec::new();
+    while let [sign, TokenTree::Group(group), rest @ ..] = tokens
+        && is_punct(Some(sign), '#')
+        && group.delimiter() == Delimiter::Bracket
+    {
+        attributes.push(group.stream().into_iter().collect());
+        tokens = rest;
+    }
+    (attributes, tokens)
+}
+
+fn is_builtin(attribute: &[TokenTree]) -> bool {
+    attribute.first().is_some_and(|name| BUILTIN_ATTRIBUTES.iter().any(|one| is_word(name, one)))
+        && !attribute.get(1).is_some_and(|next| is_punct(Some(next), ':'))
+}
+
+fn is_test_only(attribute: &[TokenTree]) -> bool {
+    match attribute {
+        [name, TokenTree::Group(condition)] if is_word(name, "cfg") => {
+            needs_test(&condition.stream().into_iter().collect::<Vec<_>>())
+        }
+        _ => false,
+    }
+}
+
+/// Returns whether the condition can hold only if `test` is set.
+fn needs_test(condition: &[TokenTree]) -> bool {
+    match condition {
+        [name] | [name, TokenTree::Punct(_)] => is_word(name, "test"),
+        [name, TokenTree::Group(list), ..] => {
+            let list: Vec<TokenTree> = list.stream().into_iter().collect();
+            let mut parts = list.split(|token| is_punct(Some(token), ',')).filter(|part| !part.is_empty());
+            let is_any = is_word(name, "any") && !list.is_empty();
+            is_word(name, "all") && parts.any(needs_test) || is_any && parts.all(needs_test)
+        }
+        _ => false,
+    }
+}
+
+/// Returns the number of tokens in the item or statement that starts here; `None` if its kind is not recognized.
+fn item_length(tokens: &[TokenTree]) -> Option<usize> {
+    let is_end = |token: &TokenTree| is_punct(Some(token), ';');
+    let upto = |ends: &dyn Fn(&TokenTree) -> bool| Some(tokens.iter().position(ends)? + 1);
+    let public = match tokens {
+        [word, TokenTree::Group(_), ..] if is_word(word, "pub") => 2,
+        [word, ..] if is_word(word, "pub") => 1,
+        _ => 0,
+    };
+    let item = &tokens[public..];
+    let before_fn = |token: &&TokenTree| ["async", "const", "unsafe"].iter().any(|word| is_word(token, word));
+    let kind = &item[item.iter().take_while(before_fn).count()..];
+    match (item, kind) {
+        ([first, ..], _) if is_block(first) => Some(public + 1),
+        ([first, ..], _) if ["use", "type", "let"].iter().any(|word| is_word(first, word)) => upto(&is_end),
+        ([first, _, sign, ..], _)
+            if ["const", "static"].iter().any(|word| is_word(first, word)) && is_punct(Some(sign), ':') =>
+        {
+            upto(&is_end)
+        }
+        (_, [first, ..]) if ["impl", "trait"].iter().any(|word| is_word(first, word)) => upto(&is_block),
+        (_, [first, TokenTree::Ident(_), ..])
+            if ["fn", "mod", "struct", "enum"].iter().any(|word| is_word(first, word)) =>
+        {
+            upto(&|token| is_end(token) || is_block(token))
+        }
+        _ => None,
+    }
+}
+
+fn is_block(token: &TokenTree) -> bool {
+    matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace)
+}
+
+fn is_word(token: &TokenTree, word: &str) -> bool {
+    matches!(token, TokenTree::Ident(name) if name == word)
+}

@@ -1,0 +1,188 @@
+//! Tests of `labs::forbidden`: constructs are found however they are written, and similar legitimate code is accepted.
+
+use labs::forbidden::{find_forbidden, find_suspicious, held_for_review};
+
+const CORE: &str = "raft/src/core/election.rs";
+
+fn findings(text: &str) -> Vec<String> {
+    find_forbidden(CORE, text).iter().map(ToString::to_string).collect()
+}
+
+#[track_caller]
+fn assert_forbidden(text: &str, what: &str) {
+    let whats = findings(text);
+    assert!(whats.iter().any(|one| one.contains(what)), "`{text}` was not refused for `{what}`: {whats:?}");
+}
+
+#[track_caller]
+fn assert_accepted(text: &str) {
+    assert_eq!(findings(text), Vec::<String>::new(), "`{text}` was refused");
+}
+
+#[test]
+fn findings_have_a_location_an_effect_and_an_alternative() {
+    let text = "fn vote() {\n    let old = std::fs::read(\"votes\");\n}\n";
+    assert_eq!(
+        findings(text),
+        [
+            "2:15: `std::fs::read` accesses files, which outlive crashes and runs; to make data durable, use Raft's \
+             `Effect::Write` or the server's disk"
+        ]
+    );
+}
+
+#[test]
+fn imports_aliases_and_macros_are_resolved() {
+    for text in [
+        "use std::fs;",
+        "use std::{collections::BTreeMap, fs::{self, File}};",
+        "use std as s; fn f() { s::fs::read(\"x\"); }",
+        "use std::*; fn f() { fs::read(\"x\"); }",
+        "use ::std::r#fs as files;",
+        "fn f() -> Vec<u8> { return ::std::fs::read(\"x\").unwrap() }",
+        "fn f() { if true {} ::std::fs::remove_dir_all(\"x\"); }",
+        "mod inner { use super::s; fn f() { s::fs::read(\"x\"); } } use std as s;",
+        "macro_rules! read { ($x:expr) => { std::fs::read($x) } }",
+        "macro_rules! pick { ($a:ident $b:ident) => { $a::$b::read(\"x\") } } fn f() { pick!(std fs); }",
+        "#[derive(Deserialize)] struct S { #[serde(default = \"std::fs::read\")] x: u8 }",
+    ] {
+        assert_forbidden(text, "std::fs");
+    }
+    assert_forbidden("pub(crate) use std as s;", "re-exported as a whole");
+    assert_forbidden("use std::io; fn f() { io::stdout().write(b\"{}\"); }", "std::io::stdout");
+    assert_forbidden("use std::io::*; fn f() { stdout().write(b\"{}\"); }", "std::io::stdout");
+    assert_forbidden("use core::include_str as text; const T: &str = text!(\"x\");", "includes another file");
+}
+
+#[test]
+fn every_kind_of_forbidden_construct_is_found() {
+    for (text, what) in [
+        ("unsafe fn f() {}", "`unsafe`"),
+        ("#[unsafe(no_mangle)] fn write() {}", "no_mangle"),
+        ("#[cfg_attr(all(), export_name = \"write\")] fn f() {}", "export_name"),
+        ("extern crate std as s;", "`extern`"),
+        ("static SEEN: AtomicU64 = AtomicU64::new(0);", "`static`"),
+        ("static mut SEEN: u64 = 0;", "`static`"),
+        ("thread_local! { static SEEN: Cell<u64> = Cell::new(0) }", "thread_local"),
+        ("tokio::task_local! { static SEEN: u8; }", "all servers share"),
+        ("const T: &str = include_str!(\"secret\");", "include_str!"),
+        ("const K: &str = env!(\"HOME\");", "env!"),
+        ("mod hidden;", "`mod hidden;`"),
+        ("#[path = \"../../tests/labs/main.rs\"] mod tests {}", "`#[path]`"),
+        ("fn f() { std::process::exit(0) }", "std::process"),
+        ("use std::net::TcpStream;", "std::net"),
+        ("fn f() { std::thread::spawn(|| ()); }", "std::thread"),
+        ("use std::panic::catch_unwind;", "catch_unwind"),
+        ("fn f(r: &Record) { labrpc::emit(r) }", "labrpc::emit"),
+        ("use labrpc::real::FileDisk;", "labrpc::real"),
+        ("fn f() { tokio::world::enter(None); }", "tokio::world"),
+        ("fn f() { std::println!(\"{{}}\") }", "std::println!"),
+        ("fn f<'a, 'b, T>(_: &'a &'b (), v: &'b T) -> &'a T { v }", "outlive"),
+        (
+            "trait Object<U> { type Output; } impl<T: ?Sized, U> Object<U> for T { type Output = U; }
+             fn transmute<T, U>(x: T) -> U { foo::<dyn Object<U, Output = T>, U>(x) }",
+            "`dyn Object`",
+        ),
+    ] {
+        assert_forbidden(text, what);
+    }
+}
+
+#[test]
+fn similar_legitimate_code_is_accepted() {
+    for text in [
+        "// std::fs::read, unsafe, static\n/* extern */ /// thread_local!\nfn f() {}",
+        "const SAID: &str = \"unsafe std::fs::read\"; fn f(x: &'static str) -> &'static str { x }",
+        "struct S { process: u8, env: u8, thread: u8 } impl S { fn env(&self) -> u8 { self.env() + self.process } }",
+        "fn process(x: u8) {} fn f() { process(1); let fs = 2; let env = fs; g(env..fs) }",
+        "mod env { pub fn var() {} } fn f() { env::var() }",
+        "use super::env; fn f() { env::var() }",
+        "use super::*; fn f() { env::var(); process::start() }",
+        "macro_rules! env { () => { 1 } } fn f() { env!(); }",
+        "fn f() { println!(\"{}\", 1); eprintln!(); assert!(true); }",
+        "static NAMES: [&str; 2] = [\"a\", \"b\"]; static MOST: u64 = 3;",
+        "use std::sync::{Arc, Mutex}; use std::io::{self, Read}; use std::task; use std::time::Duration;",
+        "use tokio::sync::watch; fn f() { tokio::spawn(async {}); tokio::select! { _ = g() => {} } }",
+        "use labrpc::*; use labrpc::schema::Event; fn f() { encode(&1); }",
+        "fn f(x: &&str, y: &dyn Iterator<Item = u8>) -> Box<dyn Future<Output = u8>> { g() }",
+        "trait Name { fn name(&self); } impl<T: Debug> Name for T { fn name(&self) {} } fn f(x: &dyn Name) {}",
+        "macro_rules! max { ($t:ty) => { <$t>::MAX } } fn f(process: u8) { max!(u8); }",
+        "macro_rules! new { ($t:ident) => { $t::new() } } fn f() { new!(Core); }",
+        "fn f<'a>(x: &'a Vec<&'a str>) -> impl Iterator<Item = u8> + use<'a> { g(x) }",
+        "#[serde(default = \"Core::default\")] #[derive(Debug)] #[allow(dead_code)] struct S;",
+        "this is { no Rust",
+    ] {
+        assert_accepted(text);
+    }
+}
+
+#[test]
+fn test_code_may_contain_anything() {
+    for text in [
+        "fn f() {} #[cfg(test)] mod tests { use std::fs; #[test] fn t() { std::thread::spawn(|| ()); unsafe {} } }",
+        "/// Reads.\n#[cfg(test)] #[allow(unused)] pub(crate) fn read<T>() -> Vec<T> where T: X { std::fs::read(\"x\") }",
+        "#[cfg(test)] use std::{fs, process}; struct S; #[cfg(test)] mod tests; #[cfg(test)] static A: AtomicU8 = B;",
+        "impl Core { #[cfg(test)] async fn dump(&self) { tokio::fs::write(\"x\", std::env::var(\"X\")) } fn f() {} }",
+        "fn f() { #[cfg(test)] { std::fs::write(\"x\", \"\"); } #[cfg(test)] let x = std::fs::read(\"x\"); g() }",
+        "#[cfg(all(test, unix))] impl Drop for Core { fn drop(&mut self) { std::process::exit(1) } }",
+        "#[cfg(any(all(unix, test), test))] unsafe impl Send for Core {}",
+    ] {
+        assert_accepted(text);
+    }
+}
+
+#[test]
+fn all_code_in_graded_builds_is_checked() {
+    for text in [
+        "#[cfg(not(test))] mod f { use std::fs; }",
+        "#[cfg(any(test, unix))] mod f { use std::fs; }",
+        "#[cfg(all(unix, not(test)))] use std::fs;",
+        "#[cfg(all(unix, any(test, unix)))] use std::fs;",
+        "#[cfg(any())] use std::fs;",
+        "#[cfg(feature = \"test\")] use std::fs;",
+        "#[cfg_attr(test, cfg(test))] use std::fs;",
+        "#[cfg(test)] mod tests {} use std::fs;",
+        "#[cfg(test)] fn t(); fn f() { std::fs::read(\"x\"); }",
+        "#[cfg(test)] const A: u8 = 1; fn f() { std::fs::read(\"x\"); }",
+        "#[cfg(test)] struct S(u8); fn f() { std::fs::read(\"x\"); }",
+        "fn f(x: u8) { match x { #[cfg(test)] 1 => {} _ => { std::fs::read(\"x\"); } } }",
+        "struct S { #[cfg(test)] a: fn(u8), b: std::fs::File }",
+        "fn f() { #[cfg(test)] unsafe {} std::fs::read(\"x\"); }",
+        // A macro may drop the attribute.
+        "macro_rules! all { (#[$a:meta] $($t:tt)*) => { $($t)* } } all! { #[cfg(test)] mod f { use std::fs; } }",
+        "macro_rules! file { () => { #[cfg(test)] fn a() {} fn b() { std::fs::read(\"x\"); } } }",
+        "macro_rules! all { () => { keep! { #[cfg(test)] use std::fs; } } }",
+        "fn f() { keep! { #[cfg(test)] use std::fs; } }",
+        "#[other::keep] #[cfg(test)] mod f { use std::fs; }",
+        "#[other::keep] mod f { #[cfg(test)] use std::fs; }",
+        "#[keep] impl S { #[cfg(test)] fn f() { std::fs::read(\"x\"); } }",
+        "#[allow::keep] #[cfg(test)] mod f { use std::fs; }",
+        // Definitions that exist only in tests do not hide an import.
+        "use std::*; #[cfg(test)] mod fs {} fn f() { fs::read(\"x\"); }",
+    ] {
+        assert_forbidden(text, "std::fs");
+    }
+}
+
+#[test]
+fn unusual_legitimate_code_is_only_flagged() {
+    let text = "fn f() { Box::leak(Box::new(1)); }";
+    assert_accepted(text);
+    assert_eq!(find_suspicious(CORE, text).len(), 1);
+}
+
+#[test]
+fn only_listed_student_files_are_checked() {
+    let tree = tempfile::tempdir().expect("a folder can be made");
+    let write = |path: &str, text: &str| {
+        let path = tree.path().join(path);
+        std::fs::create_dir_all(path.parent().expect("it is in a folder")).expect("a folder can be made");
+        std::fs::write(path, text).expect("it can be written");
+    };
+    write("labs/student-files.toml", "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n");
+    write("raft/src/core/election.rs", "fn vote() {}\n\nuse std::fs;\n");
+    write("raft/src/driver.rs", "use std::fs;\n");
+    let found = held_for_review(tree.path());
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].starts_with("raft/src/core/election.rs:3:10: `std::fs` accesses files"), "{found:?}");
+}

@@ -1,0 +1,43 @@
+//! The kit's part of lab 4B: implements the unsafe modes, each of which leaves out one step of a membership change.
+
+use super::{ChangeError, Core, Effect, Membership, NotLeader, Role, UnsafeMode, reserved};
+
+impl Core {
+    pub(super) fn learners_vote(&self) -> bool {
+        self.config.unsafe_mode == Some(UnsafeMode::EarlyVote)
+    }
+
+    /// Runs `act` with the membership that applies to elections. A leader always uses the normal membership, because it
+    /// counts acknowledgements rather than votes.
+    pub(super) fn with_electorate(&mut self, act: impl FnOnce(&mut Core)) {
+        if !self.learners_vote() || self.role == Role::Leader {
+            return act(self);
+        }
+        let electorate = self.membership.electorate(self.config.unsafe_mode);
+        let membership = std::mem::replace(&mut self.membership, electorate);
+        act(self);
+        self.membership = membership;
+    }
+
+    /// Handles a membership change in place of the students' `on_change`, and applies the new configuration
+    /// immediately.
+    pub(super) fn change_at_once(&mut self, id: u64, wanted: &Membership, out: &mut Vec<Effect>) {
+        let last = self.log.last_index();
+        let one_is_open = self.log.members_at(last).is_some_and(|(index, _)| *index > self.commit);
+        let own_term = self.log.term_at(self.commit) == Some(self.term);
+        let result = if self.role != Role::Leader {
+            Err(ChangeError::NotLeader(NotLeader { leader: self.leader }))
+        } else if one_is_open || !own_term && self.config.unsafe_mode == Some(UnsafeMode::NoJoint) {
+            Err(ChangeError::Busy)
+        } else {
+            self.log.replace_from(last + 1, vec![reserved::entry(self.term, wanted)]);
+            self.adopt_members();
+            // No other server has the new entry, so send it to all of them, including the new ones. In the safe mode,
+            // an advancing commit index triggers this send.
+            self.progress.values_mut().for_each(|progress| progress.next = progress.next.min(last + 1));
+            self.replicate_all(out);
+            Ok(())
+        };
+        out.push(Effect::Settled { id, result });
+    }
+}

@@ -1,0 +1,188 @@
+//! Runs a core in a separate process from its driver. This module contains both sides of the protocol; the caller
+//! provides the transport.
+//!
+//! The driver uses every core through [`AnyCore`], so it does not depend on where the core runs. Each step is one
+//! request and one response. A response contains only the log entries that the step committed, because the driver needs
+//! no others.
+//!
+//! Responses are never trusted. An invalid one makes the server panic with an explanation, as in
+//! [`sanity`](crate::sanity).
+
+use crate::core::{Config, Core, Effect, Index, Input, Log, Membership, Saved, Server, State};
+use labrpc::{decode, encode};
+use std::fmt::Debug;
+
+/// A server's core, in this process or in another one.
+pub trait AnyCore {
+    /// Handles one input and appends its effects to `out`, in order.
+    fn step(&mut self, input: &Input, out: &mut Vec<Effect>);
+    /// Like [`step`](AnyCore::step), but consumes the input, which avoids copying a large message.
+    fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {
+        self.step(&input, out);
+    }
+    /// Returns the server's current state.
+    fn state(&self) -> State;
+    /// Returns the configuration that the server uses.
+    fn membership(&self) -> &Membership;
+    /// Returns the log. For a core in another process, it contains only the entries that the last step committed,
+    /// unless the core was started with `whole_log`.
+    fn log(&self) -> &Log;
+    /// Returns the core's fields for inspection of a student's design, or `None` for a core in another process.
+    fn fields(&self) -> Option<&dyn Debug> {
+        None
+    }
+}
+
+/// A newly started core and its first effects.
+pub type StartedCore = (Box<dyn AnyCore>, Vec<Effect>);
+
+impl AnyCore for Core {
+    fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
+        labrpc::handling(|| input.to_string(), || Core::step(self, input.clone(), out));
+    }
+
+    fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {
+        Core::step(self, input, out);
+    }
+
+    fn state(&self) -> State {
+        Core::state(self)
+    }
+
+    fn membership(&self) -> &Membership {
+        Core::membership(self)
+    }
+
+    fn log(&self) -> &Log {
+        Core::log(self)
+    }
+
+    fn fields(&self) -> Option<&dyn Debug> {
+        Some(self)
+    }
+}
+
+/// Starts a core in this process.
+pub fn start_in_process(me: Server, config: Config, saved: Saved) -> StartedCore {
+    let (core, effects) = Core::restore(me, config, saved);
+    (Box::new(core), effects)
+}
+
+/// Sends a request to the process that runs the core and returns the response.
+pub type CoreTransport = Box<dyn FnMut(&[u8]) -> Vec<u8>>;
+
+/// A response: the effects of a step, the state after it, the configuration if it changed, and the requested part of
+/// the log.
+type Answer = (Vec<Effect>, State, Option<Membership>, Option<Log>);
+
+/// The driver's proxy for a core in another process.
+struct RemoteCore {
+    me: Server,
+    ask: CoreTransport,
+    state: State,
+    membership: Membership,
+    log: Log,
+}
+
+/// Starts a core in the process that `ask` reaches. With `whole_log`, every response contains the complete log, for
+/// callers that inspect more of it than the driver does.
+pub fn start_isolated(
+    me: Server,
+    config: &Config,
+    saved: &Saved,
+    whole_log: bool,
+    mut ask: CoreTransport,
+) -> StartedCore {
+    let answer = ask(&encode(&(me, config, saved, whole_log)));
+    let (effects, state, membership, log) = decode_response(me, &answer);
+    let (membership, log) = (membership.unwrap_or_default(), log.unwrap_or_default());
+    (Box::new(RemoteCore { me, ask, state, membership, log }), effects)
+}
+
+fn decode_response(me: Server, answer: &[u8]) -> Answer {
+    decode(answer).unwrap_or_else(|_| {
+        panic!("the core of {me} returned invalid output: its response cannot be decoded")
+    })
+}
+
+impl AnyCore for RemoteCore {
+    fn step(&mut self, input: &Input, out: &mut Vec<Effect>) {
+        let (mut effects, state, membership, log) = decode_response(self.me, &(self.ask)(&encode(input)));
+        self.state = state;
+        self.log = log.unwrap_or_default();
+        if let Some(membership) = membership {
+            self.membership = membership;
+        }
+        out.append(&mut effects);
+    }
+
+    fn state(&self) -> State {
+        self.state
+    }
+
+    fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    fn log(&self) -> &Log {
+        &self.log
+    }
+}
+
+/// The remote side: runs a core and answers the driver's requests. The first request starts the core.
+#[derive(Default)]
+pub struct CoreServer {
+    core: Option<Core>,
+    whole_log: bool,
+    /// The configuration that was last sent to the driver.
+    told: Membership,
+}
+
+impl CoreServer {
+    /// Answers one request.
+    ///
+    /// # Panics
+    /// Panics if the request cannot be decoded or if the core panics.
+    pub fn answer(&mut self, question: &[u8]) -> Vec<u8> {
+        let mut effects = Vec::new();
+        let (core, log) = match &mut self.core {
+            Some(core) => {
+                let input: Input = decode(question).expect("the driver sends a valid input");
+                let committed = core.state().commit_index;
+                // After a snapshot, the driver also reads the last entry that the snapshot covers.
+                let from = match &input {
+                    Input::Snapshot { index, .. } => Some(committed.min(*index)),
+                    _ => None,
+                };
+                core.step(input, &mut effects);
+                let rose = core.state().commit_index > committed;
+                (&*core, from.or(rose.then_some(committed)).map(|from| committed_since(core, from)))
+            }
+            none => {
+                let (me, config, saved, whole_log) = decode(question).expect(
+                    "the driver's first request \
+                    starts the core",
+                );
+                self.whole_log = whole_log;
+                let (core, first) = Core::restore(me, config, saved);
+                effects = first;
+                (&*none.insert(core), None)
+            }
+        };
+        let log = if self.whole_log { Some(core.log()) } else { log.as_ref() };
+        let membership = (*core.membership() != self.told).then(|| core.membership());
+        let answer = encode(&(effects, core.state(), membership, log));
+        if let Some(membership) = membership {
+            self.told = membership.clone();
+        }
+        answer
+    }
+}
+
+/// Returns the committed entries after `from`, as a log that starts there or at the end of the snapshot.
+fn committed_since(core: &Core, from: Index) -> Log {
+    let log = core.log();
+    let from = from.max(log.base().0);
+    let entries = (from + 1..=core.state().commit_index).map_while(|index| log.entry(index).cloned());
+    Log::after((from, log.term_at(from).unwrap_or(0)), entries.collect())
+}

@@ -1,0 +1,47 @@
+//! The clusters and scripts of lab 4B: the cluster used for each unsafe mode, and the students' scripts. `cargo labs
+//! step` can open both.
+
+use crate::explore;
+use crate::harness::judged;
+use crate::setup::Setup;
+use raft::core::UnsafeMode;
+use scenario::Run;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// Returns the script lines that define the cluster for a mode: its servers and its initial voters.
+pub(crate) fn cluster(mode: UnsafeMode) -> String {
+    let (servers, voters) = match mode {
+        UnsafeMode::NoJoint => (5, 5),
+        UnsafeMode::NoNoopBarrier => (7, 6),
+        UnsafeMode::EarlyVote => (7, 5),
+    };
+    let first = |count| (1..=count).map(|number| format!(" s{number}")).collect::<String>();
+    let all = first(servers);
+    format!("servers{all}\nreal{all}\nvoters{}\nreplicate\nmode {mode}\n", first(voters))
+}
+
+/// Returns the script from the student's function, or the failed run if the function aborted it.
+pub(crate) fn students_script(name: &'static str, mode: UnsafeMode) -> Result<String, Box<Run>> {
+    let text = Rc::<RefCell<Option<String>>>::default();
+    let to = text.clone();
+    let run = judged(0, Setup::new(name, 1), async move |_, _| {
+        *to.borrow_mut() = Some(explore::students_script(mode));
+        Ok(())
+    });
+    text.take().ok_or_else(|| Box::new(run))
+}
+
+/// Returns the student's script for a scenario, including its servers and mode, or `None` for scenarios outside lab 4B.
+pub(crate) fn scenario_script(scenario: &str) -> Option<Result<String, String>> {
+    // The scenario has the same name as its mode.
+    let attacked = scenario.strip_prefix("lab4b_")?.split_once('_')?.1.replace('_', "-");
+    let mode: UnsafeMode = format!("unsafe-{attacked}").parse().ok()?;
+    let unfinished = |_| {
+        format!(
+            "there is no script for {scenario} yet; write its function in \
+        raft/src/attacks.rs"
+        )
+    };
+    Some(students_script("lab4b", mode).map_err(unfinished).map(|text| cluster(mode) + &text))
+}

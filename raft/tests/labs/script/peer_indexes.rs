@@ -1,0 +1,64 @@
+//! Extracts nextIndex and matchIndex from the fields of a leader.
+//!
+//! Decision: the values are read from the core's `Debug` output, so this works for any design. Rejected: a method on
+//! the core, which every student would have to implement just for the `cargo labs step` page; values derived from
+//! messages, which would hide the bug that the student is looking for.
+
+use raft::core::{Index, Server};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+/// Each server's nextIndex and matchIndex, keyed by the variable's name in Figure 2.
+pub(crate) type PeerIndexes = BTreeMap<&'static str, BTreeMap<String, Index>>;
+
+/// Finds these indexes in a core. It looks for a field named `next…` or `match…` that contains, or is contained in, a
+/// map keyed by server name.
+pub(crate) fn find_peer_indexes(core: &dyn Debug) -> PeerIndexes {
+    let mut known = PeerIndexes::new();
+    for_each_number(&format!("{core:?}"), |names, number| {
+        let server = names.iter().rev().find(|name| name.parse::<Server>().is_ok());
+        let index = names.iter().rev().find_map(|name| figure_2_name(name));
+        if let (Some(server), Some(index)) = (server, index) {
+            known.entry(index).or_default().insert((*server).to_owned(), number);
+        }
+    });
+    known
+}
+
+fn figure_2_name(name: &str) -> Option<&'static str> {
+    match name {
+        _ if name.starts_with("next") => Some("nextIndex"),
+        _ if name.starts_with("match") => Some("matchIndex"),
+        _ => None,
+    }
+}
+
+/// Calls `take` for each number in a value's `Debug` output, passing the names of all enclosing fields and keys.
+fn for_each_number(text: &str, mut take: impl FnMut(&[&str], u64)) {
+    let (mut names, mut from, mut quoted, mut escaped) = (vec![""], 0, false, false);
+    for (place, letter) in text.char_indices() {
+        if quoted || letter == '"' {
+            quoted = !quoted || letter != '"' || escaped;
+            escaped = quoted && letter == '\\' && !escaped;
+            continue;
+        }
+        let word = text[from..place].trim();
+        match letter {
+            ':' => *names.last_mut().expect("there is an open bracket") = word,
+            '{' | '(' | '[' => names.push(""),
+            ',' | '}' | ')' | ']' => {
+                if let Ok(number) = word.parse() {
+                    take(&names, number);
+                }
+                if letter != ',' {
+                    names.pop();
+                }
+                if names.is_empty() {
+                    return;
+                }
+            }
+            _ => continue,
+        }
+        from = place + 1;
+    }
+}

@@ -1,0 +1,230 @@
+//! Scripted servers: their requests, their replies and their trace records.
+//!
+//! They react to every message the way real servers do: each has a log and replies to AppendEntries accordingly.
+//! Correct leaders are therefore free to send different numbers of messages. The script dictates only how a scripted
+//! server votes.
+
+use super::message::{Message, Topic};
+use super::scripted_log::ScriptedLog;
+use super::step::{ScriptedRequest, Selector};
+use super::words::entry;
+use super::world::{Packet, World};
+use labrpc::Host;
+use labrpc::schema::{EntryId, Event, Kind, State};
+use raft::core::{
+    AppendArgs, Effect, Entry, Index, InstallArgs, Rep, Req, Role, Saved, Server, Term, TimeoutArgs,
+    TimeoutReply, VoteArgs, VoteReply,
+};
+use raft::observe::{operation, request_details, sent};
+use scenario::ScenarioResult;
+use std::rc::Rc;
+
+/// A scripted server.
+pub(super) struct ScriptedServer {
+    me: Server,
+    host: Rc<dyn Host>,
+    pub(super) log: ScriptedLog,
+    /// The commit index that it claims as a leader.
+    commit: Index,
+}
+
+impl World {
+    /// Sends a request from a scripted server, which is delivered immediately.
+    pub(super) fn ask(&mut self, ask: &ScriptedRequest) {
+        let (from, to, term) = (ask.link.from, ask.link.to, ask.term);
+        let req = request(ask);
+        let Some(played) = self.scripted.get_mut(&from) else { return };
+        let recorder = played.host.recorder().clone();
+        match &req {
+            Req::Vote(_) => {
+                played.log.term = played.log.term.max(term);
+                let state = claimed_state(Role::Candidate, term, ask.last);
+                recorder.record(Event::VoteRequest { server_id: from, term }, Some(state), None);
+            }
+            Req::Append(args) if !args.is_bare() => played.record_leader_events(to, args),
+            _ => {}
+        }
+        let votes_for = matches!(req, Req::Vote(_)).then_some(from);
+        let event = Event::Send {
+            kind: req.kind(),
+            to,
+            term,
+            votes_for,
+            match_index: None,
+            says: request_details(&req),
+        };
+        let stamp = Some(recorder.record(event, None, None));
+        self.deliver(Packet { from, to, stamp, call: stamp, message: Message::Request(req), late: false });
+    }
+
+    /// Makes a scripted server reply to the oldest matching request.
+    pub(super) fn answer(
+        &mut self,
+        text: &str,
+        link: &Selector,
+        granted: Option<bool>,
+        term: Option<Term>,
+    ) -> ScenarioResult {
+        let (me, candidate) = (link.from, link.to);
+        let asked = Selector { from: candidate, to: me, topic: link.topic, position: 0 };
+        let is_asked =
+            |packet: &Packet| packet.matches(&asked) && matches!(packet.message, Message::Request(_));
+        let Some(asked) = self.packets.iter().position(is_asked) else {
+            return Err(self.no_such_message(text, candidate, me));
+        };
+        let packet = self.packets.remove(asked);
+        if let Some(played) = self.scripted.get_mut(&me) {
+            // The script calls for a vote that no correct server would grant.
+            if let Some((sentence, should)) =
+                played.log.vote_objection(me, packet.message.request(), granted, term)
+            {
+                return Err(self.unmet(sentence, &should, candidate, "its last event"));
+            }
+            self.packets.extend(played.answer(&packet, granted.unwrap_or(false), term));
+        }
+        Ok(())
+    }
+}
+
+impl ScriptedServer {
+    /// Starts a server with the log from its `disk` line.
+    pub(super) fn start(host: Rc<dyn Host>, me: Server, saved: Option<Saved>) -> ScriptedServer {
+        let log = ScriptedLog::from_saved(saved.clone().unwrap_or_default());
+        let state = Some(claimed_state(Role::Follower, log.term, log.last()));
+        host.recorder().record(Event::ServerStart { server_id: me }, state, None);
+        if let Some(saved) = saved {
+            let (term, voted_for, entries) = (saved.hard.term, saved.hard.vote, ids(saved.log.entries(), 1));
+            let restored = Event::Restored { term, voted_for, snap_index: 0, snap_term: 0, entries };
+            host.recorder().record(restored, state, None);
+        }
+        ScriptedServer { me, host, log, commit: 0 }
+    }
+
+    /// Replies to a request. `granted` is the reply to a vote request. `term` sets the term of the reply, which
+    /// defaults to the request's term or a later one that the server has seen.
+    pub(super) fn answer(&mut self, packet: &Packet, granted: bool, term: Option<Term>) -> Option<Packet> {
+        let (me, from) = (self.me, packet.from);
+        let Message::Request(req) = packet.message.clone() else { return None };
+        let recorder = self.host.recorder().clone();
+        let mut changed = None;
+        let rep = match &req {
+            Req::PreVote(args) => Rep::PreVote(VoteReply { term: term.unwrap_or(args.term), granted }),
+            Req::Vote(args) | Req::VoteNow(args) => {
+                let term = term.unwrap_or(args.term);
+                self.log.term = self.log.term.max(if granted { args.term } else { term });
+                Rep::Vote(VoteReply { term, granted })
+            }
+            Req::Append(args) => {
+                self.log.term = self.log.term.max(term.unwrap_or(0));
+                let (rep, change) = self.log.append(args);
+                changed = change;
+                Rep::Append(rep)
+            }
+            Req::Install(args) => {
+                self.log.term = self.log.term.max(term.unwrap_or(0));
+                Rep::Install(self.log.install(args))
+            }
+            Req::TimeoutNow(args) => Rep::TimeoutNow(TimeoutReply { term: term.unwrap_or(args.term) }),
+        };
+        let state = Some(claimed_state(Role::Follower, rep.term(), self.log.last()));
+        let (kind, says) = (req.kind(), request_details(&req));
+        let received = Event::Recv { kind, from, term: req.term(), armed: vec![], says };
+        recorder.record(received, state, packet.stamp);
+        if granted && rep.kind() == Kind::VoteReply {
+            let event = Event::VoteConfirm { server_id: me, candidate_server_id: from, term: req.term() };
+            recorder.record(event, state, None);
+        }
+        if let Some(change) = changed {
+            let entries = ids(&change.entries, change.from);
+            let event = Event::LogWrite { term: rep.term(), voted_for: None, from: change.from, entries };
+            recorder.record(event, state, None);
+        }
+        if let (Req::Append(args), Rep::Append(answer)) = (&req, &rep) {
+            let (to, term, match_index) = (from, args.term, args.prev_index + args.entries.len() as Index);
+            let event = match answer.success {
+                true => Event::AppendConfirm { to, term, match_index },
+                false => Event::AppendReject { to, term },
+            };
+            recorder.record(event, state, None);
+        }
+        let event = sent(me, &Effect::Reply { call: 0, rep: rep.clone() }, Some((from, &req)));
+        let stamp = event.map(|event| recorder.record(event, None, None));
+        let (call, message) = (packet.call, Message::Reply(req, rep));
+        Some(Packet { from: me, to: from, stamp, call, message, late: false })
+    }
+
+    /// Records the events that a real leader would have recorded before sending this message: writing the entries,
+    /// committing them, and AppendEntry.
+    fn record_leader_events(&mut self, to: Server, args: &AppendArgs) {
+        let recorder = self.host.recorder();
+        let term = args.term;
+        if let Some(change) = self.log.announce(self.me, args) {
+            let state = Some(claimed_state(Role::Leader, term, self.log.last()));
+            let entries = ids(&change.entries, change.from);
+            let event = Event::LogWrite { term, voted_for: None, from: change.from, entries };
+            recorder.record(event, state, None);
+        }
+        let state =
+            Some(State { commit_index: args.commit, ..claimed_state(Role::Leader, term, self.log.last()) });
+        while self.commit < args.commit.min(self.log.last().0) {
+            self.commit += 1;
+            let index = self.commit;
+            if let Some(entry) = self.log.entries.entry(index) {
+                let (entry_term, operation) = (entry.term, operation(entry));
+                recorder.record(Event::CoordCommit { term, index, entry_term, operation }, state, None);
+            }
+        }
+        let event = Event::AppendEntry {
+            to,
+            term,
+            prev_index: args.prev_index,
+            prev_term: args.prev_term,
+            entries: ids(&args.entries, args.prev_index + 1),
+            leader_commit: args.commit,
+        };
+        recorder.record(event, state, None);
+    }
+}
+
+fn ids(entries: &[Entry], first: Index) -> Vec<EntryId> {
+    let entries = entries.iter().zip(first..);
+    entries.map(|(entry, index)| EntryId(index, entry.term, operation(entry))).collect()
+}
+
+/// Returns the state that a scripted server claims to have.
+fn claimed_state(role: Role, term: Term, (last_index, last_term): (Index, Term)) -> State {
+    State { term, role, voted_for: None, leader_id: None, commit_index: 0, last_index, last_term }
+}
+
+fn request(ask: &ScriptedRequest) -> Req {
+    let (from, term) = (ask.link.from, ask.term);
+    let vote = VoteArgs { term, candidate: from, last_index: ask.last.0, last_term: ask.last.1 };
+    match ask.link.topic {
+        Some(Topic::PreVote) => Req::PreVote(vote),
+        Some(Topic::Vote) | None => Req::Vote(vote),
+        Some(Topic::Append | Topic::Heartbeat | Topic::Entries) => Req::Append(AppendArgs {
+            round: 0,
+            term,
+            leader: from,
+            prev_index: ask.prev.0,
+            prev_term: ask.prev.1,
+            entries: ask
+                .entries
+                .iter()
+                .zip(ask.prev.0 + 1..)
+                .map(|(term, index)| entry(*term, index))
+                .collect(),
+            commit: ask.commit,
+        }),
+        Some(Topic::Install) => Req::Install(InstallArgs {
+            term,
+            leader: from,
+            last_index: ask.last.0,
+            last_term: ask.last.1,
+            offset: ask.offset,
+            data: ask.data.clone().into_bytes(),
+            done: ask.done,
+        }),
+        Some(Topic::TimeoutNow) => Req::TimeoutNow(TimeoutArgs { term, leader: from }),
+    }
+}

@@ -1,0 +1,249 @@
+//! Format variations that other tools produce, and unsupported ones that must be rejected because a misread history
+//! would be misjudged.
+
+use crate::command::Cli;
+use serde_json::Value;
+
+/// Returns the exit code and the JSON output.
+fn judge(text: &str, options: &[&str]) -> (i32, Value) {
+    let cli = Cli::new();
+    let path = cli.file("history", text);
+    let ran = cli.run(&[&["linearizable", "--output", "json", &path], options].concat());
+    (ran.code, ran.json().pop().expect("a line"))
+}
+
+/// Checks each history, and compares the exit code and the sentence.
+fn assert_verdicts(cases: &[(&str, i32, &str)]) {
+    for (text, code, sentence) in cases {
+        let (found, said) = judge(text, &[]);
+        let told = said["sentence"].as_str().expect("a sentence");
+        assert!(found == *code && told.contains(sentence), "{text}\nexit {found}: {said}");
+    }
+}
+
+#[test]
+fn collections_are_single_values() {
+    assert_verdicts(&[
+        (
+            "{:process 1 :type :invoke :f :write :value 5}{:process 1 :type :ok :f :write :value 5}
+             {:process 1 :type :invoke :f :read}{:process 1 :type :ok :f :read :value [5 6]}",
+            1,
+            "returned \"[5 6]\"",
+        ),
+        (
+            "{:process 1 :type :invoke :f :write :value [5, 6]}{:process 1 :type :ok :f :write :value [5, 6]}
+             {:process 1 :type :invoke :f :read}{:process 1 :type :ok :f :read :value (5 6)}",
+            0,
+            "",
+        ),
+        (
+            "1 :invoke :write \"a b\"\n1 :ok :write \"a b\"\n1 :invoke :read nil\n1 :ok :read \"a c\"\n",
+            1,
+            "\"a c\"",
+        ),
+        ("1 :invoke :write \"a b\"\n1 :ok :write \"a b\"\n1 :invoke :read nil\n1 :ok :read \"a b\"\n", 0, ""),
+        ("1 :invoke :read nil\n1 :ok :read a b\n", 2, "line 2 has `a b`, which is more than one value"),
+    ]);
+}
+
+#[test]
+fn every_clojure_form_is_supported() {
+    assert_verdicts(&[
+        (
+            "#!/usr/bin/env clojure\n; Monday\n#jepsen.history.Op{:index 0, :time 10, :type :invoke, :process 0, :f :write, :value \"caf\\u00e9\"}
+             {:process :nemesis, :type :info, :f :cut, :value [:isolated {\"n1\" #{\"n2\" \"n3\"}}], :at #inst \"2024-03-01\"}
+             #jepsen.history.Op{:index 1, :time 20, :type :ok, :process 0, :f :write, :value nil, :ratio 1/3, :nan ##NaN}
+             #_{:process 1, :type :invoke} {:process 0, :type :invoke, :f :read, :x #:a{:b \\newline}}
+             ^{:doc 1} {:process 0, :type :ok, :f :read, :value \"café\"}",
+            0,
+            "2 operations on 1 key",
+        ),
+        (
+            "[{:process 0, :type :invoke, :f :write,\n  :value 1}\n {:process 0, :type :ok, :f :write, :value 1}\n
+              {:process 0, :type :invoke, :f :read, :value nil}\n {:process 0, :type :ok, :f :read, :value 2}]\n",
+            1,
+            "returned \"2\"",
+        ),
+        ("[{:process 0, :type :invoke, :f :read}\n {:process 0, :type :ok, :f :read, :value nil}", 3, "line 2 is cut off"),
+        ("[{:process 0, :type :invoke, :f :txn, :value [[:r 1 nil]]}]", 2, "line 1 has an unknown operation `:txn`"),
+    ]);
+}
+
+#[test]
+fn json_objects_are_supported() {
+    let lines = "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"f\":\"write\",\"value\":1}\n";
+    let read = |value: u8| {
+        format!(
+            "{{\"process\":\"a\",\"type\":\"invoke\",\"f\":\"read\"}}\n{{\"process\":\"a\",\"type\":\"ok\",\"f\":\"read\",\"value\":{value}}}\n"
+        )
+    };
+    assert_verdicts(&[
+        (&(lines.to_owned() + &read(1)), 0, "2 operations"),
+        (&(lines.to_owned() + &read(2)), 1, "returned \"2\""),
+        (
+            &format!("[{}]", (lines.to_owned() + &read(2)).trim_end().replace('\n', ",\n ")),
+            1,
+            "returned \"2\"",
+        ),
+        (&lines.replacen("\"write\"", "write", 2), 2, "line 1 is not JSON"),
+    ]);
+    let (_, said) = judge(&(lines.to_owned() + &read(2)), &[]);
+    assert_eq!(
+        (&said["format"], &said["violation"]["operations"][0]["invokedLine"]),
+        (&"json".into(), &3.into())
+    );
+    assert_eq!(said["notes"][0], "c1 is \"a\".", "a client with a name has the wrong number");
+}
+
+/// `jepsen.independent` and Maelstrom write `[key value]` for every operation.
+#[test]
+fn independent_keys_are_judged_separately() {
+    let history = |found: &str| {
+        format!(
+            "{{:process 0, :type :invoke, :f :write, :value [7 3]}}\n{{:process 0, :type :ok, :f :write, :value [7 3]}}\n\
+             {{:process 0, :type :invoke, :f :cas, :value [7 [3 4]]}}\n{{:process 0, :type :ok, :f :cas, :value [7 [3 4]]}}\n\
+             {{:process 1, :type :invoke, :f :read, :value [8 nil]}}\n{{:process 1, :type :ok, :f :read, :value [8 nil]}}\n\
+             {{:process 1, :type :invoke, :f :read, :value [7 nil]}}\n{{:process 1, :type :ok, :f :read, :value {found}}}\n"
+        )
+    };
+    let mixed = history("[7 4]") + "{:process 1, :type :invoke, :f :read, :value nil}\n";
+    assert_verdicts(&[
+        (&history("[7 4]"), 0, "4 operations on 2 keys"),
+        (&history("[7 3]"), 1, "c1's get of 7 returned \"3\""),
+        (
+            &history("[8 4]"),
+            2,
+            "line 8 has a result for the key 8, although process 1 had invoked an operation on 7",
+        ),
+        (&mixed, 2, "line 9 has no value of the form [key value]"),
+    ]);
+}
+
+#[test]
+fn lines_are_sorted_by_time() {
+    let logs = |time: &str, found: u8| {
+        format!(
+            "{{:process 0, :type :invoke, :f :write, :value 1, :time 100}}\n{{:process 0, :type :ok, :f :write, :value 1, :time 200}}\n\
+             {{:process 0, :type :invoke, :f :write, :value 2, :time 700}}\n{{:process 0, :type :ok, :f :write, :value 2, :time 800}}\n\
+             {{:process 1, :type :invoke, :f :read, :value nil, :time 300}}\n{{:process 1, :type :ok, :f :read, :value {found}{time}}}\n"
+        )
+    };
+    assert_verdicts(&[
+        (&logs(", :time 400", 1), 0, ""),
+        (&logs(", :time 400", 2), 1, "before c0's put of \"2\" was invoked"),
+        // Operations at the same time are concurrent.
+        (&logs(", :time 700", 2), 0, ""),
+        (&logs("", 1), 2, "line 5 has an earlier :time than line 4, and line 6 has none"),
+    ]);
+    let (_, said) = judge(&logs(", :time 400", 1), &[]);
+    assert_eq!(
+        said["notes"][0],
+        "The lines are not in the order of their :time, so they were sorted by time."
+    );
+    let dates = logs(", :time 400", 2)
+        .replace(":time ", ":time #inst \"2024-03-01T10:00:00.")
+        .replace("00}", "00Z\"}");
+    assert_eq!(judge(&dates, &[]).0, 1, "{dates}");
+}
+
+/// An unknown verdict never counts as a pass.
+#[test]
+fn histories_without_a_success_are_unknown() {
+    assert_verdicts(&[
+        (
+            "1 :invoke :write 1\n1 :fail :write 1 :refused\n2 :invoke :read nil\n2 :info :read nil :timeout\n",
+            3,
+            "no operation succeeded",
+        ),
+        ("1 :invoke :write 1\n1 :ok :write 1\n", 0, ""),
+    ]);
+}
+
+#[test]
+fn keys_may_have_an_initial_value() {
+    let zero = "1 :invoke :read nil\n1 :ok :read 0\n1 :invoke :cas [0 5]\n1 :ok :cas [0 5]\n1 :invoke :read nil\n1 :ok :read 5\n";
+    let (code, said) = judge(zero, &[]);
+    assert_eq!(code, 1);
+    assert!(said["notes"][0].as_str().is_some_and(|note| note.contains("use --initial \"0\"")), "{said}");
+    assert_eq!(judge(zero, &["--initial", "0"]).0, 0);
+    assert_eq!(judge(zero, &["--initial", "1"]).0, 1);
+    assert_eq!(judge("1 :invoke :read nil\n1 :ok :read nil\n", &["--initial", "0"]).0, 1);
+    let failed = "1 :invoke :write 3\n1 :fail :write 3\n2 :invoke :read nil\n2 :ok :read 3\n";
+    let (_, said) = judge(failed, &[]);
+    assert!(
+        said["notes"][0]
+            .as_str()
+            .is_some_and(|note| note.contains("(lines 1-2), and the operation was reported as failed")),
+        "{said}"
+    );
+}
+
+/// A log in the current format, with other lines between the operations.
+#[test]
+fn other_lines_in_jepsen_logs_are_ignored() {
+    let at = "2024-08-10 07:24:27,635{GMT}";
+    let log = |found: u8| {
+        format!(
+            "{at}\tINFO\t[main] jepsen.core: Running test:\n {{:nodes [\"n1\"]\n  :type :ok }}\n\
+             {at}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t[0 2]\n\
+             {at}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:ok\t:write\t[0 2]\n\
+             {at}\tWARN\t[jepsen worker 1] jepsen.core: Process 1 crashed\njava.net.SocketException: closed\n\tat a.b(C.java:1)\n\
+             {at}\tINFO\t[jepsen nemesis] jepsen.util: :nemesis\t:info\t:start\t[:isolated {{\"n1\" #{{\"n2\"}}}}]\n\
+             {at}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:read\t[0 nil]\n\
+             {at}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:ok\t:read\t[0 {found}]\n"
+        )
+    };
+    assert_verdicts(&[(&log(2), 0, "2 operations on 1 key"), (&log(3), 1, "returned \"3\"")]);
+}
+
+/// Wide characters do not shift the bars, and no control character reaches the terminal.
+#[test]
+fn diagrams_are_aligned_by_terminal_cells() {
+    let line = |process: u8, kind: &str, f: &str, value: &str| {
+        format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"名\u{1b}[2J\", :value \"{value}\"}}\n")
+    };
+    let mut text = String::new();
+    for (process, f, value) in [(1, "put", "分散"), (2, "put", "abcd"), (3, "get", "分散")] {
+        text += &(line(process, "invoke", f, value) + &line(process, "ok", f, value));
+    }
+    let cli = Cli::new();
+    let out = cli.run(&["linearizable", &cli.file("h", text)]).out;
+    assert!(!out.contains('\u{1b}'), "{out:?}");
+    let bars: Vec<&str> = out.lines().filter(|line| line.starts_with("> ")).collect();
+    assert_eq!(
+        bars,
+        [
+            "> c1  put \"分散\"  ok      lines 1-2  ├───┤",
+            "> c2  put \"abcd\"  ok      lines 3-4          ├───┤",
+            "> c3  get         \"分散\"  lines 5-6                  ├───┤",
+        ]
+    );
+}
+
+/// A few operations explain the violation in a long history, even if the same values are written repeatedly.
+#[test]
+fn long_histories_with_few_values_are_explained_briefly() {
+    let mut text = String::new();
+    let mut one = |process: usize, f: &str, value: usize| {
+        text += &format!("{process} :invoke :{f} {value}\n{process} :ok :{f} {value}\n");
+    };
+    one(9, "write", 77);
+    for number in 0..4_000 {
+        one(number % 5, "write", number / 7 % 4);
+        one(number % 3, "read", if number == 3_700 { 77 } else { number / 7 % 4 });
+    }
+    let (code, said) = judge(&text, &[]);
+    let needed = said["violation"]["needed"].as_array().map_or(0, Vec::len);
+    assert!(code == 1 && needed == 2, "{said}");
+    assert!(
+        said["sentence"].as_str().is_some_and(|said| said.contains("returned \"77\", although")),
+        "{said}"
+    );
+    let cli = Cli::new();
+    let ran = cli.run(&["linearizable", "--quiet", &cli.file("h", text)]);
+    assert!(
+        ran.code == 1 && ran.out.contains("There is no order of 8001 operations on register"),
+        "{}",
+        ran.out
+    );
+}
