@@ -76,7 +76,7 @@ impl Descriptor {
 
     /// Returns the name of the snapshot's file. The name includes the checksum, because two snapshots at the same index
     /// may have different bytes.
-    pub(crate) fn file_name(&self) -> String {
+    pub fn file_name(&self) -> String {
         format!("{:020}-{}-{:08x}.snapshot", self.index, self.term, self.checksum)
     }
 }

@@ -20,7 +20,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 /// A directory that contains only files.
-pub(crate) trait Folder: Send + Sync {
+pub trait Folder: Send + Sync {
     /// Returns the file names, sorted.
     fn names(&self) -> io::Result<Vec<String>>;
     /// Opens an existing file.
@@ -42,7 +42,7 @@ pub(crate) trait Folder: Send + Sync {
 }
 
 /// An open file.
-pub(crate) trait Blob: Send {
+pub trait Blob: Send {
     /// Returns the length in bytes.
     fn length(&self) -> io::Result<u64>;
     /// Reads `most` bytes at `offset`, or fewer if the file ends first.

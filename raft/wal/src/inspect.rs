@@ -97,7 +97,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         SnapshotInfo { file, referenced: descriptor.is_some(), damage }
     };
     let snapshots = files.map(snapshot).collect();
-    let numbers = names.iter().filter_map(|name| pool::parse_number(name));
+    let numbers = names.iter().filter_map(|name| pool::segment_number(name));
     let segment = |number| match read_segment(&*folder, disk, number) {
         Ok(segment) => describe(&segment),
         // `damage` contains the reason.

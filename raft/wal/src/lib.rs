@@ -49,11 +49,12 @@ mod reader;
 pub mod record;
 pub mod recover;
 pub mod recovery;
-mod replay;
+pub mod replay;
 pub mod segment;
 mod snapshots;
 mod space;
 pub mod specimen;
+mod stepped;
 mod thread;
 mod wal;
 mod write_buffer;
@@ -61,12 +62,15 @@ mod writer;
 
 pub use descriptor::Descriptor;
 pub use error::{Fault, OpenError};
+pub use files::{Blob, Folder};
 pub use identity::Identity;
 pub use inspect::{Inspection, SegmentInfo, SnapshotInfo, inspect};
 pub use open::Options;
+pub use pool::{MIN_SEGMENT_BYTES, segment_number};
 pub use reader::DiskReader;
 pub use snapshots::{SnapshotReader, SnapshotReceiver, Snapshots};
 pub use space::Space;
+pub use stepped::SteppedLog;
 pub use wal::Wal;
 
 #[doc(hidden)]

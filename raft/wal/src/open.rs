@@ -190,7 +190,7 @@ pub(crate) fn read_saved(folder: &dyn Folder, snapshots: &Snapshots) -> Result<S
 /// Reads all segments in order.
 pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, OpenError> {
     let names = folder.names().map_err(while_trying_to("read", &folder.path("")))?;
-    let numbers: Vec<u64> = names.iter().filter_map(|name| pool::parse_number(name)).collect();
+    let numbers: Vec<u64> = names.iter().filter_map(|name| pool::segment_number(name)).collect();
     let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
         return Err(fault(folder, "", None, "the directory contains no log".into()));
     };

@@ -67,7 +67,7 @@ pub(crate) fn file_name(number: u64) -> String {
 }
 
 /// Parses the segment number from a file name.
-pub(crate) fn parse_number(name: &str) -> Option<u64> {
+pub fn segment_number(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".segment")?;
     digits.parse().ok().filter(|number| self::file_name(*number) == name)
 }
@@ -241,4 +241,4 @@ impl Pool {
 }
 
 /// The minimum length of a segment.
-pub(crate) const MIN_SEGMENT_BYTES: u64 = 2 * HEAD as u64;
+pub const MIN_SEGMENT_BYTES: u64 = 2 * HEAD as u64;

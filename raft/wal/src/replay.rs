@@ -13,7 +13,7 @@ use raft::core::{Entry, Hard, Index, Log, Saved, Term};
 
 /// The state after the records processed so far.
 #[derive(Debug, Default)]
-pub(crate) struct Replay {
+pub struct Replay {
     hard: Hard,
     kept: KeptSnapshots,
     /// The index and term of the entry before the first of `entries`. The term is 0 if it is unknown.
@@ -24,7 +24,7 @@ pub(crate) struct Replay {
 
 /// The state from which a server starts, and the snapshots that it retains.
 #[derive(Default)]
-pub(crate) struct RecoveredState {
+pub struct RecoveredState {
     pub(crate) saved: Saved,
     pub(crate) kept: KeptSnapshots,
 }
@@ -43,7 +43,7 @@ impl Replay {
     }
 
     /// Applies the next record. Returns an error if it is inconsistent with the preceding ones.
-    pub(crate) fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
+    pub fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
         match record {
             Record::SegmentStart { index, term } if !self.begun => self.before = (index, term),
             Record::SegmentStart { index, .. } if index != self.last_index() => {
@@ -83,7 +83,7 @@ impl Replay {
 
     /// Returns the state based on the newest snapshot that `check` accepts. If it has to fall back to an older state,
     /// calls `warn` with the reason.
-    pub(crate) fn finish(
+    pub fn finish(
         self,
         mut check: impl FnMut(&Descriptor) -> Result<(), String>,
         mut warn: impl FnMut(&str),

@@ -115,7 +115,7 @@ fn checksum(head: &[u8], records: &[u8]) -> u64 {
 
 /// Turns `bytes` into a batch. The buffer must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header, followed by the
 /// records.
-pub(crate) fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, committed: u64) {
+pub fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, committed: u64) {
     let length = (bytes.len() - BATCH_HEADER_BYTES) as u64;
     let (head, records) = bytes.split_at_mut(BATCH_HEADER_BYTES);
     for (place, value) in [salt, number, durable, committed, length].into_iter().enumerate() {
@@ -128,10 +128,11 @@ pub(crate) fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, co
 
 /// The contents of a segment's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SegmentHeader {
+pub struct SegmentHeader {
     pub(crate) disk: u64,
     pub(crate) number: u64,
-    pub(crate) salt: u64,
+    /// The random number that starts every batch of the segment.
+    pub salt: u64,
 }
 
 impl SegmentHeader {
@@ -144,7 +145,7 @@ impl SegmentHeader {
     }
 
     /// Decodes and checks a header.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
+    pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
         let field = |place: usize| number_at(bytes, 8 * place).ok_or("the file is too short");
         if field(0)? != MAGIC {
             return Err("this file is not a log segment".into());

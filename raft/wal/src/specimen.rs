@@ -151,7 +151,7 @@ impl SimulatedLog {
                 }
             }
         }
-        let numbered = names.iter().filter_map(|(name, file)| Some((pool::parse_number(name)?, *file)));
+        let numbered = names.iter().filter_map(|(name, file)| Some((pool::segment_number(name)?, *file)));
         let numbered: Vec<(u64, usize)> = numbered.collect();
         let segment = |files: &[Vec<u8>], (number, file): (u64, usize)| {
             let bytes = files[file].clone();

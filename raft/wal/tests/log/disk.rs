@@ -4,7 +4,7 @@
 //! state. After a failed sync, the simulated operating system considers the data written although it is not on the
 //! disk.
 
-use crate::files::{Blob, Folder};
+use raft_wal::{Blob, Folder};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,14 +1,11 @@
 //! Tests with a disk that fails, is full, or has lost a snapshot.
 
 use super::disk::TestDisk;
-use super::server::{TestServer, UnthreadedLog, options, state_at};
-use crate::files::Folder;
-use crate::thread::Request;
-use crate::{Descriptor, Options};
+use super::server::{TestServer, open_log, options, state_at};
 use raft::core::{Change, Entry, Write};
+use raft_wal::Folder;
+use raft_wal::{Descriptor, Options};
 use std::io;
-use std::sync::mpsc;
-use tokio::sync::oneshot;
 
 #[test]
 fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
@@ -37,26 +34,21 @@ fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
 
 #[test]
 fn every_sync_fails_after_a_failed_one() {
-    let disk = TestDisk::new(1);
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
-    let (requests, to_log) = mpsc::channel();
-    disk.state().fail_sync = true;
-    let thread = std::thread::spawn(move || direct.log.run(&to_log));
-    let mut errors = Vec::new();
-    for index in 1..4 {
-        let entries = vec![Entry { term: 1, command: None }];
-        direct.write_buffer.write(&Write::Log(Change { from: index, entries }));
-        let (done, waits) = oneshot::channel();
-        requests.send(Request::Sync(direct.write_buffer.take(), done)).expect("the thread runs");
-        errors.push(
-            waits.blocking_recv().expect("the thread replies").expect_err("the disk failed").to_string(),
-        );
-    }
+    let failing_log = || {
+        let disk = TestDisk::new(1);
+        let (log, _) = open_log(&disk, &options()).expect("an empty disk opens");
+        disk.state().fail_sync = true;
+        (disk, log)
+    };
+    let (disk, log) = failing_log();
+    let results = log.sync_each_and_close(&[entry(1, 10), entry(2, 10), entry(3, 10)]);
+    let errors: Vec<_> =
+        results.into_iter().map(|result| result.expect_err("the disk failed").to_string()).collect();
     assert_eq!(errors, ["input/output error"; 3]);
-    let before = disk.state().changes;
-    drop(requests);
-    thread.join().expect("the thread ends");
-    assert_eq!(disk.state().changes, before, "the thread wrote to the disk after the failure");
+    let (until_the_failure, mut log) = failing_log();
+    log.write(&entry(1, 10));
+    log.sync().expect_err("the disk fails");
+    assert_eq!(disk.state().changes, until_the_failure.state().changes, "the log wrote after the failure");
 }
 
 #[test]
@@ -64,30 +56,30 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
     let disk = TestDisk::new(1);
     disk.state().capacity = 100_000;
     let options = Options { reserve_bytes: Some(30_000), ..options() };
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options).expect("an empty disk opens");
+    let (mut wal, _) = open_log(&disk, &options).expect("an empty disk opens");
     let (mut index, mut refused, mut snap) = (0, 0, 0);
     for _ in 0..2000 {
-        direct.maintain().expect("the disk has space for the required files");
-        if direct.keeper.space_gauge.space().low {
+        wal.maintain().expect("the disk has space for the required files");
+        if wal.space().low {
             refused += 1;
             // The service takes snapshots, which free disk space.
             if index > snap {
                 snap = index;
                 let state = state_at(1);
-                let written = direct.snapshots.write(index, 1, |out| out.write_all(&state));
+                let written = wal.snapshots.write(index, 1, |out| out.write_all(&state));
                 let descriptor = written.expect("the reserve has space for a snapshot");
-                direct.write_buffer.write(&Write::Snapshot(descriptor.to_snap()));
-                direct.write_buffer.write(&Write::Compact { upto: index });
+                wal.write(&Write::Snapshot(descriptor.to_snap()));
+                wal.write(&Write::Compact { upto: index });
             }
             // Raft itself continues to write.
             index += 1;
-            direct.write_buffer.write(&entry(index, 10));
+            wal.write(&entry(index, 10));
         } else {
             index += 1;
-            direct.write_buffer.write(&entry(index, 500));
+            wal.write(&entry(index, 500));
         }
-        direct.sync().expect("the disk has space");
-        direct.log.rotate().expect("the disk has space");
+        wal.sync().expect("the disk has space");
+        wal.rotate().expect("the disk has space");
     }
     assert!((10..1000).contains(&refused), "writes were rejected {refused} times");
 }
@@ -95,54 +87,51 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
 #[test]
 fn a_segment_grows_if_there_is_no_space_for_another() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
+    let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let more = 2 * options().segment_bytes - 1;
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
     disk.state().capacity = used + more / 2;
     for index in 1..=60 {
-        direct.write_buffer.write(&entry(index, 50));
-        direct.sync().expect("the disk has space for one more batch");
-        direct.log.rotate().expect("the segment can grow");
+        wal.write(&entry(index, 50));
+        wal.sync().expect("the disk has space for one more batch");
+        wal.rotate().expect("the segment can grow");
     }
     let segments = disk.names().expect("the file names can be read");
     assert_eq!(segments.iter().filter(|name| name.ends_with(".segment")).count(), 1);
-    assert_eq!(UnthreadedLog::open(&disk, &options()).expect("the disk has space").1.log.last_index(), 60);
+    assert_eq!(open_log(&disk, &options()).expect("the disk has space").1.log.last_index(), 60);
 }
 
 #[test]
 fn an_exceeded_quota_is_handled_like_a_full_disk() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
+    let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
     // Enough space for half a segment.
     (disk.state().capacity, disk.state().quota) = (used + options().segment_bytes / 2, true);
-    assert!(!direct.keeper.space_gauge.space().low);
-    assert_eq!(direct.maintain().map_err(|why| why.kind()), Err(io::ErrorKind::QuotaExceeded));
-    assert!(
-        direct.keeper.space_gauge.space().low,
-        "clients' writes must be rejected before the log needs the space"
-    );
+    assert!(!wal.space().low);
+    assert_eq!(wal.maintain().map_err(|why| why.kind()), Err(io::ErrorKind::QuotaExceeded));
+    assert!(wal.space().low, "clients' writes must be rejected before the log needs the space");
     for index in 1..=30 {
-        direct.write_buffer.write(&entry(index, 50));
-        direct.sync().expect("the segment can grow");
-        direct.log.rotate().expect("the log continues in the same segment");
+        wal.write(&entry(index, 50));
+        wal.sync().expect("the segment can grow");
+        wal.rotate().expect("the log continues in the same segment");
     }
-    assert_eq!(UnthreadedLog::open(&disk, &options()).expect("the log opens").1.log.last_index(), 30);
+    assert_eq!(open_log(&disk, &options()).expect("the log opens").1.log.last_index(), 30);
 }
 
 #[test]
 fn a_server_starts_on_a_full_disk() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
-    direct.write_buffer.write(&entry(1, 50));
-    direct.sync().expect("the disk has space");
-    direct.maintain().expect("the disk has space for the next segment");
+    let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
+    wal.write(&entry(1, 50));
+    wal.sync().expect("the disk has space");
+    wal.maintain().expect("the disk has space for the next segment");
     disk.state().capacity = u64::MAX - disk.free_bytes().expect("the free space is known");
     assert_eq!(disk.free_bytes().expect("the free space is known"), 0);
-    let (mut direct, saved) = UnthreadedLog::open(&disk, &options()).expect("the next segment frees space");
+    let (mut wal, saved) = open_log(&disk, &options()).expect("the next segment frees space");
     assert_eq!(saved.log.last_index(), 1);
-    direct.write_buffer.write(&entry(2, 50));
-    direct.sync().expect("the disk has space again");
+    wal.write(&entry(2, 50));
+    wal.sync().expect("the disk has space again");
 }
 
 #[test]
@@ -173,20 +162,20 @@ fn entry(index: u64, bytes: usize) -> Write {
 /// Returns a disk with entries 1 to 90 and snapshots at indexes 30 and 60, and the snapshots' file names.
 fn two_snapshots() -> (TestDisk, Vec<String>) {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
+    let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let mut names = Vec::new();
     for index in 1..=90 {
-        direct.write_buffer.write(&entry(index, 200));
+        wal.write(&entry(index, 200));
         if index == 30 || index == 60 {
-            let written = direct.snapshots.write(index, 1, |out| out.write_all(&state_at(index)));
+            let written = wal.snapshots.write(index, 1, |out| out.write_all(&state_at(index)));
             let descriptor = written.expect("the disk works");
             names.push(descriptor.file_name());
-            direct.write_buffer.write(&Write::Snapshot(descriptor.to_snap()));
-            direct.write_buffer.write(&Write::Compact { upto: index });
+            wal.write(&Write::Snapshot(descriptor.to_snap()));
+            wal.write(&Write::Compact { upto: index });
         }
-        direct.sync().expect("the disk works");
-        direct.log.rotate().expect("the disk works");
-        direct.maintain().expect("the disk works");
+        wal.sync().expect("the disk works");
+        wal.rotate().expect("the disk works");
+        wal.maintain().expect("the disk works");
     }
     (disk, names)
 }
@@ -196,18 +185,17 @@ fn the_older_snapshot_and_the_log_replace_a_damaged_snapshot() {
     let (disk, names) = two_snapshots();
     disk.flip(&names[1], 5000, 3);
     for life in 0..3 {
-        let (mut direct, saved) =
-            UnthreadedLog::open(&disk, &options()).expect("the older snapshot is valid");
+        let (mut wal, saved) = open_log(&disk, &options()).expect("the older snapshot is valid");
         assert_eq!(saved.log.base(), (30, 1));
         assert_eq!(saved.log.last_index(), 90 + life);
         let snap = Descriptor::from_snap(&saved.snap.expect("there is a snapshot"))
             .expect("the descriptor is valid");
-        assert_eq!(direct.snapshots.read(&snap).expect("the snapshot is valid"), state_at(30));
-        direct.write_buffer.write(&entry(91 + life, 200));
-        direct.sync().expect("the disk works");
+        assert_eq!(wal.snapshots.read(&snap).expect("the snapshot is valid"), state_at(30));
+        wal.write(&entry(91 + life, 200));
+        wal.sync().expect("the disk works");
     }
     disk.flip(&names[0], 5000, 3);
-    let error = UnthreadedLog::open(&disk, &options()).err().expect("no snapshot is valid").to_string();
+    let error = open_log(&disk, &options()).err().expect("no snapshot is valid").to_string();
     assert!(error.contains(&names[0]), "{error}");
 }
 
@@ -215,8 +203,8 @@ fn the_older_snapshot_and_the_log_replace_a_damaged_snapshot() {
 fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
     for damaged in [false, true] {
         let (disk, names) = two_snapshots();
-        let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("the log opens");
-        direct.maintain().expect("the disk works");
+        let (mut wal, _) = open_log(&disk, &options()).expect("the log opens");
+        wal.maintain().expect("the disk works");
         let held = |disk: &TestDisk| disk.names().expect("the file names can be read");
         let before = held(&disk).len();
         if damaged {
@@ -226,12 +214,12 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
         disk.state().capacity = used + options().segment_bytes;
         for _ in 0..3 {
             // The first call detects that the disk is nearly full.
-            direct.maintain().expect("the disk works");
+            wal.maintain().expect("the disk works");
         }
         assert_eq!(held(&disk).contains(&names[0]), damaged, "{:?}", held(&disk));
         assert_eq!(held(&disk).len() == before, damaged, "{:?}", held(&disk));
-        drop(direct);
-        let (_, saved) = UnthreadedLog::open(&disk, &options()).expect("one snapshot is valid");
+        drop(wal);
+        let (_, saved) = open_log(&disk, &options()).expect("one snapshot is valid");
         assert_eq!((saved.log.base().0, saved.log.last_index()), (if damaged { 30 } else { 60 }, 90));
     }
 }
@@ -239,29 +227,29 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
 #[test]
 fn a_missing_snapshot_is_rejected() {
     let disk = TestDisk::new(1);
-    let (mut direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
+    let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let descriptor = Descriptor { index: 5, term: 1, length: 10, checksum: 1, members: None };
-    direct.write_buffer.write(&Write::Snapshot(descriptor.to_snap()));
-    let error = direct.sync().expect_err("the snapshot was never written").to_string();
+    wal.write(&Write::Snapshot(descriptor.to_snap()));
+    let error = wal.sync().expect_err("the snapshot was never written").to_string();
     assert!(error.contains("must be written or received"), "{error}");
-    let (_, saved) = UnthreadedLog::open(&disk, &options()).expect("the log does not refer to the snapshot");
+    let (_, saved) = open_log(&disk, &options()).expect("the log does not refer to the snapshot");
     assert_eq!(saved.snap, None);
 }
 
 #[test]
 fn an_interrupted_transfer_resumes() {
     let disk = TestDisk::new(1);
-    let (direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
+    let (wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let state: Vec<u8> = (0..300_000_u32).map(|number| (number / 7) as u8).collect();
-    let sent = direct.snapshots.write(9, 2, |out| out.write_all(&state)).expect("the disk works");
+    let sent = wal.snapshots.write(9, 2, |out| out.write_all(&state)).expect("the disk works");
     let other = TestDisk::new(2);
-    let (receiver, _) = UnthreadedLog::open(&other, &options()).expect("an empty disk opens");
+    let (receiver, _) = open_log(&other, &options()).expect("an empty disk opens");
     for part in 1..=3 {
         // The connection breaks after every 100,000 bytes.
         let mut receiving = receiver.snapshots.receive(&sent).expect("the disk works");
         assert!(receiving.offset() >= (part - 1) * 65_536, "{}", receiving.offset());
         while receiving.offset() < part * 100_000 {
-            let chunk = direct.snapshots.chunk(&sent, receiving.offset(), 10_000).expect("it exists");
+            let chunk = wal.snapshots.chunk(&sent, receiving.offset(), 10_000).expect("it exists");
             receiving.append(&chunk).expect("the disk works");
         }
         if part == 3 {
@@ -280,7 +268,7 @@ fn an_interrupted_transfer_resumes() {
 
     // The same applies to a file that could not be synced: it may be readable now but missing after a power failure.
     let third = TestDisk::new(3);
-    let (receiver, _) = UnthreadedLog::open(&third, &options()).expect("an empty disk opens");
+    let (receiver, _) = open_log(&third, &options()).expect("an empty disk opens");
     let mut receiving = receiver.snapshots.receive(&sent).expect("the disk works");
     receiving.append(&state).expect("the disk works");
     third.state().fail_sync = true;

@@ -1,12 +1,12 @@
 //! Tests the file formats: data round-trips, and no input makes a decoder panic.
 
-use crate::record::{KeptSnapshots, Record, Records};
-use crate::recover::recover;
-use crate::recovery::Recovery;
-use crate::replay::Replay;
-use crate::segment::{BATCH_HEADER_BYTES, Batch, HEAD, Segment, SegmentHeader, seal};
-use crate::{Descriptor, Fault};
 use raft::core::{Hard, Membership, Server};
+use raft_wal::record::{KeptSnapshots, Record, Records};
+use raft_wal::recover::recover;
+use raft_wal::recovery::Recovery;
+use raft_wal::replay::Replay;
+use raft_wal::segment::{BATCH_HEADER_BYTES, Batch, HEAD, Segment, SegmentHeader, seal};
+use raft_wal::{Descriptor, Fault};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 

@@ -1,9 +1,9 @@
 //! Tests the log with its threads on real files.
 
 use super::server::identity;
-use crate::{Descriptor, Identity, OpenError, Options, Wal};
 use raft::core::{Change, Entry, Hard, Server, Write};
 use raft::storage::Store;
+use raft_wal::{Descriptor, Identity, OpenError, Options, Wal};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -180,7 +180,7 @@ fn damage_to_the_last_record_is_detected_after_the_log_was_idle() {
     let mut wal = open(&path);
     wal.write(entry(1));
     sync(&mut wal).expect("the disk works");
-    let batches = || crate::inspect(&path).expect("it is a server's data directory").segments[0].batches;
+    let batches = || raft_wal::inspect(&path).expect("it is a server's data directory").segments[0].batches;
     // The batches are the summary, the entry, and the proof that both are durable.
     let begin = Instant::now();
     while batches() < 3 {
@@ -220,7 +220,7 @@ fn inspecting_a_directory_changes_nothing() {
         files
     };
     let before = files();
-    let found = crate::inspect(folder.path()).expect("it is a server's data directory");
+    let found = raft_wal::inspect(folder.path()).expect("it is a server's data directory");
     assert_eq!((&found.identity, found.incarnation, &found.damage), (&identity(), 1, &None));
     let last = found.segments.iter().filter_map(|segment| segment.entries).next_back();
     assert_eq!(
@@ -233,7 +233,7 @@ fn inspecting_a_directory_changes_nothing() {
     let mut bytes = fs::read(&segment).expect("it exists");
     bytes[5000] ^= 1;
     fs::write(&segment, bytes).expect("the disk has space");
-    let damage = crate::inspect(folder.path()).expect("it is a server's data directory").damage;
+    let damage = raft_wal::inspect(folder.path()).expect("it is a server's data directory").damage;
     let damage = damage.expect("a bit has changed");
     assert!(damage.contains("0000000001.segment, byte "), "{damage}");
 }

@@ -1,23 +1,21 @@
 //! Tests bit rot and missing files, which must be either detected or harmless.
 
 use super::disk::TestDisk;
-use super::server::{TestServer, UnthreadedLog, options};
-use crate::files::Folder;
+use super::server::{TestServer, open_log, options};
 use raft::core::Saved;
+use raft_wal::Folder;
 
 /// Returns a disk with several segments and two snapshots after a clean shutdown, and its contents.
 fn closed_disk(seed: u64) -> (TestDisk, Saved) {
     let disk = TestDisk::new(seed);
     let mut server = TestServer::start(&disk, seed).expect("an empty disk opens");
-    while server.direct.write_buffer.metadata.kept().older.is_none()
-        || server.current.log.entries().len() < 10
-    {
+    while server.wal.kept().older.is_none() || server.current.log.entries().len() < 10 {
         server.step().expect("the disk works");
     }
     server.sync().expect("the disk works");
-    server.direct.maintain().expect("the disk works");
-    server.direct.log.write_marker().expect("the disk works");
-    let saved = UnthreadedLog::open(&disk.copy(seed), &options()).expect("the disk opens").1;
+    server.wal.maintain().expect("the disk works");
+    server.wal.write_marker().expect("the disk works");
+    let saved = open_log(&disk.copy(seed), &options()).expect("the disk opens").1;
     (disk, saved)
 }
 
@@ -41,7 +39,7 @@ fn a_flipped_bit_is_detected_or_harmless() {
             for byte in (seed as usize % 7..length).step_by(7) {
                 let copy = disk.copy(seed);
                 copy.flip(&name, byte, (byte % 8) as u8);
-                match UnthreadedLog::open(&copy, &options()) {
+                match open_log(&copy, &options()) {
                     Err(_) => found += 1,
                     Ok((_, saved)) => {
                         assert!(
@@ -66,7 +64,7 @@ fn a_missing_file_is_detected_or_harmless() {
         for name in disk.names().expect("the file names can be read") {
             let copy = disk.copy(seed);
             copy.remove(&name).expect("it exists");
-            if let Ok((_, saved)) = UnthreadedLog::open(&copy, &options()) {
+            if let Ok((_, saved)) = open_log(&copy, &options()) {
                 assert!(is_equivalent(saved, &expected), "seed {seed}: the loss of {name} was not detected");
             }
         }
@@ -77,22 +75,22 @@ fn a_missing_file_is_detected_or_harmless() {
 fn a_renamed_segment_is_rejected() {
     let (disk, _) = closed_disk(1);
     let names = disk.names().expect("the file names can be read");
-    let segments: Vec<_> = names.iter().filter(|name| crate::pool::parse_number(name).is_some()).collect();
+    let segments: Vec<_> = names.iter().filter(|name| raft_wal::segment_number(name).is_some()).collect();
     let (one, other) = (segments[0], segments[1]);
     for (from, to) in [(one.as_str(), "x"), (other, one), ("x", other)] {
         disk.rename(from, to).expect("it exists");
     }
-    let error = UnthreadedLog::open(&disk, &options()).err().expect("the segments are swapped").to_string();
+    let error = open_log(&disk, &options()).err().expect("the segments are swapped").to_string();
     assert!(error.contains(&format!("{one}, byte 0: the file contains segment ")), "{error}");
 }
 
 #[test]
 fn a_damaged_snapshot_is_rejected() {
     let disk = TestDisk::new(1);
-    let (direct, _) = UnthreadedLog::open(&disk, &options()).expect("an empty disk opens");
+    let (wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let state: Vec<u8> = (0..200_000_u32).map(|number| (number / 1000) as u8).collect();
-    let write = |direct: &UnthreadedLog| direct.snapshots.write(9, 2, |out| out.write_all(&state));
-    let descriptor = write(&direct).expect("the disk works");
+    let write = |wal: &raft_wal::SteppedLog| wal.snapshots.write(9, 2, |out| out.write_all(&state));
+    let descriptor = write(&wal).expect("the disk works");
     let file = disk.open(&descriptor.file_name()).expect("it exists");
     let (chunk, head) = (64 * 1024 + 4, 4096);
 
@@ -100,29 +98,29 @@ fn a_damaged_snapshot_is_rejected() {
     let both = file.read_at(head, 2 * chunk).expect("it exists");
     let (first, second) = both.split_at(chunk as usize);
     file.write_at(head, &[second, first].concat()).expect("the disk has space");
-    let error = direct.snapshots.read(&descriptor).expect_err("the chunks are swapped").to_string();
+    let error = wal.snapshots.read(&descriptor).expect_err("the chunks are swapped").to_string();
     assert!(error.contains("checksum mismatch in the snapshot data"), "{error}");
     file.write_at(head, &both).expect("the disk has space");
-    assert_eq!(direct.snapshots.read(&descriptor).expect("the file is restored"), state);
+    assert_eq!(wal.snapshots.read(&descriptor).expect("the file is restored"), state);
 
     // The bytes between the header and the first chunk must be zero.
     disk.flip(&descriptor.file_name(), 2000, 0);
-    let error = direct.snapshots.read(&descriptor).expect_err("a byte has changed").to_string();
+    let error = wal.snapshots.read(&descriptor).expect_err("a byte has changed").to_string();
     assert!(error.contains("the header is damaged"), "{error}");
     disk.flip(&descriptor.file_name(), 2000, 0);
 
     // Part of the snapshot can be read without verifying the rest.
     disk.flip(&descriptor.file_name(), (head + chunk + 5) as usize, 0);
-    direct.snapshots.chunk(&descriptor, 0, 1000).expect("this part is undamaged");
+    wal.snapshots.chunk(&descriptor, 0, 1000).expect("this part is undamaged");
     let error =
-        direct.snapshots.chunk(&descriptor, 65_000, 1000).expect_err("the range includes the damaged chunk");
+        wal.snapshots.chunk(&descriptor, 65_000, 1000).expect_err("the range includes the damaged chunk");
     assert!(error.to_string().contains("the chunk at byte 69636 is damaged"), "{error}");
 
     // A file from another disk is rejected, whatever its name.
     let other = TestDisk::new(2);
-    let (direct, _) = UnthreadedLog::open(&other, &options()).expect("an empty disk opens");
+    let (wal, _) = open_log(&other, &options()).expect("an empty disk opens");
     let copied = other.create(&descriptor.file_name()).expect("the disk has space");
     copied.write_at(0, &disk.bytes(&descriptor.file_name())).expect("the disk has space");
-    let error = direct.snapshots.read(&descriptor).expect_err("the file belongs to another disk").to_string();
+    let error = wal.snapshots.read(&descriptor).expect_err("the file belongs to another disk").to_string();
     assert!(error.contains("another disk"), "{error}");
 }

@@ -2,24 +2,15 @@
 //! after a crash.
 
 use super::disk::TestDisk;
-use crate::files::Folder;
-use crate::keeper::Keeper;
-use crate::open::{OpenLog, open};
-use crate::pool::{self, MIN_SEGMENT_BYTES};
-use crate::record::KeptSnapshots;
-use crate::segment::{HEAD, Segment, SegmentHeader};
-use crate::space::SpaceGauge;
-use crate::thread::LogThread;
-use crate::write_buffer::WriteBuffer;
-use crate::{Identity, OpenError, Options, Snapshots};
 use raft::core::{Change, Entry, Hard, Index, Saved, Server, Term, Write};
 use raft::storage::{apply, durable};
+use raft_wal::segment::{HEAD, Segment, SegmentHeader};
+use raft_wal::{Folder, Identity, MIN_SEGMENT_BYTES, OpenError, Options, SteppedLog, segment_number};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 pub(crate) fn identity() -> Identity {
     Identity { cluster: "test".to_owned(), server: Server(1) }
@@ -37,60 +28,13 @@ fn normalize(mut saved: Saved) -> Saved {
     saved
 }
 
-/// A log without threads. The test triggers each step.
-pub(crate) struct UnthreadedLog {
-    pub(crate) write_buffer: WriteBuffer,
-    pub(crate) log: LogThread,
-    pub(crate) keeper: Keeper,
-    news: mpsc::Receiver<KeptSnapshots>,
-    pub(crate) snapshots: Snapshots,
-}
-
-impl UnthreadedLog {
-    pub(crate) fn open(disk: &TestDisk, options: &Options) -> Result<(UnthreadedLog, Saved), OpenError> {
-        let folder: Arc<dyn Folder> = Arc::new(disk.clone());
-        let OpenLog { pool, writer, snapshots, saved, metadata, committed, .. } =
-            open(&folder, &identity(), options)?;
-        let (sender, news) = mpsc::channel();
-        let (summary, kept) = (metadata.summary(), metadata.kept().clone());
-        let write_buffer = WriteBuffer::new(metadata, committed);
-        let (space_gauge, reserve) = (Arc::new(SpaceGauge::default()), options.reserve_bytes);
-        let keeper = Keeper::new(folder, pool, space_gauge, kept, reserve, snapshots.clone());
-        let (shared_committed, unproven) = (Arc::new(AtomicU64::new(committed)), false);
-        let log = LogThread {
-            writer,
-            snapshots: snapshots.clone(),
-            keeper: sender,
-            summary,
-            committed,
-            shared_committed,
-            unproven,
-        };
-        Ok((UnthreadedLog { write_buffer, log, keeper, news, snapshots }, saved))
-    }
-
-    pub(crate) fn sync(&mut self) -> io::Result<()> {
-        let job = self.write_buffer.take()?;
-        self.log.write_job(job)
-    }
-
-    fn commit(&mut self, index: Index) {
-        if self.write_buffer.commit(index) {
-            self.log.commit(index);
-        }
-    }
-
-    pub(crate) fn maintain(&mut self) -> io::Result<()> {
-        if let Some(kept) = self.news.try_iter().last() {
-            self.keeper.kept = kept;
-        }
-        self.keeper.maintain()
-    }
+pub(crate) fn open_log(disk: &TestDisk, options: &Options) -> Result<(SteppedLog, Saved), OpenError> {
+    SteppedLog::open(Arc::new(disk.clone()), &identity(), options)
 }
 
 /// A server with a log, and all the states that it could recover to after a crash.
 pub(crate) struct TestServer {
-    pub(crate) direct: UnthreadedLog,
+    pub(crate) wal: SteppedLog,
     pub(crate) random: Pcg64Mcg,
     /// The state after all writes.
     pub(crate) current: Saved,
@@ -123,8 +67,8 @@ impl TestServer {
         before: Option<&TestServer>,
         fsync: bool,
     ) -> Result<TestServer, OpenError> {
-        let (direct, saved) = UnthreadedLog::open(disk, &Options { fsync, ..options() })?;
-        let commit = direct.write_buffer.committed.max(saved.log.base().0);
+        let (wal, saved) = open_log(disk, &Options { fsync, ..options() })?;
+        let commit = wal.committed().max(saved.log.base().0);
         let mut committed = BTreeMap::new();
         if let Some(before) = before {
             let possible = before.possible.iter().cloned().map(normalize).collect::<Vec<_>>();
@@ -140,22 +84,22 @@ impl TestServer {
                 );
             }
         }
-        assert_eq!(direct.write_buffer.metadata.durable(), durable(&saved));
+        assert_eq!(wal.durable(), durable(&saved));
         check_segments(disk);
         if let Some(snap) = &saved.snap {
             let state =
-                direct.snapshots.read(&crate::Descriptor::from_snap(snap).expect("the descriptor is valid"));
+                wal.snapshots.read(&raft_wal::Descriptor::from_snap(snap).expect("the descriptor is valid"));
             assert_eq!(state.expect("the snapshot was checked"), state_at(snap.index));
         }
         let term = saved.hard.term.max(saved.log.last_term()).max(1);
         let (now, possible) = (saved.clone(), vec![saved]);
         let random = Pcg64Mcg::seed_from_u64(seed);
-        Ok(TestServer { direct, random, current: now, possible, committed, commit, term })
+        Ok(TestServer { wal, random, current: now, possible, committed, commit, term })
     }
 
     fn write(&mut self, write: Write) {
         apply(&mut self.current, &write);
-        let told = self.direct.write_buffer.write(&write);
+        let told = self.wal.write(&write);
         if !matches!(write, Write::Snapshot(_)) {
             assert_eq!(told, durable(&self.current), "after {write:?}");
         }
@@ -163,8 +107,8 @@ impl TestServer {
     }
 
     pub(crate) fn sync(&mut self) -> io::Result<()> {
-        self.direct.sync()?;
-        if self.direct.log.writer.fsync {
+        self.wal.sync()?;
+        if self.wal.is_fsync_enabled() {
             self.possible = vec![self.current.clone()];
         }
         Ok(())
@@ -191,15 +135,15 @@ impl TestServer {
                     self.committed.extend(self.current.log.entry(index).map(|entry| (index, entry.clone())));
                 }
                 self.commit = commit;
-                self.direct.commit(commit);
+                self.wal.commit(commit);
             }
             8 => self.snapshot()?,
             9 => self.receive()?,
-            10 => self.direct.maintain()?,
-            11 => self.direct.log.write_marker()?,
+            10 => self.wal.maintain()?,
+            11 => self.wal.write_marker()?,
             _ => {
                 self.sync()?;
-                self.direct.log.rotate()?;
+                self.wal.rotate()?;
             }
         }
         Ok(())
@@ -232,7 +176,7 @@ impl TestServer {
         let index = self.random.random_range(base..self.commit) + 1;
         let term = self.current.log.term_at(index).expect("the log contains the index");
         let state = state_at(index);
-        let descriptor = self.direct.snapshots.write(index, term, |out| out.write_all(&state))?;
+        let descriptor = self.wal.snapshots.write(index, term, |out| out.write_all(&state))?;
         self.write(Write::Snapshot(descriptor.to_snap()));
         self.write(Write::Compact { upto: index });
         Ok(())
@@ -243,8 +187,8 @@ impl TestServer {
         let index = self.commit + self.random.random_range(1..20);
         let state = state_at(index);
         let (length, checksum) = (state.len() as u64, crc32fast::hash(&state));
-        let descriptor = crate::Descriptor { index, term: self.term, length, checksum, members: None };
-        let mut receiving = self.direct.snapshots.receive(&descriptor)?;
+        let descriptor = raft_wal::Descriptor { index, term: self.term, length, checksum, members: None };
+        let mut receiving = self.wal.snapshots.receive(&descriptor)?;
         receiving.append(&state[receiving.offset() as usize..])?;
         receiving.finish()?;
         self.commit = index;
@@ -256,8 +200,7 @@ impl TestServer {
 
 /// Checks that no segment contains a batch that could later be mistaken for the continuation of the log.
 fn check_segments(disk: &TestDisk) {
-    for (name, number) in
-        disk.names().iter().flatten().filter_map(|name| Some((name, pool::parse_number(name)?)))
+    for (name, number) in disk.names().iter().flatten().filter_map(|name| Some((name, segment_number(name)?)))
     {
         let bytes = disk.bytes(name);
         let salt = SegmentHeader::decode(&bytes).expect("every segment has a head").salt;
