@@ -14,6 +14,11 @@
 #[allow(unused_imports, reason = "the output of student code belongs in the trace of its run")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
 extern crate labrpc;
+// Solutions for earlier kits may import from the crates that these types came from.
+#[allow(unused_extern_crates, reason = "a former name")]
+extern crate raftlab_types as kv_words;
+#[allow(unused_extern_crates, reason = "a former name")]
+extern crate raftlab_types as raft_words;
 
 mod clerk;
 mod client;

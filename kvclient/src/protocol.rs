@@ -12,8 +12,8 @@
 use labrpc::End;
 use serde::{Deserialize, Serialize};
 
-pub use kv_words::{KvCall, KvOutcome, Op};
-pub use raft_words::{Server, Term};
+pub use raftlab_types::{KvCall, KvOutcome, Op};
+pub use raftlab_types::{Server, Term};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]

@@ -5,10 +5,10 @@ WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target,sharing=locked \
-    (cargo clean --release --workspace || cargo clean --release) \
-    && cargo build --release --locked --package raftlab-lesson --package raftlab-kv \
+    (cargo clean --profile dist --workspace || cargo clean --profile dist) \
+    && cargo build --profile dist --locked --package raftlab-lesson --package raftlab-kv \
     && mkdir /programs /data \
-    && cp target/release/kvserver-lesson target/release/kv /programs/
+    && cp target/dist/kvserver-lesson target/dist/kv /programs/
 
 FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=built /programs/ /usr/local/bin/

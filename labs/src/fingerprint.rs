@@ -9,23 +9,23 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The folders with the code that affects runs and verdicts.
-const CODE_DIRS: [&str; 13] = [
+const CODE_DIRS: [&str; 12] = [
     "kvclient/src/",
-    "kvclient/words/src/",
     "kvserver/src/",
     "kvserver/tests/labs/",
     "labrpc/src/",
     "labrpc/sim/src/",
     "labrpc/tokio/src/",
+    "labrpc/types/src/",
     "labs/scenario/src/",
     "raft/src/",
     "raft/tests/labs/",
-    "raft/words/src/",
     "tracecheck/src/",
     "tracecheck/schema/src/",
 ];
 /// The parts of these folders that are not used in simulated runs.
-const EXCLUDED: [&str; 3] = ["labrpc/src/real", "labrpc/src/tcp", "tracecheck/src/bin/"];
+const EXCLUDED: [&str; 4] =
+    ["labrpc/src/process.rs", "labrpc/src/real", "labrpc/src/tcp", "tracecheck/src/bin/"];
 
 /// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
 /// only meaningful for this code.

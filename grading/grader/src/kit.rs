@@ -9,7 +9,6 @@ use labs::student_files::{OWN_CORE, Part, StudentFiles};
 use labs::targets::Workspace;
 use starter::Handout;
 use std::path::{Path, PathBuf};
-use toml_edit::DocumentMut;
 
 /// The directory that contains Raft's source files.
 const RAFT_DIR: &str = "raft/src/";
@@ -21,6 +20,9 @@ pub const OPTIONAL_PARTS: [&str; 3] = ["lab4a", "lab4b", "lab5"];
 /// generate a starter.
 pub const BUNDLED_STARTER_DIR: &str = "starter";
 
+/// The program that is built from a submission to grade lab 2.
+pub const CORES: &str = "raft/examples/cores.rs";
+
 /// A course's kit.
 #[derive(Clone, Debug)]
 pub struct Kit {
@@ -28,7 +30,7 @@ pub struct Kit {
     pub root: PathBuf,
     /// The files that students receive: all parts, without solutions.
     pub starter: Files,
-    /// The package that is built from a submission to grade lab 2, as files of the starter's workspace.
+    /// The source of the program [`CORES`], which is added to the starter.
     pub cores: Files,
     /// The files that students write, by part.
     pub list: StudentFiles,
@@ -60,7 +62,7 @@ impl Kit {
             starter::generate(root, &Handout::default())
         };
         let starter = starter.map_err(CliError::usage)?;
-        let cores = cores_package(root, &starter)?;
+        let cores = files::read(root, [CORES.to_owned()]).map_err(CliError::failed)?;
         let list = StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
         let own = list.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
         let reference = files::read(root, own).map_err(CliError::failed)?;
@@ -120,20 +122,6 @@ impl Kit {
         let (wanted, given) = (signatures::interface(&stub).ok()?, signatures::interface(text).ok()?);
         signatures::missing(&wanted, &given).into_iter().next()
     }
-}
-
-/// Returns the package `grading/cores`, and a starter manifest that lists it as a workspace member.
-fn cores_package(root: &Path, starter: &Files) -> Result<Files, CliError> {
-    let files = ["grading/cores/Cargo.toml", "grading/cores/src/main.rs"].map(str::to_owned);
-    let mut cores = files::read(root, files).map_err(CliError::failed)?;
-    let manifest = String::from_utf8_lossy(&starter["Cargo.toml"]).into_owned();
-    let mut manifest: DocumentMut =
-        manifest.parse().map_err(|why| CliError::failed(format!("cannot parse Cargo.toml: {why}")))?;
-    if let Some(members) = manifest["workspace"]["members"].as_array_mut() {
-        members.push("grading/cores");
-    }
-    cores.insert("Cargo.toml".to_owned(), manifest.to_string().into_bytes());
-    Ok(cores)
 }
 
 fn own_files(part: &Part) -> impl Iterator<Item = &str> + Clone {

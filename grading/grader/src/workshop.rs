@@ -28,10 +28,9 @@ use std::time::Duration;
 const WORKSHOPS_DIR: &str = "target/grade";
 
 /// Optimization levels of the packages that are rebuilt for each submission. Building takes longer than testing, so
-/// only `raft` and `cores`, where the tests spend their time, are optimized a little. Measured: a build takes 23 s of
+/// only `raft`, where the tests spend their time, is optimized a little. Measured: a build takes 23 s of
 /// CPU time instead of 47 s, and the tests of labs 1 and 3 take 17 s instead of 11 s.
-const OPT_LEVELS: [(&str, u8); 5] =
-    [("raft", 1), ("raft-wal", 0), ("kvclient", 0), ("kvserver", 0), ("cores", 1)];
+const OPT_LEVELS: [(&str, u8); 4] = [("raft", 1), ("raft-wal", 0), ("kvclient", 0), ("kvserver", 0)];
 
 /// A marker file indicating that a build in this workshop has succeeded.
 const BUILT_MARKER: &str = "used";
@@ -223,7 +222,7 @@ impl Workshop {
                 command.args(["test", "--no-run", "--test", "labs"]);
                 command.args(packages.iter().flat_map(|name| ["--package", name]));
             }
-            Product::Cores => drop(command.args(["build", "--package", "cores", "--bin", "cores"])),
+            Product::Cores => drop(command.args(["build", "--package", "raft", "--example", "cores"])),
         }
         command.args(["--message-format=json", "--quiet"]);
         if product != JUDGE {

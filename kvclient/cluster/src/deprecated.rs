@@ -5,10 +5,10 @@
 use crate::protocol::{Member, NodeError, NodeStatus};
 use crate::{Cluster, ClusterError, NodeClient};
 use kvclient::KvClient;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
-use std::time::Instant;
 use tarpc::client::RpcError;
+use tokio::time::Instant;
 
 pub use crate::Expiry as Ends;
 pub use crate::protocol::{

@@ -6,11 +6,11 @@
 //! length and a `Result`. These parts never change, so that any two versions can reject each other with an error
 //! message. Both messages may end with an extension, which versions that do not know it skip.
 
-use kv_tls::{ANY_SERVER, Tls, explain_tls_error, server_name, warn_limited};
+use crate::tls::{ANY_SERVER, Tls, explain_tls_error, server_name, warn_limited};
 use labrpc::schema::Node;
 use labrpc::tcp::{Connector, Stream};
 use labrpc::{LocalBoxFuture, encode};
-use raft_words::Server;
+use raftlab_types::Server;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;

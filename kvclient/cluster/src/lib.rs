@@ -17,11 +17,13 @@ pub mod json;
 pub mod protocol;
 mod rotation;
 pub mod services;
+pub mod tls;
 pub mod tolerance;
+pub mod transfer;
 
+pub use crate::tls::{Expiry, Files, Tls, TlsError, certificates, server_name};
 pub use cluster::{Cluster, ClusterError, Options, describe_rpc_error};
 pub use hidden::HiddenPairs;
-pub use kv_tls::{Expiry, Files, Tls, TlsError, certificates, server_name};
 pub use protocol::{NodeClient, parse_server_id, resolve_server_name};
 
 #[doc(hidden)]

@@ -4,9 +4,9 @@
 //! sent this way need no client session: the receiving server acts as the client.
 
 use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Pair, Read, Refusal, Revision};
-use kv_words::{KvCall, KvOutcome};
 use labrpc::End;
-use raft_words::{Index, Role, Server, Term};
+use raftlab_types::{Index, Role, Server, Term};
+use raftlab_types::{KvCall, KvOutcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::str::FromStr;

@@ -3,7 +3,7 @@
 //! It is not enough for a majority of the servers to be running. Two servers that reject each other cannot replicate
 //! the same entry, and either of them may have to become the leader.
 
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeSet;
 
 /// The healthy servers, and the pairs that reject each other.

@@ -6,7 +6,7 @@ use crate::show::{escape_line, json, print, table};
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use labrpc::context;
-use raft_words::{Role, Server};
+use raftlab_types::{Role, Server};
 use std::cell::Cell;
 use std::time::Duration;
 use tarpc::client::RpcError;

@@ -6,7 +6,7 @@ use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, NodeClient, Options, Tls, describe_rpc_error, resolve_server_name};
 use kvclient::{KvClient, KvError, Patience};
 use labrpc::context;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tarpc::client::RpcError;

@@ -13,7 +13,7 @@ use kv_cluster::NodeClient;
 use kv_cluster::protocol::{Check, Disk, NodeStatus};
 use kv_cluster::tolerance::ClusterHealth;
 use labrpc::context;
-use raft_words::{Role, Server};
+use raftlab_types::{Role, Server};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::Failure;
 use crate::show::print;
 use kv_cluster::certificates::{self, Holder, holders, make};
 use kv_cluster::{Files, Tls};
-use raft_words::Server;
+use raftlab_types::Server;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

@@ -9,8 +9,8 @@ use crate::requester::Requester;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use kv_cluster::protocol::{Consistency, Pairs, TEXT_ONLY_MESSAGE};
+use kv_cluster::transfer::{AnyEntry, Batch, BinaryBatch, Entry, Export, Format, SkippedKeys};
 use kv_store::{Bytes, Pair};
-use kv_transfer::{AnyEntry, Batch, BinaryBatch, Entry, Export, Format, SkippedKeys};
 use kvclient::{KvClient, KvError};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -103,7 +103,7 @@ pub(crate) async fn import(asking: &Requester, file: &Path, delimiter: Option<ch
     };
     let (name, input) = open(file, format)?;
     let (to, mut batches) = mpsc::channel(2);
-    tokio::task::spawn_blocking(move || kv_transfer::send_all(input, format, &to));
+    tokio::task::spawn_blocking(move || kv_cluster::transfer::send_all(input, format, &to));
     let mut import = Import { asking, clients: Vec::new(), left_out: SkippedKeys::default() };
     for _ in 0..IMPORT_CLIENTS {
         import.clients.push(asking.client().await?);
@@ -215,7 +215,7 @@ fn validate(file: &File, format: Option<Format>) -> Result<(), String> {
         AnyEntry::Text(Entry { key, value }) => validate_pair(key.as_bytes(), value.as_bytes()),
         AnyEntry::Other(key, value) => validate_pair(&key, &value),
     };
-    kv_transfer::read_all(file, format, fits).map_err(|why| why.to_string())
+    kv_cluster::transfer::read_all(file, format, fits).map_err(|why| why.to_string())
 }
 
 fn format_key_count(count: u64) -> String {

@@ -3,9 +3,9 @@
 //! Invariant: the lines are in real-time order. The start of an operation is written before it is sent, and its end
 //! after the response has arrived.
 
-use kv_words::{KvCall, KvOutcome, Op};
 use labrpc::JsonLines;
 use labrpc::schema::{Durability, Event, Header, Node, Record, RunId, SCHEMA, Stamp};
+use raftlab_types::{KvCall, KvOutcome, Op};
 use std::fs::File;
 use std::io::{self, BufWriter};
 use std::path::Path;

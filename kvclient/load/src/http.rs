@@ -4,8 +4,8 @@
 //! a Content-Length, which is all that these servers send.
 
 use crate::store::{Client, OperationError, Store};
-use kv_words::{KvCall, KvOutcome};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use raftlab_types::{KvCall, KvOutcome};
 use serde::Deserialize;
 use std::io::{self, ErrorKind, Write};
 use std::ops::Range;

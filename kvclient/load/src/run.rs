@@ -9,7 +9,7 @@ use crate::report::{Report, Slice};
 use crate::store::{Client, OperationError, Store};
 use crate::tally::{OutageTracker, Tally};
 use crate::work::{CallGenerator, Kind, Workload};
-use kv_words::KvOutcome;
+use raftlab_types::KvOutcome;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;

@@ -1,6 +1,6 @@
 //! The interface between the load generator and a store.
 
-use kv_words::{KvCall, KvOutcome};
+use raftlab_types::{KvCall, KvOutcome};
 use std::ops::Range;
 
 /// A store with several servers. Each thread of the generator uses a clone.

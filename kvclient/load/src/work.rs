@@ -2,7 +2,7 @@
 //!
 //! Invariant: every written value is unique within a run, so that its history can be checked.
 
-use kv_words::{KvCall, KvOutcome};
+use raftlab_types::{KvCall, KvOutcome};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use kv_load::{
     Client, KeyDistribution, Kind, Length, LoadError, Mix, OperationError, Plan, Report, Store, Workload, run,
 };
-use kv_words::{KvCall, KvOutcome};
+use raftlab_types::{KvCall, KvOutcome};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};

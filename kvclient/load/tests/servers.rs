@@ -4,8 +4,8 @@
 use kv_http::{Forwarder, HttpServer, Limits};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
 use kv_node::{Node, Settings};
-use kv_process::free_addresses;
-use raft_words::Server;
+use labrpc::process::free_addresses;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::BufReader;

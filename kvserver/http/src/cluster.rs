@@ -10,7 +10,7 @@ use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
 use labrpc::context;
-use raft_words::{Index, Role, Server, Term};
+use raftlab_types::{Index, Role, Server, Term};
 use serde::{Deserialize, Serialize};
 
 /// Returns the server's complete status.

@@ -7,6 +7,7 @@
 
 use crate::App;
 use crate::answer::{ApiError, json, set_content_headers};
+use crate::metrics::Format;
 use crate::query::Query;
 use axum::Router;
 use axum::body::Body;
@@ -16,7 +17,6 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::Response;
 use axum::routing::any;
 use kv_cluster::protocol::Check;
-use kv_metrics::Format;
 use labrpc::context;
 use serde::Serialize;
 use std::fmt::Write;

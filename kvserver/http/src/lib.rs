@@ -23,6 +23,7 @@ mod guard;
 mod health;
 mod keys;
 mod listen;
+pub mod metrics;
 mod query;
 mod server;
 mod services;

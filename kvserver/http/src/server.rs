@@ -8,6 +8,7 @@
 use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
 use crate::listen::{ListenAddress, Listener};
+use crate::metrics::Metrics;
 use crate::{App, Node, health, health_router, router};
 use axum::Router;
 use axum::body::Body;
@@ -19,8 +20,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use kv_cluster::Tls;
-use kv_metrics::Metrics;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;

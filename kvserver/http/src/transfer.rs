@@ -20,10 +20,10 @@ use axum::response::Response;
 use futures::StreamExt;
 use futures::future::try_join_all;
 use kv_cluster::protocol::{Consistency, NodeError, Pairs, TEXT_ONLY_MESSAGE};
+use kv_cluster::transfer::{Batch, BinaryBatch, Export, Format, SkippedKeys};
 use kv_store::{Command, Keys, Pair, Read as ReadPairs, Revision};
-use kv_transfer::{Batch, BinaryBatch, Export, Format, SkippedKeys};
-use kv_words::KvCall;
 use labrpc::context;
+use raftlab_types::KvCall;
 use serde::Serialize;
 use std::io::{self, Read};
 use std::time::Duration;
@@ -147,7 +147,7 @@ async fn write_all(
     let (to_writer, mut batches) = mpsc::channel(2);
     let body = body.into_data_stream();
     tokio::task::spawn_blocking(move || {
-        kv_transfer::send_all(ChunkReader { pieces, now: Bytes::new() }, Some(format), &to_writer);
+        kv_cluster::transfer::send_all(ChunkReader { pieces, now: Bytes::new() }, Some(format), &to_writer);
     });
     // When writing ends, the channel closes. This stops the parser, and with it the task that feeds the parser.
     let writing = async move {

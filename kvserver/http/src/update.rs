@@ -10,8 +10,8 @@ use kv_store::{
     Answer, Bytes, Command, Compare, Delete, Done as Answered, Keys, Operand, Operation, Put, Read,
     ReadResult, Relation, Txn,
 };
-use kv_words::{KvCall, KvOutcome};
 use labrpc::context;
+use raftlab_types::{KvCall, KvOutcome};
 
 /// Executes a write. Returns whether the condition was met, and the applied index.
 pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool, u64), ApiError> {

@@ -13,8 +13,8 @@
 use crate::answer::ApiError;
 use kv_cluster::json::bytes;
 use kv_store::Bytes;
-use kv_words::KvCall;
 use kvclient::protocol::MAX_OPERATION_BYTES;
+use raftlab_types::KvCall;
 use serde::Deserialize;
 
 /// A write of one key.

@@ -8,7 +8,7 @@
 //! listeners ─▶ acceptor (handshake) ─▶ Raft, key/value protocol, NodeRpc, files of snapshots
 //!                                        │ on the server's thread
 //!                                        ▼
-//!                          kv-service or kvserver, raft ─▶ raft-wal: separate threads for the disk
+//!                          replication or kvserver, raft ─▶ raft-wal: separate threads for the disk
 //! ```
 //!
 //! Invariants
@@ -22,61 +22,21 @@
 //!
 //! HTTP and the loading of settings are outside this crate.
 
-mod acceptor;
-mod address_book;
-mod admission;
-mod background;
-mod backups;
-mod bootstrap;
-mod changes;
-mod checks;
-mod cluster_files;
-mod commands;
-mod control;
-mod control_service;
-mod disk_copy;
-mod disk_history;
-mod disk_machine;
-mod disks;
-mod durability_reports;
-mod engine;
 mod error;
-mod etcd;
-mod files;
-mod handover;
-mod join;
-mod lesson;
-mod listeners;
-mod members;
-mod meter;
-mod metered;
-mod migration;
+pub mod etcd;
+mod lifecycle;
+mod membership;
+mod network;
 mod node;
-mod operations;
-mod origin;
-mod peer_rpc;
-mod peers;
-mod permits;
-mod reads;
-mod recover;
-mod replay;
-mod resolve;
-mod restore;
-mod returning;
-mod roles;
-mod run;
-mod service;
-mod service_choice;
+pub mod replication;
+mod requests;
 mod settings;
-mod snapshots;
-mod store_server;
-mod stored_backup;
-mod text;
+mod storage;
 
 pub use error::StartError;
+pub use lifecycle::recover::{RecoveryReport, last_entry, recover};
+pub use lifecycle::restore::restore;
+pub use lifecycle::service_choice::Service;
 pub use node::{Handle, Node, NodeClient};
-pub use origin::adopt;
-pub use recover::{RecoveryReport, last_entry, recover};
-pub use restore::restore;
-pub use service_choice::Service;
 pub use settings::Settings;
+pub use storage::origin::adopt;

@@ -1,12 +1,12 @@
 //! A server's thread, and its interface for other threads.
 
-use crate::background::LocalRequest;
 use crate::error::StartError;
-use crate::listeners::AddedSockets;
-use crate::run::{Channels, run};
+use crate::lifecycle::background::LocalRequest;
+use crate::lifecycle::run::{Channels, run};
+use crate::network::listeners::AddedSockets;
 use crate::settings::Settings;
 use kv_cluster::protocol::{NodeRpcClient, NodeRpcRequest, NodeRpcResponse};
-use kv_metrics::Metrics;
+use kv_http::metrics::Metrics;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::rc::Rc;

@@ -1,8 +1,8 @@
 //! The settings of a server.
 
 use crate::error::StartError;
-use crate::lesson;
-use crate::service_choice::Service;
+use crate::lifecycle::lesson;
+use crate::lifecycle::service_choice::Service;
 use kv_cluster::{Files, Tls};
 use kvserver::Limits;
 use raft::core::{Config, Durability, Server};

@@ -5,9 +5,9 @@ WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target,sharing=locked \
-    (cargo clean --release --workspace || cargo clean --release) \
-    && cargo build --release --locked --package raftlab-operator \
-    && cp target/release/kv-operator /
+    (cargo clean --profile dist --workspace || cargo clean --profile dist) \
+    && cargo build --profile dist --locked --package raftlab-operator \
+    && cp target/dist/kv-operator /
 
 FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=built /kv-operator /usr/local/bin/

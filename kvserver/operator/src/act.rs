@@ -4,9 +4,9 @@
 use crate::api::{Api, StepError};
 use crate::objects::Objects;
 use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY};
+use crate::plan::{Record, Step};
 use k8s_openapi::api::core::v1::ConfigMap;
-use kv_plan::{Record, Step};
-use raft_words::Server;
+use raftlab_types::Server;
 
 pub(crate) async fn execute_step(
     api: &Api,

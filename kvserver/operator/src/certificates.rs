@@ -10,7 +10,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kv_cluster::certificates::{Holder, make, renew};
 use kv_cluster::{Files, Tls};
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;

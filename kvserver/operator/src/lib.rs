@@ -1,6 +1,6 @@
 //! Runs clusters on Kubernetes: creates what a `RaftCluster` resource requests, step by step.
 //!
-//! `kv-plan` selects each step from the state that this crate observes, and this crate executes it. The operator itself
+//! [`plan`] selects each step from the state that this crate observes, and this crate executes it. The operator itself
 //! holds no essential state, so it can be restarted at any time, and two instances can run at once.
 //!
 //! Decision: it polls instead of watching for changes in Kubernetes, because half of the state is known only to the
@@ -11,6 +11,7 @@ mod api;
 mod certificates;
 mod objects;
 mod observation;
+pub mod plan;
 mod report;
 pub mod resource;
 mod run;

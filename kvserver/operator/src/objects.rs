@@ -3,12 +3,12 @@
 //! Pods, services and the disruption budget are deleted with the resource. Volumes, the record and the certificates are
 //! kept, so creating the resource again restores the same cluster.
 
+use crate::plan::StartMode;
 use crate::resource::{GROUP, RaftCluster, is_for_lessons};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Resource, ResourceExt};
-use kv_plan::StartMode;
-use raft_words::Server;
+use raftlab_types::Server;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

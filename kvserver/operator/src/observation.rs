@@ -3,12 +3,12 @@
 use crate::api::{Api, StepError};
 use crate::certificates::{self, Certificates};
 use crate::objects::{Objects, PORT, role_key, server_key, template_key};
+use crate::plan::{Backup, Observed, Record, Volume};
 use crate::servers::Servers;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
-use kv_plan::{Backup, Observed, Record, Volume};
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 
 /// The observed state and the Kubernetes objects from which it was read.
@@ -75,7 +75,7 @@ impl Observation {
 
         let template = objects.template();
         let pod = |(server, pod): (&Server, &Pod)| {
-            let seen = kv_plan::Pod {
+            let seen = crate::plan::Pod {
                 up_to_date: pod.annotations().get(&template_key()) == Some(&template),
                 running: is_running(pod),
                 ready: is_ready(pod) && servers.statuses.get(server).is_some_and(|status| status.ready),

@@ -2,12 +2,12 @@
 
 use crate::api::{Api, StepError};
 use crate::observation::{Observation, pod_problem};
+use crate::plan::{Problem, Record, Stage, Step, WaitReason};
 use crate::resource::{Condition, RaftCluster, SAFE, Status, is_for_lessons};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
-use kv_plan::{Problem, Record, Stage, Step, WaitReason};
-use raft_words::Server;
+use raftlab_types::Server;
 use serde_json::json;
 
 /// The name of a step, as shown by `kubectl get`, and a message.

@@ -1,10 +1,10 @@
 //! Queries the servers and requests changes to their cluster.
 
+use crate::plan::Cluster as Seen;
 use kv_cluster::protocol::{NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
-use kv_plan::Cluster as Seen;
 use labrpc::context;
-use raft_words::{Role, Server};
+use raftlab_types::{Role, Server};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tarpc::client::RpcError;

@@ -7,17 +7,15 @@ ARG PROGRAMS=built
 FROM rust:1-slim-trixie AS built
 WORKDIR /source
 COPY . .
-# Keep function names for backtraces. All debug information would make the programs several times larger.
-ENV CARGO_PROFILE_RELEASE_STRIP=debuginfo
 # The cache mounts persist between builds and are not part of the image. Cargo detects changes by modification time, which is unreliable
 # if the cache was filled from another folder or version. Therefore always rebuild the workspace (before Cargo 1.94: all crates), and
 # allow only one build at a time.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target,sharing=locked \
-    (cargo clean --release --workspace || cargo clean --release) \
-    && cargo build --release --locked --package raftlab-kvserver --package raftlab-kv \
+    (cargo clean --profile dist --workspace || cargo clean --profile dist) \
+    && cargo build --profile dist --locked --package raftlab-kvserver --package raftlab-kv \
     && mkdir /programs \
-    && cp target/release/kvserver target/release/kv /programs/
+    && cp target/dist/kvserver target/dist/kv /programs/
 
 FROM scratch AS released
 COPY kvserver kv /programs/

@@ -4,7 +4,7 @@
 use crate::Failure;
 use crate::settings::Settings;
 use kv_cluster::{Tls, server_name};
-use raft_words::Server;
+use raftlab_types::Server;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;

@@ -11,7 +11,7 @@ use crate::ticks::{RECOVERY_TIMEOUT, RunError, Ticker};
 use kv_cluster::protocol::NodeStatus;
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
-use raft_words::{Role, Server as Id};
+use raftlab_types::{Role, Server as Id};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, Instant};

@@ -11,11 +11,11 @@ use crate::network::Network;
 use crate::traces::{self, RuleResults};
 use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::{Cluster, NodeClient, Options};
-use kv_process::Process;
-use kv_words::KvCall;
 use labrpc::context;
+use labrpc::process::Process;
 use labrpc::schema::{Durability, Header, RunId, SCHEMA};
-use raft_words::{Role, Server};
+use raftlab_types::KvCall;
+use raftlab_types::{Role, Server};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -253,7 +253,7 @@ impl LessonCluster<'_> {
                 founders.iter().map(|id| format!("s{id}={}", self.network.servers[usize::from(*id) - 1]));
             at.collect::<Vec<_>>().join(",")
         };
-        let mut command = kv_process::command(&self.program);
+        let mut command = labrpc::process::command(&self.program);
         command.args(["run", "--until-stdin-closes", "--api-listen=off", "--raft-election-timeout=1s"]);
         command.args([format!("--id=s{server}"), format!("--cluster-name={}", self.cluster)]);
         command.arg(format!("--cluster-listen={own}"));

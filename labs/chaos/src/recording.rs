@@ -5,9 +5,9 @@
 //! - In a traced run, the file contains every record of the clients, like the servers' traces; otherwise only requests
 //!   and responses.
 
-use kv_words::KvOutcome;
 use labrpc::schema::{Event, Header, Node, Op, Record, Stamp};
 use labrpc::{JsonLines, Sink};
+use raftlab_types::KvOutcome;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -4,7 +4,7 @@ use crate::hosts::Host;
 use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, Options};
 use labrpc::context;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -7,11 +7,11 @@
 
 use crate::copies;
 use crate::hosts::Host;
-use kv_process::Process;
+use labrpc::process::Process;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use raft_words::Server as Id;
+use raftlab_types::Server as Id;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
 use std::net::SocketAddr;
@@ -115,7 +115,7 @@ impl Server {
     pub(crate) fn copy(&self, common: &SharedSettings, is_clone: bool) -> io::Result<Server> {
         let listen = match &self.host {
             Some(_) => SocketAddr::new(self.listen.ip(), self.listen.port() + 1),
-            None => kv_process::free_addresses(1)?[0],
+            None => labrpc::process::free_addresses(1)?[0],
         };
         let mut reached = self.peer_addresses.clone();
         reached[self.slot] = listen;
@@ -198,9 +198,9 @@ impl Server {
     /// Builds a `kvserver` subcommand with the options needed to find this server's data.
     fn command(&self, common: &SharedSettings, clock: Clock, name: &str) -> Command {
         let mut command = match clock {
-            Clock::Usual => kv_process::command(&common.program),
+            Clock::Usual => labrpc::process::command(&common.program),
             Clock::Ahead(seconds) => {
-                let mut command = kv_process::command("unshare");
+                let mut command = labrpc::process::command("unshare");
                 let seconds = seconds.to_string();
                 command.args(["--time", "--monotonic", &seconds, "--boottime", &seconds]);
                 command.arg(&common.program);

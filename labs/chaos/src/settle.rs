@@ -5,7 +5,7 @@ use kv_cluster::protocol::Consistency;
 use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use kvclient::KvClient;
 use labrpc::context;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

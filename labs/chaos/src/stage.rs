@@ -14,7 +14,7 @@ use crate::network::Network;
 use crate::network_fault::{NetworkFault, draw_between};
 use crate::removal::TemporaryRemoval;
 use crate::servers::{Clock, Server, SharedSettings, Shutdown, last_errors};
-use raft_words::Server as Id;
+use raftlab_types::Server as Id;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;

@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use kv_process::{Process, command, free_addresses};
+use labrpc::process::{Process, command, free_addresses};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::thread;

@@ -32,6 +32,7 @@ mod moment;
 mod output;
 mod panics;
 mod planted_violation;
+mod platform;
 mod process;
 mod report;
 mod rerun;
@@ -58,6 +59,7 @@ pub use labrpc_interpose::Stuck;
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;
+pub use platform::{PlatformLimits, platform_limits};
 pub use process::{RequestHandler, connect};
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
@@ -141,7 +143,9 @@ fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Optio
         return trials::main(&arguments, scenarios, others);
     }
     supervisor::supervise(|| {
-        if let Some(sentence) = guarantee::missing() {
+        if let Some(PlatformLimits { missing, remedy }) = platform_limits(std::env::consts::OS) {
+            eprintln!("note: {missing}\nhelp: {remedy}");
+        } else if let Some(sentence) = guarantee::missing() {
             eprintln!("note: {sentence}");
         }
         trials::main(&arguments, scenarios, others)

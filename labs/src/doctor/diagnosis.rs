@@ -24,6 +24,9 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
         check_memory(facts),
         check_disk(facts),
     ];
+    if let Some(limits) = facts.os.and_then(scenario::platform_limits) {
+        lines.insert(0, Line::warn("system", limits.missing, limits.remedy));
+    }
     lines.extend(check_build_settings(facts));
     // Omitted if there is nothing to report.
     lines.extend(facts.held_for_review.iter().map(|what| {

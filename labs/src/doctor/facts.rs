@@ -16,6 +16,8 @@ use toml_edit::{DocumentMut, Item};
 /// The facts about this machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
+    /// The operating system, named as in [`std::env::consts::OS`].
+    pub os: Option<&'static str>,
     /// The output of `rustc --version`.
     pub rustc: Option<String>,
     /// The output of `cargo --version`.
@@ -113,6 +115,7 @@ impl Facts {
             colors: anstream::AutoStream::choice(&std::io::stdout()) != anstream::ColorChoice::Never,
         });
         Facts {
+            os: Some(std::env::consts::OS),
             rustc: tool("RUSTC", "rustc"),
             cargo: tool("CARGO", "cargo"),
             min_rust_version: root.and_then(min_rust_version),

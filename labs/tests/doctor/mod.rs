@@ -10,6 +10,7 @@ const GIB: u64 = 1 << 30;
 /// Returns the facts for a healthy machine.
 fn healthy() -> Facts {
     Facts {
+        os: Some("linux"),
         rustc: Some("rustc 1.90.0 (1159e78c4 2025-09-14)".to_owned()),
         cargo: Some("cargo 1.90.0 (840b83a10 2025-07-30)".to_owned()),
         min_rust_version: Some("1.88".to_owned()),
@@ -64,6 +65,20 @@ guarantee    ok      A run is a function of its seed, whatever your code does.
 This machine is ready for the labs.
 "
     );
+}
+
+#[test]
+fn other_systems_are_told_what_is_missing_and_how_to_get_linux() {
+    for (os, name, way) in [
+        ("macos", "On macOS", "dev container"),
+        ("windows", "On Windows", "wsl --install"),
+        ("freebsd", "On freebsd", "virtual machine"),
+    ] {
+        let facts = Facts { os: Some(os), ..healthy() };
+        let (health, text) = diagnosis_line(&facts, "system");
+        assert_eq!((health, diagnose(&facts)[0].name), (Health::Warn, "system"));
+        assert!(text.contains(name) && text.contains("endless loops") && text.contains(way), "{text}");
+    }
 }
 
 #[test]

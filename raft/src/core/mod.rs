@@ -33,7 +33,7 @@ pub use message::{
     Ms, NotLeader, Rep, Req, Saved, Snap, TimeoutArgs, TimeoutReply, VoteArgs, VoteReply, Write,
 };
 pub use quorum::Membership;
-pub use raft_words::{Durability, Index, Role, Server, Term, Timer};
+pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
 pub use unsafe_modes::{UnknownMode, UnsafeMode};
 
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! The trace format: the events that servers, clients and test runs record, and their JSON lines.
 //!
-//! The types of Raft and of the service come from their own crates (`raft-words`, `kv-words`) and are re-exported here.
+//! The types of Raft and of the service come from their own crate (`raftlab-types`) and are re-exported here.
 //!
 //! [`text`] reads files in any common text encoding. It lives here because every program in the kit needs it and
 //! already depends on this crate.
@@ -19,9 +19,9 @@ pub mod text;
 pub use digest::state_digest;
 pub use event::{Action, EntryId, Event, Failed, Kind, KvKind, RejectReason, Says, Trace};
 pub use id::{Node, ParseNodeError, Stamp};
-pub use kv_words::{KvCall, KvOutcome, Op, client_ids};
 pub use line::{Line, LineError, read_line, write_header, write_record};
-pub use raft_words::{Durability, Index, Role, Server, Term, Timer};
+pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
+pub use raftlab_types::{KvCall, KvOutcome, Op, client_ids};
 pub use record::{Header, Record, RunId, State};
 
 /// The schema version that this crate reads and writes. Files with any other version are rejected.

@@ -1,6 +1,6 @@
 //! The commands that export grades and distribute grading.
 
-use super::machines::Shard;
+use super::shard::Shard;
 use crate::sandbox::Level;
 use clap::{Args, Subcommand, ValueEnum, value_parser};
 use std::path::PathBuf;

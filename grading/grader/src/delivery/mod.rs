@@ -8,6 +8,7 @@ pub mod export;
 pub mod machines;
 mod pages;
 pub mod platforms;
+pub mod shard;
 pub mod text;
 
 use labs::error::CliError;

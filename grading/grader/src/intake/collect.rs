@@ -1,12 +1,11 @@
-//! Walks through a submission and collects everything that may be a student file.
+//! Collects everything in a submission that may be a student file, and enforces the limits on its size.
 
-use super::archives::{self, ArchiveFormat, HEADER_BYTES};
+use super::archives;
 use super::input::Input;
-use super::{Location, Piece, folder, names, tar_archive, zip_archive};
-use flate2::read::MultiGzDecoder;
+use super::names;
 use labs::student_files::{OWN_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Cursor, Read};
+use std::io::{self, Read};
 
 /// Maximum size of a source file, in bytes.
 const MAX_SOURCE_BYTES: u64 = 1024 * 1024;
@@ -63,7 +62,11 @@ pub(super) struct Collector {
     pub(super) piece_number: usize,
     entries: usize,
     unpacked: u64,
+    unpack: Unpack,
 }
+
+/// Reads a file that may be an archive. Archives can be nested, so their readers call back into it through the collector.
+type Unpack = fn(&mut Collector, &str, Input, usize);
 
 /// How to handle a file, judging by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +77,7 @@ pub(super) enum Handling {
 }
 
 impl Collector {
-    pub(super) fn new(list: &StudentFiles) -> Collector {
+    pub(super) fn new(list: &StudentFiles, unpack: Unpack) -> Collector {
         let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_lowercase();
         Collector {
             wanted: list.files().into_iter().chain([OWN_CORE]).map(name).collect(),
@@ -86,6 +89,7 @@ impl Collector {
             piece_number: 0,
             entries: 0,
             unpacked: 0,
+            unpack,
         }
     }
 
@@ -94,18 +98,6 @@ impl Collector {
     pub(super) fn has_own_core(&self) -> bool {
         let is_own = |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
         self.candidates.iter().any(|one| one.path.last().is_some_and(is_own))
-    }
-
-    /// Reads one piece of the submission.
-    pub(super) fn read_piece(&mut self, piece: &Piece) {
-        let name = &piece.name;
-        match &piece.place {
-            Location::Disk(path) => folder::read_piece(self, path, name),
-            Location::Zipped(archive, index) => {
-                zip_archive::read_entry(self, &mut (**archive).clone(), *index, name, 0);
-            }
-            Location::Stored(input) => self.read_file(name, input.clone(), 0),
-        }
     }
 
     /// Records why a file may be missing.
@@ -184,7 +176,7 @@ impl Collector {
     }
 
     /// Stores a file that has the same name as a student file.
-    fn read_source(&mut self, path: &str, reader: &mut dyn Read) {
+    pub(super) fn read_source(&mut self, path: &str, reader: &mut dyn Read) {
         let mut bytes = Vec::new();
         if self.candidates.len() >= MAX_CANDIDATES {
             self.record_read_error(format!(
@@ -208,54 +200,7 @@ impl Collector {
 
     /// Reads a file that may be an archive. `inside` is the number of enclosing archives.
     pub(super) fn read_file(&mut self, path: &str, input: Input, inside: usize) {
-        if archives::is_document(path) {
-            return;
-        }
-        let beginning = match input.read_prefix(HEADER_BYTES) {
-            Ok(beginning) => beginning,
-            Err(why) => return self.record_io_error(path, &why),
-        };
-        match archives::detect_format(&beginning) {
-            Some(ArchiveFormat::Zip) => zip_archive::read_archive(self, path, input, inside),
-            Some(ArchiveFormat::Tar) => tar_archive::read_archive(self, path, &mut { input }, inside),
-            Some(ArchiveFormat::Gzip) => self.read_gzip(path, input, inside),
-            Some(ArchiveFormat::Unsupported(what)) => self.record_read_error(format!(
-                "{} is {what}, which is not supported. Submit it again as a zip archive.",
-                names::display_name(path)
-            )),
-            None => match self.classify(path, inside) {
-                Handling::Source => self.read_source(path, &mut { input }),
-                Handling::Archive | Handling::Nothing
-                    if archives::extension_len(path).is_some() || path.is_empty() =>
-                {
-                    self.record_read_error(format!(
-                        "{} is damaged or not an archive. Submit it again.",
-                        names::display_name(path)
-                    ))
-                }
-                _ => {}
-            },
-        }
-    }
-
-    /// Reads gzip-compressed data as a stream.
-    fn read_gzip(&mut self, path: &str, input: Input, inside: usize) {
-        let mut unpacked = MultiGzDecoder::new(io::BufReader::new(input));
-        let mut beginning = Vec::new();
-        if let Err(why) = (&mut unpacked).take(HEADER_BYTES as u64).read_to_end(&mut beginning) {
-            return self.record_io_error(path, &why);
-        }
-        match archives::detect_format(&beginning) {
-            Some(ArchiveFormat::Tar) => {
-                tar_archive::read_archive(self, path, &mut Cursor::new(beginning).chain(unpacked), inside);
-            }
-            // Some other compressed file, for example a trace.
-            _ if is_single_gzip(path) => {}
-            _ => self.record_read_error(format!(
-                "{} is compressed, but not an archive. Submit it again as a zip archive.",
-                names::display_name(path)
-            )),
-        }
+        (self.unpack)(self, path, input, inside);
     }
 
     /// Records that a part of the submission is damaged.
@@ -292,12 +237,6 @@ impl Collector {
         }
         left == 0
     }
-}
-
-/// Returns whether a compressed file's name shows that it is not an archive.
-fn is_single_gzip(path: &str) -> bool {
-    let path = path.to_lowercase();
-    path.ends_with(".gz") && !path.ends_with(".tar.gz")
 }
 
 /// A reader that fails after a maximum number of bytes.

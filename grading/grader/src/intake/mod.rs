@@ -32,6 +32,7 @@ mod platforms;
 mod repository;
 mod source_text;
 mod tar_archive;
+mod unpack;
 mod zip_archive;
 
 pub(crate) use class_entries::CRATES;
@@ -200,7 +201,7 @@ impl Submission {
 
 /// Extracts the student files from a submission.
 pub fn extract(submission: &Submission, list: &StudentFiles) -> ExtractedFiles {
-    let mut seen = collect::Collector::new(list);
+    let mut seen = unpack::collector(list);
     let mut committed = None;
     let has_order = submission.number > 0;
     for (number, piece) in submission.pieces.iter().enumerate() {
@@ -208,7 +209,7 @@ pub fn extract(submission: &Submission, list: &StudentFiles) -> ExtractedFiles {
         if let (Location::Disk(path), true) = (&piece.place, submission.platform.uses_commits()) {
             committed = repository::collect(path, list, &mut seen.notes);
         }
-        seen.read_piece(piece);
+        unpack::read_piece(&mut seen, piece);
     }
     let Some(committed) = committed else { return choose::choose(seen, list) };
     let checkout = choose::choose(seen, list);

@@ -48,7 +48,7 @@ pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
 /// latter case it adds a note, and the files in the folder are used instead.
 pub(super) fn collect(path: &Path, list: &StudentFiles, notes: &mut Vec<String>) -> Option<Collector> {
     let history = git_dir(path)?;
-    let mut seen = Collector::new(list);
+    let mut seen = super::unpack::collector(list);
     match Repository::open(&history).and_then(|repository| repository.read(&mut seen)) {
         Ok(()) => Some(seen),
         Err(why) => {

@@ -20,13 +20,12 @@
 //! megabytes = 2048                            # memory
 //! ```
 
-use super::{LateRule, rubric_reader};
+use super::LateRule;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 /// A course's grading rules. Everything that is not specified keeps its default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -68,26 +67,6 @@ pub struct Rubric {
 }
 
 impl Rubric {
-    /// Reads the file. `known_tests` are the course's tests, in course order.
-    ///
-    /// # Errors
-    /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to
-    /// write instead.
-    pub fn load(path: &Path, known_tests: &[Listed]) -> Result<Rubric, String> {
-        let (text, name) = super::read(path)?;
-        let mut rubric = Rubric::parse(&text, known_tests).map_err(|why| format!("{name}, {why}"))?;
-        rubric.notes.iter_mut().for_each(|note| *note = format!("{name}, {note}"));
-        Ok(rubric)
-    }
-
-    /// Parses the text of the file.
-    ///
-    /// # Errors
-    /// See [`Rubric::load`]. The message starts with the line number.
-    pub fn parse(text: &str, known_tests: &[Listed]) -> Result<Rubric, String> {
-        rubric_reader::read(text, known_tests)
-    }
-
     /// Returns the course's time zone, which defines its day boundaries and is used to interpret the platforms' local
     /// times.
     pub fn time_zone(&self) -> TimeZone {

@@ -1,7 +1,7 @@
 //! Parses `rubric.toml` and reports errors with their line and what to write instead.
 
 use super::Rubric;
-use super::rubric::distribute_points as share_out;
+use super::rubric::distribute_points;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -9,6 +9,7 @@ use labs::suggest;
 use scenario::line::Listed;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::Path;
 use toml_edit::{Document, Item, Table};
 
 /// The names of all settings.
@@ -22,8 +23,29 @@ struct SettingError(Option<Range<usize>>, String);
 
 type ParseResult<T> = Result<T, SettingError>;
 
-/// Parses the text. Error messages start with the line number.
-pub(super) fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
+impl Rubric {
+    /// Reads the file. `known_tests` are the course's tests, in course order.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to
+    /// write instead.
+    pub fn load(path: &Path, known_tests: &[Listed]) -> Result<Rubric, String> {
+        let (text, name) = super::read(path)?;
+        let mut rubric = Rubric::parse(&text, known_tests).map_err(|why| format!("{name}, {why}"))?;
+        rubric.notes.iter_mut().for_each(|note| *note = format!("{name}, {note}"));
+        Ok(rubric)
+    }
+
+    /// Parses the text of the file.
+    ///
+    /// # Errors
+    /// See [`Rubric::load`]. The message starts with the line number.
+    pub fn parse(text: &str, known_tests: &[Listed]) -> Result<Rubric, String> {
+        read(text, known_tests)
+    }
+}
+
+fn read(text: &str, tests: &[Listed]) -> Result<Rubric, String> {
     let at_line = |SettingError(place, why)| {
         let before = place.and_then(|place| text.get(..place.start)).unwrap_or_default();
         format!("line {}: {why}", 1 + before.matches('\n').count())
@@ -172,7 +194,7 @@ fn read_points(rubric: &mut Rubric, table: &dyn toml_edit::TableLike, names: &Na
                 ),
             ));
         }
-        rubric.points.extend(share_out(points - taken, &others));
+        rubric.points.extend(distribute_points(points - taken, &others));
     }
     Ok(())
 }

@@ -3,7 +3,8 @@
 use super::row;
 use grader::decisions::{Decision, Verdict};
 use grader::delivery::cli::{MachinesArguments, MergeArguments};
-use grader::delivery::machines::{self, Shard};
+use grader::delivery::machines;
+use grader::delivery::shard::Shard;
 use grader::gradebook::Gradebook;
 use grader::intake::Submission;
 use grader::record::{Seeds, Status, Student};

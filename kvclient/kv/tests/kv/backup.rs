@@ -3,7 +3,7 @@
 use crate::{TestCluster, run};
 use kv_cluster::backup;
 use kv_node::{Node, Settings, restore};
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 

@@ -10,9 +10,9 @@ mod tls;
 mod unresponsive;
 
 use kv_node::{Node, Settings};
-use kv_process::free_addresses;
 use labrpc::context;
-use raft_words::Server;
+use labrpc::process::free_addresses;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;

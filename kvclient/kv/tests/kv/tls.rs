@@ -3,8 +3,8 @@
 use crate::run;
 use kv_cluster::Files;
 use kv_node::{Node, Settings};
-use kv_process::free_addresses;
-use raft_words::Server;
+use labrpc::process::free_addresses;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 
 #[test]

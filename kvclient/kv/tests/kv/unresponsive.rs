@@ -5,7 +5,7 @@ use crate::{TestCluster, run};
 use kv_cluster::{Cluster, Options};
 use kvclient::Patience;
 use labrpc::context;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::net::TcpListener;
 use std::time::Duration;
 use tokio::task::LocalSet;

@@ -7,7 +7,7 @@ use crate::proto;
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request};
 use kv_load::{Client, OperationError, Store};
-use kv_words::{KvCall, KvOutcome};
+use raftlab_types::{KvCall, KvOutcome};
 use std::io::{self, Cursor, ErrorKind};
 use std::ops::Range;
 use std::rc::Rc;

@@ -14,16 +14,19 @@ mod measurements;
 mod processes;
 mod proto;
 mod sides;
+mod speed;
 mod table;
+mod throughput;
 mod watchers;
 
 use clap::Parser;
 use idle_clients::{IdleClientCost, measure_idle_clients};
 use measurements::{
-    Failover, LargeStoreCost, ReplacementLatency, Speed, failover, measure_large_store, measure_replacement,
+    Failover, LargeStoreCost, ReplacementLatency, failover, measure_large_store, measure_replacement,
 };
 use serde::Serialize;
 use sides::{EtcdCluster, RaftlabCluster, Side};
+use speed::Speed;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

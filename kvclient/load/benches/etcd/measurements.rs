@@ -1,11 +1,8 @@
-//! The measurements for each side.
+//! Measures a leader failure, the replacement of a server, and a large store.
 
-use crate::grpc::{Etcd, RequestStyle};
-use crate::processes::Servers;
 use crate::sides::{RaftlabCluster, Side, first_write};
-use crate::watchers::watchers;
-use crate::{BenchCase, Task};
-use kv_load::{KeyDistribution, Kind, Length, Mix, Plan, Report, Store, Workload, run};
+use crate::throughput::{VALUE_BYTES, write_each};
+use kv_load::{Length, Plan, Report, Workload, run};
 use serde::Serialize;
 use std::fs::File;
 use std::io::BufReader;
@@ -13,79 +10,6 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 use tracecheck::linear::{self, Budget, Verdict};
-
-/// The size of each value in bytes.
-const VALUE_BYTES: usize = 128;
-/// The prefix of the keys that are read together.
-const RANGE_PREFIX: &str = "range/";
-
-/// One round's results for a given operation and number of clients.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Speed {
-    pub(crate) per_second: f64,
-    pub(crate) p50_ms: f64,
-    pub(crate) p99_ms: f64,
-    pub(crate) failed: u64,
-    /// CPU time of all servers per operation, in microseconds.
-    pub(crate) servers_us: Option<f64>,
-}
-
-/// Measures an operation with the etcd protocol.
-pub(crate) fn etcd_speed(
-    store: Etcd,
-    servers: &Servers,
-    cell: BenchCase,
-    time: Duration,
-) -> Result<Speed, String> {
-    let form = match cell.task {
-        Task::Watch => {
-            let measured = labrpc::real::run(watchers(store, cell.clients, time));
-            return measured.map_err(|why| why.to_string())?;
-        }
-        Task::Transaction => RequestStyle::Transaction,
-        Task::Range => {
-            write_each(&store, RANGE_PREFIX, 1_000)?;
-            RequestStyle::Folder
-        }
-        Task::Put | Task::Get => RequestStyle::Single,
-    };
-    speed(&Etcd { form, ..store }, servers, cell, time)
-}
-
-pub(crate) fn speed(
-    store: &impl Store,
-    servers: &Servers,
-    cell: BenchCase,
-    time: Duration,
-) -> Result<Speed, String> {
-    let clients = cell.clients;
-    let kind = if matches!(cell.task, Task::Get | Task::Range) { Kind::Get } else { Kind::Put };
-    let mut work = Workload { mix: Mix::only(kind), value_bytes: VALUE_BYTES, ..Workload::default() };
-    if cell.task == Task::Range {
-        work.prefix = RANGE_PREFIX.to_owned();
-    }
-    let (warm_up, length) = (time / 5, Length::Time(time));
-    let plan = Plan { clients, warm_up, length, work, ..Plan::default() };
-    let before = servers.cpu_seconds();
-    let report = run(store, &plan, |_| {}).map_err(|why| why.to_string())?;
-    // Include the warm-up operations.
-    let all = report.operations as f64 * 1.2;
-    let used = servers.cpu_seconds().zip(before).map(|(after, before)| (after - before) * 1e6 / all);
-    let Report { per_second, latency, failed, .. } = report;
-    Ok(Speed { per_second, p50_ms: latency.p50_ms, p99_ms: latency.p99_ms, failed, servers_us: used })
-}
-
-/// Writes `keys` distinct keys, once each. Returns the elapsed time in seconds.
-fn write_each(store: &impl Store, prefix: &str, keys: u64) -> Result<f64, String> {
-    let (mix, choice, prefix) = (Mix::only(Kind::Put), KeyDistribution::Each, prefix.to_owned());
-    let work = Workload { mix, choice, prefix, keys, value_bytes: VALUE_BYTES, ..Workload::default() };
-    let plan = Plan { clients: 256, length: Length::Operations(keys), work, ..Plan::default() };
-    let report = run(store, &plan, |_| {}).map_err(|why| why.to_string())?;
-    if report.failed > 0 {
-        return Err(format!("some keys were not written: {:?}", report.errors));
-    }
-    Ok(report.seconds)
-}
 
 /// The effect of a leader failure.
 #[derive(Clone, Debug, Serialize)]

@@ -1,6 +1,6 @@
 //! Three server processes, and their resource usage.
 
-use kv_process::{Process, command};
+use labrpc::process::{Process, command};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -5,14 +5,15 @@
 //! no log of slow requests. This project's servers run with their defaults.
 
 use crate::grpc::{Etcd, RequestStyle, message};
-use crate::measurements::{Speed, etcd_speed, speed};
 use crate::processes::{SERVER_COUNT, Servers};
+use crate::speed::Speed;
+use crate::throughput::{etcd_speed, speed};
 use crate::{BenchCase, Protocol, proto};
 use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, NodeClient, Options};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
-use kv_process::free_addresses;
 use labrpc::context;
+use labrpc::process::free_addresses;
 use std::env;
 use std::fs;
 use std::io;

@@ -1,6 +1,7 @@
 //! Formats the results as a table and as JSON.
 
-use crate::measurements::{ReplacementLatency, Speed};
+use crate::measurements::ReplacementLatency;
+use crate::speed::Speed;
 use crate::{BenchCase, Protocol, Results, Task};
 use serde_json::{Value, json};
 use std::fmt::Write;

@@ -1,10 +1,10 @@
 //! Watchers of one key, as created by etcd's client: many on each stream, and several streams per server.
 
 use crate::grpc::{Etcd, Sender, encode_embedded, message, request};
-use crate::measurements::Speed;
 use crate::proto;
+use crate::speed::Speed;
 use kv_load::{Client, Store};
-use kv_words::KvCall;
+use raftlab_types::KvCall;
 use std::cell::Cell;
 use std::io::Cursor;
 use std::rc::Rc;

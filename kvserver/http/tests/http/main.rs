@@ -1,6 +1,7 @@
 //! Sends real requests over a real socket to a single in-memory state machine.
 
 mod connections;
+mod metrics;
 mod openapi;
 mod revisions;
 mod store;

@@ -5,10 +5,10 @@ use kv_cluster::protocol::{
 };
 use kv_cluster::protocol::{NodeError, NodeStatus, Pairs};
 use kv_http::{Backend, Forwarder, HttpServer, ServerOptions};
-use kv_service::{Entry, EntryResult, StoreMachine};
+use kv_node::replication::{Entry, EntryResult, StoreMachine};
 use kv_store::Keys;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Server};
-use raft_words::Role;
+use raftlab_types::Role;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};

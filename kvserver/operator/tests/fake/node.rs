@@ -2,7 +2,7 @@
 
 use crate::api::FakeApi;
 use k8s_openapi::api::core::v1::Secret;
-use kv_process::{Process, command, free_addresses};
+use labrpc::process::{Process, command, free_addresses};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};

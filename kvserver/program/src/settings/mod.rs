@@ -112,7 +112,7 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raft_words::Server;
+    use raftlab_types::Server;
 
     #[test]
     fn defaults_are_valid() {

@@ -10,7 +10,7 @@ use crate::sockets::{Socket, SocketError};
 use kv_cluster::{Files, Tls};
 use kv_http::ListenAddress;
 use kv_node::StartError;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

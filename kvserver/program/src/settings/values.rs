@@ -2,7 +2,7 @@
 
 use super::table::{Kind, Setting};
 use bytesize::ByteSize;
-use raft_words::Server;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::str::FromStr;

@@ -3,8 +3,8 @@
 use crate::{kvserver, output, wait_for};
 use kv_cluster::certificates::{Holder, make};
 use kv_cluster::{Cluster, Files, Options, Tls};
-use kv_process::{Process, free_addresses, http};
 use kvclient::Patience;
+use labrpc::process::{Process, free_addresses, http};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;

@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a command with these options that does not inherit settings from the test environment.
 fn kvserver(options: &[&str]) -> Command {
-    let mut command = kv_process::command(env!("CARGO_BIN_EXE_kvserver"));
+    let mut command = labrpc::process::command(env!("CARGO_BIN_EXE_kvserver"));
     command.args(options);
     command
 }

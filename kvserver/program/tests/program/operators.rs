@@ -3,7 +3,7 @@
 use crate::cluster::{Program, port};
 use crate::{kvserver, output, wait_for};
 use kv_cluster::certificates::{Holder, make};
-use kv_process::{free_addresses, http};
+use labrpc::process::{free_addresses, http};
 use nix::sys::signal::Signal;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

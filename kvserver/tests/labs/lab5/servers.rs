@@ -5,7 +5,7 @@
 //!   even if the test is killed.
 //! - Slowness is never a failure. A test that takes too long ends as not judged.
 
-use kv_process::{Process, free_addresses, http};
+use labrpc::process::{Process, free_addresses, http};
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -105,7 +105,7 @@ impl Cluster {
     pub(super) fn run(&mut self, server: usize) -> TestResult {
         let name = name(server);
         let messages = File::create(self.output_file(server)).map_err(while_trying_to("create a file"))?;
-        let mut command = kv_process::command(self.programs.path("kvserver"));
+        let mut command = labrpc::process::command(self.programs.path("kvserver"));
         command.args(["run", "--until-stdin-closes", "--id", &name, "--cluster-nodes", &self.nodes]);
         // The store would not use the student's lab 3 code.
         command.args(["--service", "lab"]);

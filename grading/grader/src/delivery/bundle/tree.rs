@@ -13,8 +13,6 @@ use toml_edit::{Array, DocumentMut, Item, TableLike, Value};
 
 /// The packages that the grader needs in addition to the starter's.
 const PACKAGES: [&str; 2] = ["grading/grader", "labs/starter"];
-/// The package that is built from each submission. It is not a workspace member.
-const CORES: &str = "grading/cores/";
 /// Test-only manifest sections, which a bundle omits.
 const TEST_ONLY_SECTIONS: [&str; 2] = ["test", "dev-dependencies"];
 /// A file that quotes the solution, and its replacement.
@@ -44,7 +42,7 @@ pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
             path.strip_prefix(*package)
                 .is_some_and(|rest| rest.starts_with('/') && !rest.starts_with("/tests/"))
         };
-        PACKAGES.iter().any(inside) || path.starts_with(CORES) || path == "Cargo.lock"
+        PACKAGES.iter().any(inside) || path == crate::kit::CORES || path == "Cargo.lock"
     };
     let own = course.iter().filter(|(path, _)| is_of_grader(path));
     tree.extend(own.map(|(path, bytes)| (path.clone(), bytes.clone())));

@@ -8,6 +8,7 @@ mod merge;
 pub use merge::merge;
 
 use crate::delivery::cli::{MachinesArguments, SeedsArguments};
+use crate::delivery::shard::Shard;
 use crate::intake::Submission;
 use crate::kit::Kit;
 use crate::seeds::{self, SeedsByPart};
@@ -16,19 +17,9 @@ use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::process::ExitCode;
-use std::str::FromStr;
 
 /// The file that records which machine wrote a grades folder.
 const FILE: &str = "shard.json";
-
-/// One of several machines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shard {
-    /// The number of this machine, starting at 1.
-    pub number: u64,
-    /// The number of machines.
-    pub of: u64,
-}
 
 /// What a machine records, so that no submission is lost in the merge.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,27 +27,6 @@ struct ShardRecord {
     shard: Shard,
     /// The IDs of all submissions of the class, including those that other machines grade.
     submissions: Vec<String>,
-}
-
-impl FromStr for Shard {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Shard, String> {
-        let numbers =
-            text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
-        match numbers {
-            Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, of }),
-            Some((0, of)) => Err(format!("machines are numbered from 1; the first one is 1/{of}")),
-            _ => Err("expected I/N, for example 2/8 for the second of eight machines".to_owned()),
-        }
-    }
-}
-
-impl Shard {
-    /// Returns the machine that grades this submission.
-    pub fn for_submission(id: &str, of: u64) -> Shard {
-        Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % of.max(1), of }
-    }
 }
 
 /// Copies the secret seeds that all machines share to this grades folder.

@@ -2,7 +2,7 @@
 //! at a time under load, and can be downgraded.
 
 use crate::cluster::Program;
-use kv_process::free_addresses;
+use labrpc::process::free_addresses;
 use nix::sys::signal::Signal;
 use std::env;
 use std::net::SocketAddr;
@@ -64,7 +64,7 @@ impl MixedCluster {
     pub(super) fn run(&mut self, server: usize, version: Version) {
         let nodes: Vec<String> =
             (1..).zip(&self.addresses).map(|(number, address)| format!("s{number}={address}")).collect();
-        let mut command = kv_process::command(version.program("kvserver"));
+        let mut command = labrpc::process::command(version.program("kvserver"));
         command.args(["run", "--id", &format!("s{server}"), "--cluster-nodes", &nodes.join(",")]);
         command.args(["--api-listen", "off", "--storage-data"]).arg(self.folder.path());
         // This forces a server that was stopped to receive a snapshot from a server of the other version.
@@ -240,7 +240,7 @@ fn released_servers_cannot_join_a_cluster_with_the_store() {
     assert!(!refuses.success(), "a released server started with the store's data");
 
     let address = free_addresses(1).expect("a port")[0];
-    let mut command = kv_process::command(Old.program("kvserver"));
+    let mut command = labrpc::process::command(Old.program("kvserver"));
     command.args(["run", "--id", "s4", "--cluster-nodes", &format!("s4={address}"), "--api-listen", "off"]);
     command.args(["--cluster-join", &three.addresses[0].to_string(), "--storage-data"]);
     let newcomer = Program::start(command.arg(three.folder.path()));

@@ -1,0 +1,34 @@
+//! The share of a class that one of several machines grades.
+
+use serde::{Deserialize, Serialize};
+use std::str::FromStr;
+
+/// One of several machines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// The number of this machine, starting at 1.
+    pub number: u64,
+    /// The number of machines.
+    pub of: u64,
+}
+
+impl FromStr for Shard {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Shard, String> {
+        let numbers =
+            text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
+        match numbers {
+            Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, of }),
+            Some((0, of)) => Err(format!("machines are numbered from 1; the first one is 1/{of}")),
+            _ => Err("expected I/N, for example 2/8 for the second of eight machines".to_owned()),
+        }
+    }
+}
+
+impl Shard {
+    /// Returns the machine that grades this submission.
+    pub fn for_submission(id: &str, of: u64) -> Shard {
+        Shard { number: 1 + xxhash_rust::xxh3::xxh3_64(id.as_bytes()) % of.max(1), of }
+    }
+}

@@ -1,0 +1,84 @@
+//! Chooses the reader for each piece of a submission, and for each archive inside it.
+
+use super::archives::{self, ArchiveFormat, HEADER_BYTES};
+use super::collect::{Collector, Handling};
+use super::input::Input;
+use super::{Location, Piece, folder, names, tar_archive, zip_archive};
+use flate2::read::MultiGzDecoder;
+use labs::student_files::StudentFiles;
+use std::io::{self, Cursor, Read};
+
+/// Returns an empty collector that unpacks all supported archive formats.
+pub(super) fn collector(list: &StudentFiles) -> Collector {
+    Collector::new(list, read_file)
+}
+
+/// Reads one piece of the submission.
+pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
+    let name = &piece.name;
+    match &piece.place {
+        Location::Disk(path) => folder::read_piece(collector, path, name),
+        Location::Zipped(archive, index) => {
+            zip_archive::read_entry(collector, &mut (**archive).clone(), *index, name, 0);
+        }
+        Location::Stored(input) => read_file(collector, name, input.clone(), 0),
+    }
+}
+
+/// Reads a file that may be an archive. `inside` is the number of enclosing archives.
+fn read_file(collector: &mut Collector, path: &str, input: Input, inside: usize) {
+    if archives::is_document(path) {
+        return;
+    }
+    let prefix = match input.read_prefix(HEADER_BYTES) {
+        Ok(prefix) => prefix,
+        Err(why) => return collector.record_io_error(path, &why),
+    };
+    match archives::detect_format(&prefix) {
+        Some(ArchiveFormat::Zip) => zip_archive::read_archive(collector, path, input, inside),
+        Some(ArchiveFormat::Tar) => tar_archive::read_archive(collector, path, &mut { input }, inside),
+        Some(ArchiveFormat::Gzip) => read_gzip(collector, path, input, inside),
+        Some(ArchiveFormat::Unsupported(what)) => collector.record_read_error(format!(
+            "{} is {what}, which is not supported. Submit it again as a zip archive.",
+            names::display_name(path)
+        )),
+        None => match collector.classify(path, inside) {
+            Handling::Source => collector.read_source(path, &mut { input }),
+            Handling::Archive | Handling::Nothing
+                if archives::extension_len(path).is_some() || path.is_empty() =>
+            {
+                collector.record_read_error(format!(
+                    "{} is damaged or not an archive. Submit it again.",
+                    names::display_name(path)
+                ))
+            }
+            _ => {}
+        },
+    }
+}
+
+/// Reads gzip-compressed data as a stream.
+fn read_gzip(collector: &mut Collector, path: &str, input: Input, inside: usize) {
+    let mut unpacked = MultiGzDecoder::new(io::BufReader::new(input));
+    let mut prefix = Vec::new();
+    if let Err(why) = (&mut unpacked).take(HEADER_BYTES as u64).read_to_end(&mut prefix) {
+        return collector.record_io_error(path, &why);
+    }
+    match archives::detect_format(&prefix) {
+        Some(ArchiveFormat::Tar) => {
+            tar_archive::read_archive(collector, path, &mut Cursor::new(prefix).chain(unpacked), inside);
+        }
+        // Some other compressed file, for example a trace.
+        _ if is_single_gzip(path) => {}
+        _ => collector.record_read_error(format!(
+            "{} is compressed, but not an archive. Submit it again as a zip archive.",
+            names::display_name(path)
+        )),
+    }
+}
+
+/// Returns whether a compressed file's name shows that it is not an archive.
+fn is_single_gzip(path: &str) -> bool {
+    let path = path.to_lowercase();
+    path.ends_with(".gz") && !path.ends_with(".tar.gz")
+}

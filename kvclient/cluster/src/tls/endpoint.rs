@@ -1,0 +1,321 @@
+//! TLS for one server or client, configured from files.
+
+use crate::tls::plaintext::{Socket, open};
+use crate::tls::verify::{
+    Verifier, explain_tls_error, is_valid_for, servers, wrong_authority_message, wrong_server_message,
+};
+use crate::tls::x509::expiry_times;
+use crate::tls::{Expiry, server_name};
+use rustls::client::WebPkiServerVerifier;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+
+/// Interval between checks for replaced files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The certificate files, all in PEM format.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Files {
+    /// The cluster's CA certificate, or several during CA rotation.
+    pub authority: PathBuf,
+    /// The certificate of this server or client.
+    pub certificate: PathBuf,
+    /// The private key.
+    pub key: PathBuf,
+}
+
+/// Why the certificate files cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// A file cannot be read.
+    #[error("cannot read {}: {why}. To create certificates, run `kv tls init`", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        why: String,
+    },
+    /// A file cannot be used, for example because it does not match the others.
+    #[error("cannot use {}: {why}", path.display())]
+    Unfit {
+        /// The file with the problem.
+        path: PathBuf,
+        /// The cause.
+        why: String,
+    },
+}
+
+/// The configuration derived from the files.
+struct Config {
+    connector: TlsConnector,
+    acceptor: TlsAcceptor,
+    /// The acceptor for clients that negotiate an HTTP version.
+    http2_acceptor: TlsAcceptor,
+    own: Vec<CertificateDer<'static>>,
+    ends: Expiry,
+    judge: Verifier,
+}
+
+struct Inner {
+    files: Files,
+    present: Mutex<LoadedConfig>,
+}
+
+struct LoadedConfig {
+    config: Arc<Config>,
+    changed: [Option<SystemTime>; 3],
+    looked: Instant,
+    /// The last logged reason for not using the current files.
+    refused: Option<String>,
+}
+
+/// The TLS configuration of one server or client. Clones share it.
+#[derive(Clone)]
+pub struct Tls(Arc<Inner>);
+
+impl std::fmt::Debug for Tls {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Tls").field(&self.0.files).finish()
+    }
+}
+
+/// The certificate of the other side.
+#[derive(Clone, Debug)]
+pub struct PeerCertificate(CertificateDer<'static>);
+
+impl PeerCertificate {
+    /// Returns whether the certificate is valid for this name.
+    pub fn is_valid_for(&self, name: &str) -> bool {
+        is_valid_for(&self.0, name)
+    }
+}
+
+impl Tls {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// Returns an error if a file is missing or the files do not match each other.
+    pub fn open(files: Files) -> Result<Tls, TlsError> {
+        let changed = modification_times(&files);
+        let config = Arc::new(configure(&files)?);
+        let present = Mutex::new(LoadedConfig { config, changed, looked: Instant::now(), refused: None });
+        Ok(Tls(Arc::new(Inner { files, present })))
+    }
+
+    /// Checks that the certificate belongs to this server and was issued by the CA. An expired certificate passes,
+    /// because it can be replaced while the server is running.
+    ///
+    /// # Errors
+    /// Returns an error if other servers would reject the certificate.
+    pub fn check_server(&self, server: impl std::fmt::Display) -> Result<(), TlsError> {
+        let (Files { authority, certificate, .. }, config) = (&self.0.files, self.config());
+        let unfit = |why| Err(TlsError::Unfit { path: certificate.clone(), why });
+        let name = server_name(&server);
+        if !is_valid_for(&config.own[0], &name) {
+            return unfit(wrong_server_message(&config.own[0], &name));
+        }
+        let foreign = wrong_authority_message(authority);
+        match config.judge.find_problems(&config.own, &BTreeSet::from([name]), authority).take(&foreign) {
+            Some(why) => unfit(why),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns when the current certificate and its CA expire.
+    pub fn expiry(&self) -> Expiry {
+        self.config().ends
+    }
+
+    /// Returns the configuration for new connections.
+    fn config(&self) -> Arc<Config> {
+        let Inner { files, present } = &*self.0;
+        let mut present = present.lock().unwrap_or_else(PoisonError::into_inner);
+        if present.looked.elapsed() >= CHECK_INTERVAL {
+            present.looked = Instant::now();
+            let changed = modification_times(files);
+            if changed != present.changed {
+                // Files are replaced one at a time, so they may not match yet.
+                match configure(files).and_then(|config| present.config.replace_with(config, files)) {
+                    Ok(config) => {
+                        (present.config, present.changed) = (Arc::new(config), changed);
+                        present.refused = None;
+                        tracing::info!("new certificates loaded; they apply to new connections");
+                    }
+                    Err(why) => {
+                        let why = Some(why.to_string());
+                        if present.refused != why {
+                            tracing::error!(
+                                "cannot use the new certificates, so the previous ones stay in use: {}",
+                                why.as_deref().unwrap_or_default()
+                            );
+                            present.refused = why;
+                        }
+                    }
+                }
+            }
+        }
+        present.config.clone()
+    }
+
+    /// Starts TLS as the client. The server's certificate must be valid for `name`.
+    ///
+    /// # Errors
+    /// Returns an error if the server has no valid certificate for that name from this CA, or if it rejects the
+    /// client's certificate.
+    pub async fn connect<S>(&self, socket: S, name: &str) -> io::Result<client::TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let name = ServerName::try_from(name.to_owned())
+            .map_err(|why| io::Error::new(ErrorKind::InvalidInput, why.to_string()))?;
+        self.config().connector.connect(name, socket).await.map_err(|why| match why.kind() {
+            // A server without TLS closes the connection when it receives a TLS handshake.
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => io::Error::new(
+                ErrorKind::ConnectionAborted,
+                "the server closed the connection during the TLS handshake. It may have no certificate; \
+                 either all servers and clients use TLS, or none",
+            ),
+            _ => explain_tls_error(why),
+        })
+    }
+
+    /// Starts TLS as the server.
+    ///
+    /// # Errors
+    /// Returns an error if the client does not use TLS or has no certificate from this CA.
+    pub async fn accept<S>(&self, socket: S) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let config = self.config();
+        accept(&config.acceptor, socket).await
+    }
+
+    /// Like [`accept`](Tls::accept), for HTTP/2 and HTTP/1.1. Many gRPC clients require the server to negotiate the
+    /// version with ALPN.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`accept`](Tls::accept).
+    pub async fn accept_http2<S>(
+        &self,
+        socket: S,
+    ) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let config = self.config();
+        accept(&config.http2_acceptor, socket).await
+    }
+}
+
+async fn accept<S>(
+    acceptor: &TlsAcceptor,
+    socket: S,
+) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let stream = acceptor.accept(open(socket).await?).await?;
+    let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+    let certificate = shown
+        .ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate"))?;
+    Ok((stream, PeerCertificate(certificate)))
+}
+
+impl Config {
+    /// Returns the new configuration, unless other servers would reject its certificate for a reason that does not
+    /// apply to the current one.
+    fn replace_with(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
+        let servers = servers(&self.own[0]);
+        let objections =
+            |config: &Config| config.judge.find_problems(&config.own, &servers, &files.authority);
+        match objections(&new).difference(&objections(self)).next() {
+            Some(why) => Err(TlsError::Unfit { path: files.certificate.clone(), why: why.clone() }),
+            None => Ok(new),
+        }
+    }
+}
+
+/// Returns the modification time of each file.
+fn modification_times(files: &Files) -> [Option<SystemTime>; 3] {
+    let Files { authority, certificate, key } = files;
+    [authority, certificate, key].map(|path| path.metadata().and_then(|file| file.modified()).ok())
+}
+
+#[allow(deprecated, reason = "ring supports the default TLS versions")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+fn read<T>(
+    path: &Path,
+    read: impl FnOnce(&Path) -> Result<T, rustls::pki_types::pem::Error>,
+) -> Result<T, TlsError> {
+    read(path).map_err(|why| TlsError::Unreadable { path: path.to_owned(), why: why.to_string() })
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let found: Vec<_> = read(path, |path| CertificateDer::pem_file_iter(path)?.collect())?;
+    if found.is_empty() {
+        let why = "the file contains no certificate".to_owned();
+        return Err(TlsError::Unreadable { path: path.to_owned(), why });
+    }
+    Ok(found)
+}
+
+fn configure(files: &Files) -> Result<Config, TlsError> {
+    let unfit = |path: &Path, why: String| TlsError::Unfit { path: path.to_owned(), why };
+    let mut roots = RootCertStore::empty();
+    let authorities = certificates(&files.authority)?;
+    for certificate in &authorities {
+        roots.add(certificate.clone()).map_err(|why| unfit(&files.authority, why.to_string()))?;
+    }
+    let (roots, provider) = (Arc::new(roots), provider());
+    let own = certificates(&files.certificate)?;
+    let ends = expiry_times(&own, &authorities).map_err(|why| unfit(&files.certificate, why.to_string()))?;
+    let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
+    let authority = |why: rustls::server::VerifierBuilderError| unfit(&files.authority, why.to_string());
+    let certificate = |why: rustls::Error| {
+        let other_key = matches!(why, rustls::Error::InconsistentKeys(_));
+        let mismatch = || format!("the certificate does not match the key in {}", files.key.display());
+        unfit(&files.certificate, if other_key { mismatch() } else { why.to_string() })
+    };
+
+    let of_servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
+        .build()
+        .map_err(authority)?;
+    let connecting = ClientConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()
+        .map_err(certificate)?
+        .with_webpki_verifier(of_servers.clone())
+        .with_client_auth_cert(own.clone(), key.clone_key())
+        .map_err(certificate)?;
+    let of_callers =
+        WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build().map_err(authority)?;
+    let accepting = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(certificate)?
+        .with_client_cert_verifier(of_callers.clone())
+        .with_single_cert(own.clone(), key)
+        .map_err(certificate)?;
+    let mut for_http2 = accepting.clone();
+    for_http2.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok(Config {
+        connector: Arc::new(connecting).into(),
+        acceptor: Arc::new(accepting).into(),
+        http2_acceptor: Arc::new(for_http2).into(),
+        own,
+        ends,
+        judge: Verifier { of_servers, of_callers },
+    })
+}

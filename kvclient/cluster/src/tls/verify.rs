@@ -1,0 +1,123 @@
+//! Determines why other servers would reject a certificate.
+//!
+//! Servers both accept and open connections, so a server's certificate must be valid for both roles.
+
+use crate::tls::x509::subject_alt_names;
+use crate::tls::{ANY_SERVER, server_name};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{AlertDescription, CertificateError, Error};
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use x509_parser::time::ASN1Time;
+
+/// Verifies certificates the way other servers do.
+pub(crate) struct Verifier {
+    pub(crate) of_servers: Arc<WebPkiServerVerifier>,
+    pub(crate) of_callers: Arc<dyn ClientCertVerifier>,
+}
+
+impl Verifier {
+    /// Returns the problems with a certificate and its chain. `authority` is the trusted CA file, which messages refer
+    /// to; `servers` are the names that the certificate must contain.
+    pub(crate) fn find_problems(
+        &self,
+        own: &[CertificateDer<'_>],
+        servers: &BTreeSet<String>,
+        authority: &Path,
+    ) -> BTreeSet<String> {
+        let (first, others, now) = (&own[0], &own[1..], UnixTime::now());
+        let called = servers.iter().filter_map(|name| {
+            let name = ServerName::try_from(name.as_str()).ok()?;
+            self.of_servers.verify_server_cert(first, others, &name, &[], now).err()
+        });
+        let calling = self.of_callers.verify_client_cert(first, others, now).err();
+        called.chain(calling).map(|why| describe_error(first, why, authority)).collect()
+    }
+}
+
+/// Returns whether a certificate is valid for this name.
+pub(crate) fn is_valid_for(certificate: &CertificateDer<'_>, name: &str) -> bool {
+    let Ok(name) = ServerName::try_from(name) else { return false };
+    ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
+}
+
+/// Returns the server names in a certificate; empty for a client certificate.
+pub(crate) fn servers(certificate: &CertificateDer<'_>) -> BTreeSet<String> {
+    let is_one = |name: &String| name.ends_with(ANY_SERVER) && !name.starts_with('*');
+    subject_alt_names(certificate).into_iter().filter(is_one).collect()
+}
+
+/// Returns the error message for a certificate that was not issued for this server.
+pub(crate) fn wrong_server_message(certificate: &CertificateDer<'_>, name: &str) -> String {
+    let server = name.strip_suffix(ANY_SERVER).map_or(name, |server| server.trim_end_matches('.'));
+    let server = if server.is_empty() { "s1" } else { server };
+    let found = subject_alt_names(certificate);
+    let found = if found.is_empty() { "no names".to_owned() } else { found.join(", ") };
+    format!(
+        "the certificate is not for {server}. It must contain the DNS names {} and {ANY_SERVER} as subject \
+         alternative names, but contains {found}",
+        server_name(server)
+    )
+}
+
+/// Returns the error message for a certificate issued by a different CA.
+pub(crate) fn wrong_authority_message(authority: &Path) -> String {
+    format!("the certificate was not issued by the certificate authority in {}", authority.display())
+}
+
+/// Replaces a connection error with a clearer one if one side rejected the other's certificate.
+pub fn explain_tls_error(why: io::Error) -> io::Error {
+    use AlertDescription::{
+        BadCertificate, CertificateExpired, CertificateUnknown, DecryptError, UnknownCA,
+        UnsupportedCertificate,
+    };
+    let sentence = match why.get_ref().and_then(|why| why.downcast_ref()) {
+        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
+            "the server's certificate was issued by an unknown certificate authority. Both sides need \
+             the same ca.pem"
+        }
+        Some(Error::AlertReceived(CertificateExpired)) => {
+            "the server rejected the client certificate because it has expired"
+        }
+        Some(Error::AlertReceived(
+            BadCertificate | CertificateUnknown | DecryptError | UnknownCA | UnsupportedCertificate,
+        )) => {
+            "the server rejected the client certificate. It must be valid now, and issued by the cluster's \
+             certificate authority"
+        }
+        _ => return why,
+    };
+    io::Error::new(why.kind(), sentence)
+}
+
+fn describe_error(certificate: &CertificateDer<'_>, why: Error, authority: &Path) -> String {
+    use CertificateError::{
+        BadSignature, Expired, ExpiredContext, InvalidPurposeContext, NotValidForNameContext,
+        NotValidYetContext, UnknownIssuer,
+    };
+    let date = |time: UnixTime| {
+        let time = i64::try_from(time.as_secs()).ok().and_then(|time| ASN1Time::from_timestamp(time).ok());
+        time.map(|time| time.to_string()).unwrap_or_default()
+    };
+    let Error::InvalidCertificate(why) = why else { return format!("cannot verify the certificate: {why}") };
+    match why {
+        UnknownIssuer | BadSignature => wrong_authority_message(authority),
+        ExpiredContext { not_after, .. } => format!("the certificate expired on {}", date(not_after)),
+        Expired => "the certificate has expired, or its validity period is empty".to_owned(),
+        NotValidYetContext { not_before, .. } => {
+            format!("the certificate is not valid before {}", date(not_before))
+        }
+        NotValidForNameContext { expected, .. } => wrong_server_message(certificate, &expected.to_str()),
+        InvalidPurposeContext { required, .. } => format!(
+            "the certificate does not allow {required}. If it restricts its key usage, a server's \
+             certificate must allow both server and client authentication"
+        ),
+        other => format!("other servers would reject the certificate: {other}"),
+    }
+}

@@ -1,0 +1,74 @@
+//! Groups entries into batches whose writes can run concurrently.
+//!
+//! Invariants
+//! - A batch contains each key only once, and batches are in file order. If they are written one after another, the
+//!   last value of each key wins.
+//! - Entries that precede an error are delivered before that error.
+
+use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_all};
+use std::collections::BTreeMap;
+use std::io::Read;
+use tokio::sync::mpsc::Sender;
+
+/// Keys and their new values. Values may be empty: see [`SkippedKeys`](crate::transfer::SkippedKeys).
+pub type Batch = BTreeMap<String, String>;
+/// Keys and values that are binary or intentionally empty: see [`AnyEntry::Other`].
+pub type BinaryBatch = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// Maximum number of keys in a batch, and the size in bytes at which a batch is full.
+const MAX_BATCH: (usize, usize) = (256, 1 << 20);
+
+/// Reads a file and sends its batches, followed by an error if reading fails. Stops when the receiver is dropped. This
+/// blocks, so call it on a separate thread.
+pub fn send(input: impl Read, format: Option<Format>, to: &Sender<Result<Batch, String>>) {
+    let each = |take: &mut EntrySink<'_>| read(input, format, |entry| take(AnyEntry::Text(entry)));
+    send_batches(each, |texts, _| texts, to);
+}
+
+/// Like [`send`], for a store with revisions, which accepts arbitrary bytes.
+pub fn send_all(input: impl Read, format: Option<Format>, to: &Sender<Result<(Batch, BinaryBatch), String>>) {
+    send_batches(|take| read_all(input, format, take), |texts, others| (texts, others), to);
+}
+
+/// The receiver was dropped.
+struct ReceiverDropped;
+
+type EntrySink<'a> = dyn FnMut(AnyEntry) -> Result<(), ReceiverDropped> + 'a;
+
+fn send_batches<T>(
+    read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
+    batch: impl Fn(Batch, BinaryBatch) -> T,
+    to: &Sender<Result<T, String>>,
+) {
+    let (mut texts, mut others, mut bytes) = (Batch::new(), BinaryBatch::new(), 0);
+    let done = read(&mut |entry| {
+        let (key, length) = match &entry {
+            AnyEntry::Text(Entry { key, value }) => (key.as_bytes(), key.len() + value.len()),
+            AnyEntry::Other(key, value) => (&key[..], key.len() + value.len()),
+        };
+        let is_there =
+            others.contains_key(key) || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
+        if texts.len() + others.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || is_there {
+            bytes = 0;
+            let full = batch(std::mem::take(&mut texts), std::mem::take(&mut others));
+            to.blocking_send(Ok(full)).map_err(|_| ReceiverDropped)?;
+        }
+        bytes += length;
+        match entry {
+            AnyEntry::Text(Entry { key, value }) => drop(texts.insert(key, value)),
+            AnyEntry::Other(key, value) => drop(others.insert(key, value)),
+        }
+        Ok(())
+    });
+    let wrong = match done {
+        Ok(()) => None,
+        Err(ReadError::Invalid(why)) => Some(Err(why)),
+        Err(ReadError::Stopped(ReceiverDropped)) => return,
+    };
+    let rest = Some(Ok(batch(texts, others))).filter(|_| bytes > 0);
+    for last in rest.into_iter().chain(wrong) {
+        if to.blocking_send(last).is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Reads CSV with a key and its value in each row.
+//!
+//! - A header names the `key` and `value` columns, and may name others. Without a header, there must be exactly two
+//!   columns.
+//! - Only columns with other names are ignored. A row with more cells than the header is an error.
+//! - The first line determines the delimiter: comma, semicolon or tab. If it is ambiguous, the user must specify it.
+//!   Guessing was rejected, because part of a value could end up in a key.
+//! - A file that is not declared as CSV must look like it: see [`Evidence`]. In many other formats, lines also contain
+//!   one comma each.
+
+use crate::transfer::quotes::QuoteChecker;
+use crate::transfer::{ETCD, Entry, ReadError};
+use csv::ByteRecord;
+use std::io::{BufRead, Cursor, Read};
+
+/// The evidence that a file is CSV if its first line is neither a header nor `sep=`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// The user has declared the format.
+    Declared,
+    /// There is no evidence.
+    None,
+    /// Every key is a single word, and no unquoted cell starts with a space. Configuration files, source code and prose
+    /// do not look like this.
+    Words,
+}
+
+impl Evidence {
+    /// Returns whether this row is consistent with the evidence.
+    fn accepts_key(self, key: &str) -> bool {
+        let is_part = |letter: char| letter.is_alphanumeric() || "-_./\"".contains(letter);
+        match self {
+            Evidence::Declared => true,
+            Evidence::None => false,
+            Evidence::Words => key.chars().all(is_part),
+        }
+    }
+}
+
+const MAYBE_NOT_CSV_MESSAGE: &str = "the file may not be CSV. Add the header `key,value`, or specify the delimiter, for \
+    example `--delimiter ,`";
+
+const LEADING_SPACE_MESSAGE: &str =
+    "the cell starts with a space. Remove the space, or quote the cell to keep it";
+
+pub(crate) fn read<E>(
+    mut input: impl BufRead,
+    delimiter: Option<u8>,
+    evidence: Evidence,
+    mut each: impl FnMut(Entry) -> Result<(), E>,
+) -> Result<(), ReadError<E>> {
+    let wrong = |line: u64, why: &str| ReadError::Invalid(format!("line {line}: {why}"));
+    let mut first = Vec::new();
+    input.read_until(b'\n', &mut first).map_err(|why| ReadError::Invalid(why.to_string()))?;
+    // Spreadsheets declare the delimiter on a separate line.
+    let (said, before) = match first.trim_ascii_end() {
+        [b's', b'e', b'p', b'=', delimiter] => (Some(*delimiter), 1),
+        _ => (None, 0),
+    };
+    if said.is_some() {
+        first.clear();
+        input.read_until(b'\n', &mut first).map_err(|why| ReadError::Invalid(why.to_string()))?;
+    }
+    let delimiter = match delimiter.or(said) {
+        Some(delimiter) => delimiter,
+        None => find_delimiter(&first).map_err(|why| wrong(before + 1, &why))?,
+    };
+    let names = row(&first, delimiter);
+    let titles = parse_header(&names);
+    let is_certain = titles.is_some() || said.is_some();
+    // With `key, value`, the space is part of the delimiter.
+    let spaced = titles.is_some() && names.iter().skip(1).all(|name| name.starts_with(b" "));
+    let mut text = QuoteChecker::new(Cursor::new(first).chain(input), delimiter, before + 1);
+    if titles.is_none() {
+        text.reject_leading_spaces(if is_certain || evidence == Evidence::Declared {
+            LEADING_SPACE_MESSAGE
+        } else {
+            MAYBE_NOT_CSV_MESSAGE
+        });
+    }
+    let mut rows = builder(delimiter).from_reader(text);
+    for row in rows.byte_records().skip(usize::from(titles.is_some())) {
+        let row = row.map_err(|why| ReadError::Invalid(why.to_string()))?;
+        let line = before + row.position().map_or(0, csv::Position::line);
+        // Spreadsheets also write empty rows.
+        if used_columns(&row) == 0 {
+            continue;
+        }
+        let (key, value) = key_value_columns(&row, titles, used_columns(&names), delimiter)
+            .map_err(|why| wrong(line, &why))?;
+        let text = |column: usize| {
+            let cell = &row[column];
+            let space = if spaced && column > 0 { &b" "[..] } else { b"" };
+            String::from_utf8(cell.strip_prefix(space).unwrap_or(cell).to_vec())
+        };
+        let (Ok(key), Ok(value)) = (text(key), text(value)) else {
+            return Err(wrong(line, "not valid UTF-8 or UTF-16. Save the file as UTF-8"));
+        };
+        if !is_certain && !evidence.accepts_key(&key) {
+            return Err(wrong(line, MAYBE_NOT_CSV_MESSAGE));
+        }
+        let entry = Entry::read(key, value).map_err(|why| wrong(line, &why.to_string()))?;
+        each(entry).map_err(ReadError::Stopped)?;
+    }
+    Ok(())
+}
+
+/// Returns the indexes of the key and value cells in a row, or an error if data would be lost. `named` is the number of
+/// columns in the header.
+fn key_value_columns(
+    row: &ByteRecord,
+    titles: Option<(usize, usize)>,
+    named: usize,
+    delimiter: u8,
+) -> Result<(usize, usize), String> {
+    let columns = used_columns(row);
+    let between = match delimiter {
+        b',' => "a comma".to_owned(),
+        b';' => "a semicolon".to_owned(),
+        b'\t' => "a tab".to_owned(),
+        other => format!("`{}`", char::from(other).escape_debug()),
+    };
+    let quotes = format!("quote values that contain {between}");
+    match titles {
+        Some(_) if columns > named => {
+            Err(format!("expected {named} columns as in the header, but found {columns}; {quotes}"))
+        }
+        Some((key, value)) if row.len() <= key.max(value) => Err(format!(
+            "expected {named} columns as in the header, but found {}; quote values that span several lines",
+            row.len()
+        )),
+        Some(places) => Ok(places),
+        None if columns <= 2 && row.len() >= 2 => Ok((0, 1)),
+        None if columns > 2 => {
+            Err(format!("expected 2 columns, a key and a value, but found {columns}; {quotes}"))
+        }
+        None => Err(format!("expected 2 columns, a key and a value, but found {columns}")),
+    }
+}
+
+fn builder(delimiter: u8) -> csv::ReaderBuilder {
+    let mut builder = csv::ReaderBuilder::new();
+    builder.delimiter(delimiter).flexible(true).has_headers(false);
+    builder
+}
+
+/// Parses the first row.
+fn row(bytes: &[u8], delimiter: u8) -> ByteRecord {
+    let mut row = ByteRecord::new();
+    // Reading from memory cannot fail, and the parser accepts any input.
+    let _ = builder(delimiter).from_reader(bytes).read_byte_record(&mut row);
+    row
+}
+
+/// Returns the number of columns up to the last cell that is not empty.
+fn used_columns(row: &ByteRecord) -> usize {
+    row.iter().rposition(|cell| !cell.trim_ascii().is_empty()).map_or(0, |last| last + 1)
+}
+
+/// Returns the indexes of the key and value columns if this row is a header.
+fn parse_header(row: &ByteRecord) -> Option<(usize, usize)> {
+    let place = |title: &[u8]| row.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(title));
+    Some((place(b"key")?, place(b"value")?))
+}
+
+/// Detects the delimiter in this line.
+fn find_delimiter(line: &[u8]) -> Result<u8, String> {
+    let delimiters = || b",;\t".iter().copied();
+    if let Some(delimiter) = delimiters().find(|delimiter| parse_header(&row(line, *delimiter)).is_some()) {
+        return Ok(delimiter);
+    }
+    let columns = |delimiter: &u8| used_columns(&row(line, *delimiter));
+    match delimiters().filter(|delimiter| columns(delimiter) == 2).collect::<Vec<u8>>()[..] {
+        [one] => Ok(one),
+        // If there are more columns, parsing the row will return a better error.
+        [] => delimiters().find(|delimiter| columns(delimiter) > 2).ok_or_else(|| {
+            format!("expected JSON, or a key and a value separated by a comma, a semicolon or a tab. {ETCD}")
+        }),
+        _ => Err("the delimiter between key and value is ambiguous. Specify it with --delimiter".to_owned()),
+    }
+}

@@ -1,0 +1,374 @@
+//! Reads JSON: an export, an array of entries, a sequence of entries, or an object with keys and values. Exports from
+//! Consul and etcd are supported.
+//!
+//! Consul and etcd encode values as base64. Their exports are recognized by field names that only they use; other
+//! values that look like base64 are not decoded.
+//!
+//! An object with keys and values is called [`Flat`]. It must be the only object in the file, because several objects
+//! are probably records of another format.
+//!
+//! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept in memory.
+
+use crate::transfer::keys_only::KeysOnlyGuard;
+use crate::transfer::{AnyEntry, Entry, EntryError, ReadError};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde_json::Value;
+use std::fmt;
+use std::io::Read;
+
+const SHAPES: &str = r#"an object with keys and values ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
+
+/// Maximum number of bytes of a flat object to buffer until it is certain that no other object follows. Records in
+/// other formats are smaller than this.
+const MAX_BUFFERED_BYTES: usize = 1 << 20;
+
+/// The program that wrote an entry.
+#[derive(Clone, Copy, Default)]
+enum Producer {
+    #[default]
+    Anybody,
+    /// The value is base64, or null if it is empty.
+    Consul,
+    /// Key and value are base64. An empty value is omitted.
+    Etcd,
+}
+
+pub(crate) fn read<E>(
+    input: impl Read,
+    any: bool,
+    mut each: impl FnMut(AnyEntry) -> Result<(), E>,
+) -> Result<(), ReadError<E>> {
+    let (mut stopped, mut keys) = (None, KeysOnlyGuard::new(any));
+    // If the callback fails, a placeholder serde error stops the parser, and the real error is returned separately.
+    let mut take = |entry: AnyEntry, has_value: bool| {
+        let entry = if any { entry } else { AnyEntry::Text(entry.into_text()?) };
+        keys.forward(entry, has_value, &mut each).map_err(|why| {
+            stopped = Some(why);
+            "stopped".to_owned()
+        })
+    };
+    let read = read_all(input, &mut EntryReceiver { take: &mut take, flat: Flat::Possible });
+    match (stopped, read) {
+        (Some(why), _) => Err(ReadError::Stopped(why)),
+        (None, Err(why)) => Err(ReadError::Invalid(why.to_string())),
+        (None, Ok(())) => keys.end().map_err(ReadError::Invalid),
+    }
+}
+
+fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Result<()> {
+    let mut json = serde_json::Deserializer::from_reader(input);
+    // More data follows.
+    while json.end().is_err() {
+        if let Flat::Is { .. } = entries.flat {
+            let records = "the file contains several objects, which may be records of another format";
+            return Err(de::Error::custom(format!("{records}; expected {SHAPES}")));
+        }
+        ItemSeed(entries, true).deserialize(&mut json)?;
+        if let Flat::Possible = entries.flat {
+            entries.flat = Flat::Impossible;
+        }
+    }
+    entries.flush().map_err(de::Error::custom)
+}
+
+/// The receiver of the entries.
+struct EntryReceiver<'a> {
+    /// Receives an entry, and whether its value was present.
+    take: &'a mut dyn FnMut(AnyEntry, bool) -> Result<(), String>,
+    flat: Flat,
+}
+
+/// Whether the file is a flat object with keys and values.
+enum Flat {
+    /// Nothing has been read yet.
+    Possible,
+    Impossible,
+    /// It is a flat object so far. The first `MAX_BUFFERED_BYTES` are buffered, because a second object would change
+    /// the interpretation.
+    Is {
+        held: Vec<AnyEntry>,
+        bytes: usize,
+    },
+}
+
+impl EntryReceiver<'_> {
+    fn add(&mut self, entry: AnyEntry, has_value: bool) -> Result<(), String> {
+        if entry.has_no_key() {
+            return Err(EntryError::NoKey.to_string());
+        }
+        (self.take)(entry, has_value)
+    }
+
+    /// Adds a key of a flat object.
+    fn add_flat(&mut self, key: String, value: String) -> Result<(), String> {
+        if key.is_empty() {
+            return Err(EntryError::NoKey.to_string());
+        }
+        let length = key.len() + value.len();
+        let entry = AnyEntry::Text(Entry { key, value });
+        let Flat::Is { held, bytes } = &mut self.flat else {
+            self.flat = Flat::Is { held: vec![entry], bytes: length };
+            return Ok(());
+        };
+        held.push(entry);
+        *bytes += length;
+        if *bytes > MAX_BUFFERED_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    /// Flushes the buffered entries.
+    fn flush(&mut self) -> Result<(), String> {
+        let Flat::Is { held, .. } = &mut self.flat else { return Ok(()) };
+        std::mem::take(held).into_iter().try_for_each(|entry| self.add(entry, true))
+    }
+}
+
+/// An export, an entry, or an array of entries, and whether it is at the top level rather than in an array.
+struct ItemSeed<'a, 'b>(&'a mut EntryReceiver<'b>, bool);
+
+impl<'de> DeserializeSeed<'de> for ItemSeed<'_, '_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+/// The fields of an object that have been read so far.
+#[derive(Default)]
+struct Fields {
+    key: Option<String>,
+    value: Option<Option<String>>,
+    /// Whether the object is an export with `keys`.
+    exported: bool,
+    from: Producer,
+    /// Whether key and value are base64, as `kv list --json` and the HTTP API encode binary data.
+    is_encoded: (bool, bool),
+    /// A field that only Consul or etcd write.
+    foreign: Option<String>,
+    /// All fields and their values, which may turn out to be user keys. `None` once a non-text value is seen.
+    texts: Option<Vec<(String, String)>>,
+}
+
+impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(SHAPES)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
+        while entries.next_element_seed(ItemSeed(&mut *self.0, false))?.is_some() {}
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        let may_be_keys = self.1 && matches!(self.0.flat, Flat::Possible);
+        let mut fields = Fields { texts: may_be_keys.then(Vec::new), ..Fields::default() };
+        while let Some(name) = map.next_key::<String>()? {
+            let text = match name.as_str() {
+                "keys" => {
+                    let text = map.next_value_seed(KeysSeed(&mut *self.0))?;
+                    fields.exported |= text.is_none();
+                    text
+                }
+                "kvs" => {
+                    map.next_value_seed(ItemSeed(&mut *self.0, false))?;
+                    (fields.exported, fields.from) = (true, Producer::Etcd);
+                    None
+                }
+                "key" | "keyBase64" => {
+                    fields.is_encoded.0 = name == "keyBase64";
+                    fields.key = map.next_value_seed(StringSeed("the key", false))?;
+                    fields.key.clone()
+                }
+                "value" | "valueBase64" => {
+                    fields.is_encoded.1 = name == "valueBase64";
+                    // Consul writes null for an empty value.
+                    fields.value = Some(map.next_value_seed(StringSeed("the value", true))?);
+                    fields.value.clone().flatten()
+                }
+                "Key" => {
+                    (fields.key, fields.foreign) = (map.next_value()?, Some(name.clone()));
+                    fields.key.clone()
+                }
+                "Value" => {
+                    (fields.value, fields.foreign) = (Some(map.next_value()?), Some(name.clone()));
+                    fields.value.clone().flatten()
+                }
+                "index" => text(map.next_value()?),
+                "flags" | "CreateIndex" | "ModifyIndex" => {
+                    fields.from = Producer::Consul;
+                    text(map.next_value()?)
+                }
+                "create_revision" | "mod_revision" => {
+                    fields.from = Producer::Etcd;
+                    text(map.next_value()?)
+                }
+                "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace" | "partition"
+                | "version" | "lease" | "header" | "count" | "more" => {
+                    fields.foreign = Some(name.clone());
+                    text(map.next_value()?)
+                }
+                _ => match fields.texts {
+                    // Alongside `key` or `value`, an unknown field is more likely a typo than a user key.
+                    Some(before) if fields.key.is_none() && fields.value.is_none() => {
+                        return self.0.read_flat(before, name, map);
+                    }
+                    _ => return Err(unexpected_field(&name)),
+                },
+            };
+            fields.texts = fields.texts.take().zip(text).map(|(mut texts, text)| {
+                texts.push((name, text));
+                texts
+            });
+        }
+        match fields.texts.take() {
+            // A single field may be an incomplete entry.
+            Some(texts) if fields.key.is_none() && fields.value.is_none() && !texts.is_empty() => {
+                let mut texts = texts.into_iter();
+                texts.try_for_each(|(key, value)| self.0.add_flat(key, value)).map_err(de::Error::custom)
+            }
+            _ => fields.finish(self.0).map_err(de::Error::custom),
+        }
+    }
+}
+
+impl Fields {
+    /// Emits the object if it is an entry.
+    fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), String> {
+        let Fields { key, value, exported, from, foreign, is_encoded, .. } = self;
+        match (key, value, exported, from) {
+            (_, _, _, Producer::Anybody) if foreign.is_some() => {
+                Err(format!("unexpected field {:?}; expected {SHAPES}", foreign.unwrap_or_default()))
+            }
+            (None, None, true, _) => Ok(()),
+            (Some(key), Some(Some(value)), false, Producer::Anybody) if is_encoded == (false, false) => {
+                entries.add(AnyEntry::Text(Entry { key, value }), true)
+            }
+            (Some(key), Some(Some(value)), false, Producer::Anybody) => {
+                let bytes = |text: String, is_encoded| {
+                    if is_encoded {
+                        decode_base64(&text, || format!("{text:?}"))
+                    } else {
+                        Ok(text.into_bytes())
+                    }
+                };
+                entries
+                    .add(AnyEntry::from_export(bytes(key, is_encoded.0)?, bytes(value, is_encoded.1)?), true)
+            }
+            (Some(key), Some(value), false, Producer::Consul) => {
+                let value = decode_base64(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
+                entries.add(AnyEntry::from_export(key.into_bytes(), value), true)
+            }
+            (Some(key), value, false, Producer::Etcd) => {
+                let (bytes, has_value) =
+                    (decode_base64(&key, || format!("the key {key:?}"))?, value.is_some());
+                let value =
+                    decode_base64(&value.flatten().unwrap_or_default(), || format!("the value of {key:?}"))?;
+                entries.add(AnyEntry::from_export(bytes, value), has_value)
+            }
+            _ => Err(format!("expected {SHAPES}")),
+        }
+    }
+}
+
+impl EntryReceiver<'_> {
+    /// Reads the rest of a flat object. `before` was read before `name`, which cannot be a field of any other format.
+    fn read_flat<'de, A: MapAccess<'de>>(
+        &mut self,
+        before: Vec<(String, String)>,
+        name: String,
+        mut map: A,
+    ) -> Result<(), A::Error> {
+        for (key, value) in before {
+            self.add_flat(key, value).map_err(de::Error::custom)?;
+        }
+        let mut next = Some(name);
+        while let Some(key) = next {
+            let value = map.next_value_seed(StringSeed("a value", false))?.unwrap_or_default();
+            self.add_flat(key, value).map_err(de::Error::custom)?;
+            next = map.next_key()?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the text if the value is a string.
+fn text(value: Value) -> Option<String> {
+    if let Value::String(text) = value { Some(text) } else { None }
+}
+
+fn unexpected_field<E: de::Error>(name: &str) -> E {
+    E::custom(format!("unexpected field {name:?}; expected {SHAPES}"))
+}
+
+/// Decodes base64 from a Consul or etcd export.
+fn decode_base64(base64: &str, what: impl Fn() -> String) -> Result<Vec<u8>, String> {
+    STANDARD
+        .decode(base64)
+        .map_err(|_| format!("{} is not valid base64, as expected in an export from Consul or etcd", what()))
+}
+
+/// The keys of an export, or a string if the user has a key named `keys`.
+struct KeysSeed<'a, 'b>(&'a mut EntryReceiver<'b>);
+
+impl<'de> DeserializeSeed<'de> for KeysSeed<'_, '_> {
+    type Value = Option<String>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<String>, D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
+    type Value = Option<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(r#"an object with keys and values, {"a":"1"}"#)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Option<String>, E> {
+        Ok(Some(text.to_owned()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut keys: A) -> Result<Option<String>, A::Error> {
+        while let Some(key) = keys.next_key::<String>()? {
+            let value = keys.next_value_seed(StringSeed("a value", false))?.unwrap_or_default();
+            self.0.add(AnyEntry::Text(Entry { key, value }), true).map_err(de::Error::custom)?;
+        }
+        Ok(None)
+    }
+}
+
+/// A string, and whether null is also allowed. The error for any other type explains what to do.
+struct StringSeed(&'static str, bool);
+
+impl<'de> DeserializeSeed<'de> for StringSeed {
+    type Value = Option<String>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<String>, D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+impl Visitor<'_> for StringSeed {
+    type Value = Option<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} as a quoted string", self.0)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Option<String>, E> {
+        Ok(Some(text.to_owned()))
+    }
+
+    fn visit_string<E: de::Error>(self, text: String) -> Result<Option<String>, E> {
+        Ok(Some(text))
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<Option<String>, E> {
+        if self.1 { Ok(None) } else { Err(E::invalid_type(Unexpected::Unit, &self)) }
+    }
+}

@@ -1,0 +1,211 @@
+//! Import and export formats for a store. Exports are JSON. Imports also accept JSON lines, CSV, and exports from
+//! Consul and etcd.
+//!
+//! Invariants
+//! - Entries are streamed, so a file can be larger than memory.
+//! - [`read`] restores exactly the entries that [`Export`] has written.
+//! - Data that a store cannot hold causes an error with the line number. Nothing is silently dropped.
+//! - A file is read only if its format is unambiguous. Lines in other formats can look like CSV, and records can look
+//!   like keys and values.
+//! - An empty value is valid, unless no entry has a value: the file then lists only keys, and importing it would clear
+//!   them.
+//!
+//! This crate does not access any server. The caller writes the entries, in [batches](send).
+
+mod batch;
+mod csv;
+mod export;
+mod json;
+mod keys_only;
+mod quotes;
+mod skipped_keys;
+
+pub use batch::{Batch, BinaryBatch, send, send_all};
+pub use export::Export;
+pub use skipped_keys::SkippedKeys;
+
+use crate::transfer::csv::Evidence;
+use crate::transfer::keys_only::KeysOnlyGuard;
+use labrpc::schema::text::Text;
+use std::io::{BufRead, Read};
+
+/// How to export from etcd in a format that can be imported.
+const ETCD: &str = r#"To export from etcd, run `etcdctl get "" --prefix -w json`"#;
+
+/// A key and its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The key.
+    pub key: String,
+    /// Its value.
+    pub value: String,
+}
+
+impl Entry {
+    /// Creates an entry if a store can hold it.
+    ///
+    /// # Errors
+    /// Returns an error if the key or the value is empty.
+    pub fn new(key: String, value: String) -> Result<Entry, EntryError> {
+        match (key.is_empty(), value.is_empty()) {
+            (true, _) => Err(EntryError::NoKey),
+            (_, true) => Err(EntryError::NoValue { key }),
+            _ => Ok(Entry { key, value }),
+        }
+    }
+
+    /// Creates an entry from a file, where the value may be empty.
+    fn read(key: String, value: String) -> Result<Entry, EntryError> {
+        if key.is_empty() { Err(EntryError::NoKey) } else { Ok(Entry { key, value }) }
+    }
+}
+
+/// An entry from a file, for a store with revisions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AnyEntry {
+    /// Text.
+    Text(Entry),
+    /// A key and its value, at least one of which is binary or empty, from an export by Consul, etcd or
+    /// [`Export::add_other`].
+    Other(Vec<u8>, Vec<u8>),
+}
+
+impl AnyEntry {
+    /// Creates an entry from an export by Consul or etcd.
+    fn from_export(key: Vec<u8>, value: Vec<u8>) -> AnyEntry {
+        match (String::from_utf8(key), String::from_utf8(value)) {
+            (Ok(key), Ok(value)) if !value.is_empty() => AnyEntry::Text(Entry { key, value }),
+            (key, value) => AnyEntry::Other(bytes(key), bytes(value)),
+        }
+    }
+
+    fn has_no_key(&self) -> bool {
+        match self {
+            AnyEntry::Text(entry) => entry.key.is_empty(),
+            AnyEntry::Other(key, _) => key.is_empty(),
+        }
+    }
+
+    /// Converts the entry to text. Returns an error message if it is not valid UTF-8.
+    fn into_text(self) -> Result<Entry, String> {
+        let (key, value) = match self {
+            AnyEntry::Text(entry) => return Ok(entry),
+            AnyEntry::Other(key, value) => (String::from_utf8(key), String::from_utf8(value)),
+        };
+        let no_text = |what: String| {
+            format!(
+                "{what} is not valid UTF-8. This cluster supports only text; remove the entry from the \
+                 file, or encode the value"
+            )
+        };
+        let key = key.map_err(|_| no_text("a key".to_owned()))?;
+        let value = value.map_err(|_| no_text(format!("the value of {key:?}")))?;
+        Ok(Entry { key, value })
+    }
+}
+
+fn bytes(text: Result<String, std::string::FromUtf8Error>) -> Vec<u8> {
+    text.map_or_else(std::string::FromUtf8Error::into_bytes, String::into_bytes)
+}
+
+/// Why an entry cannot be stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryError {
+    /// The key is empty.
+    #[error("the key must not be empty")]
+    NoKey,
+    /// The value is empty.
+    #[error("the value of {key:?} must not be empty. Delete the key instead, or set a value")]
+    NoValue {
+        /// The key.
+        key: String,
+    },
+}
+
+/// The format of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// An export, including exports from Consul and etcd; an array of entries; a sequence of entries such as
+    /// `{"key":"a","value":"1"}`; or an object with keys and values, `{"a":"1"}`.
+    Json,
+    /// Two columns, with or without a header.
+    Csv {
+        /// The delimiter, or `None` to detect it.
+        delimiter: Option<u8>,
+    },
+    /// JSON, or two columns with a header.
+    JsonOrCsvWithHeader,
+}
+
+/// Why reading a file failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError<E> {
+    /// The file is invalid. The message contains the line number.
+    #[error("{0}")]
+    Invalid(String),
+    /// The callback returned an error.
+    #[error("{0}")]
+    Stopped(E),
+}
+
+/// Reads a file and passes each entry to `each`, including those with an empty value. Without a format, the first
+/// character decides: `{` and `[` start JSON. Anything else must clearly be CSV: it has a header, or each key is a
+/// single word.
+///
+/// # Errors
+/// Returns an error if the file is invalid or `each` fails. Entries already passed to `each` remain valid.
+pub fn read<E>(
+    input: impl Read,
+    format: Option<Format>,
+    mut each: impl FnMut(Entry) -> Result<(), E>,
+) -> Result<(), ReadError<E>> {
+    read_entries(input, format, false, |entry| {
+        each(entry.into_text().expect("other entries were rejected before"))
+    })
+}
+
+/// Like [`read`], for a store with revisions, which accepts arbitrary bytes and empty values.
+///
+/// # Errors
+/// Fails in the same cases as [`read`], and also if no entry has a value, which means that the file lists only keys.
+pub fn read_all<E>(
+    input: impl Read,
+    format: Option<Format>,
+    each: impl FnMut(AnyEntry) -> Result<(), E>,
+) -> Result<(), ReadError<E>> {
+    read_entries(input, format, true, each)
+}
+
+/// Reads a file. Unless `any` is set, a non-text entry is an error.
+fn read_entries<E>(
+    input: impl Read,
+    format: Option<Format>,
+    any: bool,
+    mut each: impl FnMut(AnyEntry) -> Result<(), E>,
+) -> Result<(), ReadError<E>> {
+    let wrong = |why: std::io::Error| ReadError::Invalid(why.to_string());
+    let mut text = Text::new(std::io::BufReader::new(input));
+    // A failed export may leave an empty file, which must not be imported.
+    if text.fill_buf().map_err(wrong)?.is_empty() {
+        return Err(ReadError::Invalid("the file is empty".to_owned()));
+    }
+    let (delimiter, evidence) = match format {
+        Some(Format::Json) => return json::read(text, any, each),
+        Some(Format::Csv { delimiter }) => (delimiter, Evidence::Declared),
+        _ if starts_with_json(&mut text).map_err(wrong)? => return json::read(text, any, each),
+        Some(Format::JsonOrCsvWithHeader) => (None, Evidence::None),
+        None => (None, Evidence::Words),
+    };
+    let mut keys = KeysOnlyGuard::new(any);
+    csv::read(text, delimiter, evidence, |entry| {
+        let has_value = !entry.value.is_empty();
+        keys.forward(AnyEntry::Text(entry), has_value, &mut each)
+    })?;
+    keys.end().map_err(ReadError::Invalid)
+}
+
+/// Returns whether the first character starts an object or an array.
+fn starts_with_json(text: &mut impl BufRead) -> std::io::Result<bool> {
+    let first = text.fill_buf()?.iter().find(|byte| !byte.is_ascii_whitespace());
+    Ok(matches!(first, Some(b'{' | b'[')))
+}

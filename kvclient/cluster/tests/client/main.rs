@@ -1,0 +1,4 @@
+//! Tests of certificates, and of the formats for import and export.
+
+mod tls;
+mod transfer;

@@ -1,0 +1,266 @@
+//! Tests TLS with certificates from the same CA, from a different CA, and with no certificate.
+
+use kv_cluster::tls::certificates::{Holder, holders, make, renew};
+use kv_cluster::tls::{ANY_SERVER, Expiry, Files, Tls, server_name};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio::net::{TcpListener, TcpStream};
+
+fn holder(name: &str, server: bool) -> Holder {
+    Holder { name: name.to_owned(), server, hosts: vec!["localhost".to_owned(), "127.0.0.1".to_owned()] }
+}
+
+fn load_tls(folder: &Path, name: &str) -> Tls {
+    let file = |name: String| folder.join(name);
+    let (authority, certificate) = (file("ca.pem".to_owned()), file(format!("{name}.pem")));
+    Tls::open(Files { authority, certificate, key: file(format!("{name}-key.pem")) })
+        .expect("the certificate files match")
+}
+
+/// Returns whether the server recognized the client as server s1, or `None` if the connection failed.
+async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
+    let (one, other) = duplex(1 << 16);
+    let calling = async {
+        let mut stream = caller.connect(one, name).await.ok()?;
+        stream.write_all(b"hello").await.ok()?;
+        // In TLS 1.3, a client learns of its rejection only when it reads.
+        stream.read_u8().await.ok()
+    };
+    let serving = async {
+        let (mut stream, guest) = server.accept(other).await.ok()?;
+        let mut said = [0; 5];
+        stream.read_exact(&mut said).await.ok()?;
+        stream.write_u8(1).await.ok()?;
+        Some(guest.is_valid_for(&server_name("s1")))
+    };
+    let (called, served) = tokio::join!(calling, serving);
+    called.and(served)
+}
+
+#[tokio::test]
+async fn certificates_must_match_authority_and_server() {
+    let (ours, theirs) = (
+        tempfile::tempdir().expect("a temporary directory"),
+        tempfile::tempdir().expect("a temporary directory"),
+    );
+    let holders = [holder("s1", true), holder("s2", true), holder("client", false)];
+    make(ours.path(), &holders, 2026).expect("the certificates are created");
+    make(theirs.path(), &holders, 2026).expect("the certificates are created");
+    let [s1, s2, client] = ["s1", "s2", "client"].map(|name| load_tls(ours.path(), name));
+
+    assert_eq!(handshake(&s1, &s2, &server_name("s2")).await, Some(true));
+    assert_eq!(handshake(&client, &s2, ANY_SERVER).await, Some(false));
+    assert_eq!(handshake(&client, &s2, "localhost").await, Some(false));
+    assert_eq!(
+        handshake(&s1, &s2, &server_name("s3")).await,
+        None,
+        "accepted the certificate of another server"
+    );
+    assert_eq!(
+        handshake(&s1, &client, &server_name("s2")).await,
+        None,
+        "accepted a client certificate from a server"
+    );
+    assert_eq!(
+        handshake(&load_tls(theirs.path(), "s1"), &s2, &server_name("s2")).await,
+        None,
+        "accepted a certificate from another authority"
+    );
+}
+
+#[test]
+fn unusable_certificates_are_rejected_at_startup() {
+    let (ours, theirs) = (
+        tempfile::tempdir().expect("a temporary directory"),
+        tempfile::tempdir().expect("a temporary directory"),
+    );
+    for folder in [&ours, &theirs] {
+        make(folder.path(), &[holder("s1", true), holder("kv", false)], 2026)
+            .expect("the certificates are created");
+    }
+    let said = |server| load_tls(ours.path(), "s1").check_server(server).map_err(|why| why.to_string());
+    assert_eq!(said("s1"), Ok(()));
+    assert!(said("s2").is_err_and(|why| why.contains("is not for s2")));
+    load_tls(ours.path(), "kv")
+        .check_server("s1")
+        .expect_err("a client certificate is not valid for a server");
+    std::fs::copy(theirs.path().join("ca.pem"), ours.path().join("ca.pem")).expect("the file is replaced");
+    assert!(said("s1").is_err_and(|why| why.contains("was not issued by the certificate authority")));
+}
+
+#[test]
+fn certificates_without_server_names_are_rejected() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    // A certificate from a corporate CA would look like this.
+    let hosts = vec!["kv1.company.example".to_owned(), "10.0.0.1".to_owned()];
+    make(folder.path(), &[Holder { name: "s1".to_owned(), server: false, hosts }], 2026)
+        .expect("the certificates are created");
+    let said = load_tls(folder.path(), "s1")
+        .check_server("s1")
+        .expect_err("the certificate contains no server name")
+        .to_string();
+    assert!(said.contains("must contain the DNS names s1.server.raftlab and server.raftlab"), "{said}");
+    assert!(said.ends_with("but contains kv1.company.example, 10.0.0.1"), "{said}");
+}
+
+/// Replaces the valid files of a server and waits until it has checked them. Returns whether it uses the new ones.
+async fn reloads_after(change: impl Fn(&Path)) -> bool {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    make(folder.path(), &[holder("s1", true), holder("s2", true)], 2026)
+        .expect("the certificates are created");
+    let [s1, s2] = ["s1", "s2"].map(|name| load_tls(folder.path(), name));
+    let before = s1.expiry();
+    change(folder.path());
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    let after = s1.expiry();
+    assert_eq!(handshake(&s2, &s1, &server_name("s1")).await, Some(false), "the server no longer works");
+    before != after
+}
+
+#[tokio::test]
+async fn invalid_certificates_never_replace_valid_ones() {
+    let copy = |from: &Path, to: &Path, files: &[(&str, &str)]| {
+        for (name, new) in files {
+            std::fs::copy(from.join(name), to.join(new)).expect("the file is replaced");
+        }
+    };
+    let both = [("s1.pem", "s1.pem"), ("s1-key.pem", "s1-key.pem")];
+    // Issued by the same CA in the given year, valid for ten years.
+    let of_year = |year| {
+        move |folder: &Path| {
+            let newer = tempfile::tempdir().expect("a temporary directory");
+            copy(folder, newer.path(), &[("ca.pem", "ca.pem"), ("ca-key.pem", "ca-key.pem")]);
+            make(newer.path(), &[holder("s1", true)], year).expect("the certificates are created");
+            copy(newer.path(), folder, &both);
+        }
+    };
+    let of_another =
+        |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem"), ("s2-key.pem", "s1-key.pem")]);
+    let without_key = |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem")]);
+    let foreign = |folder: &Path| {
+        let theirs = tempfile::tempdir().expect("a temporary directory");
+        make(theirs.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
+        copy(theirs.path(), folder, &both);
+    };
+    let cut =
+        |folder: &Path| std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced");
+    let used = tokio::join!(
+        reloads_after(of_year(2025)),
+        reloads_after(of_year(2000)),
+        reloads_after(of_year(2100)),
+        reloads_after(of_another),
+        reloads_after(without_key),
+        reloads_after(foreign),
+        reloads_after(cut)
+    );
+    assert_eq!(used, (true, false, false, false, false, false, false));
+}
+
+#[tokio::test]
+async fn renewal_keeps_key_and_names() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    make(folder.path(), &[holder("s1", true), holder("kv", false)], 2020)
+        .expect("the certificates are created");
+    let (s1, key) = (load_tls(folder.path(), "s1"), folder.path().join("s1-key.pem"));
+    let (old_key, all) =
+        (std::fs::read(&key).expect("a key"), holders(folder.path()).expect("the directory is readable"));
+    assert_eq!(all, [holder("kv", false), holder("s1", true)]);
+    assert_eq!(renew(folder.path(), &all, 2026).expect("the certificates are created").len(), 2);
+    assert_eq!(std::fs::read(&key).expect("a key"), old_key);
+    let renewed = load_tls(folder.path(), "s1");
+    assert!(renewed.expiry().certificate > s1.expiry().certificate);
+    assert_eq!(handshake(&s1, &renewed, &server_name("s1")).await, Some(true));
+    assert_eq!(handshake(&load_tls(folder.path(), "kv"), &s1, "localhost").await, Some(false));
+    // If a key is missing, nothing is renewed.
+    std::fs::remove_file(&key).expect("the key exists");
+    let kv = || std::fs::read(folder.path().join("kv.pem")).expect("a certificate");
+    let before = kv();
+    renew(folder.path(), &all, 2027).expect_err("a key is missing");
+    assert_eq!(kv(), before);
+}
+
+#[tokio::test]
+async fn plain_http_clients_get_an_explanation() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
+    let (mut caller, socket) = duplex(1 << 16);
+    caller.write_all(b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("the connection is open");
+    let refused =
+        load_tls(folder.path(), "s1").accept(socket).await.expect_err("the client does not use TLS");
+    assert!(refused.to_string().contains("https://"), "{refused}");
+    let mut answer = String::new();
+    caller.read_to_string(&mut answer).await.expect("the server responds");
+    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("Use https://"), "{answer}");
+}
+
+/// The client is still sending a request in several pieces when the response arrives. Closing the socket at that point
+/// would discard the response.
+#[tokio::test]
+async fn response_arrives_while_the_request_is_still_being_sent() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let at = listener.local_addr().expect("a port");
+    let caller = async {
+        let mut caller = TcpStream::connect(at).await.expect("the server is listening");
+        for piece in ["GET", " /kv/a", " HTTP/1.1\r\n", "host: localhost\r\n\r\n"] {
+            caller.write_all(piece.as_bytes()).await.expect("the connection is open");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let mut answer = String::new();
+        caller.read_to_string(&mut answer).await.map(|_| answer)
+    };
+    let server = async {
+        let (socket, _) = listener.accept().await.expect("a client connects");
+        load_tls(folder.path(), "s1").accept(socket).await.err()
+    };
+    let (answer, refused) = tokio::join!(caller, server);
+    assert!(refused.is_some_and(|why| why.to_string().contains("https://")));
+    assert!(answer.is_ok_and(|answer| answer.contains("Use https://")));
+}
+
+#[test]
+fn certificate_expiry_is_reported() {
+    let (ours, newer) = (
+        tempfile::tempdir().expect("a temporary directory"),
+        tempfile::tempdir().expect("a temporary directory"),
+    );
+    // Certificates issued in 2020 are valid until 2030, which is 60 years after 1970, including 15 leap years. Two more
+    // leap years follow before 2040.
+    let new_year = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
+    let (in_2030, in_2040) = (new_year(60 * 365 + 15), new_year(70 * 365 + 17));
+    make(ours.path(), &[holder("s1", true)], 2020).expect("the certificates are created");
+    make(ours.path(), &[holder("s2", true)], 2030).expect("the certificates are created");
+    let ends = |certificate, authority| Expiry { certificate, authority };
+    assert_eq!(load_tls(ours.path(), "s1").expiry(), ends(in_2030, in_2030));
+    assert_eq!(load_tls(ours.path(), "s2").expiry(), ends(in_2040, in_2030));
+    // During CA rotation, only the CA that issued the certificate counts.
+    make(newer.path(), &[holder("s3", true)], 2030).expect("the certificates are created");
+    let authority = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
+    let both = authority(newer.path()) + &authority(ours.path());
+    std::fs::write(ours.path().join("ca.pem"), &both).expect("the file is replaced");
+    std::fs::write(newer.path().join("ca.pem"), both).expect("the file is replaced");
+    assert_eq!(load_tls(ours.path(), "s2").expiry(), ends(in_2040, in_2030));
+    assert_eq!(load_tls(newer.path(), "s3").expiry(), ends(in_2040, in_2040));
+}
+
+#[test]
+fn existing_authority_is_reused_and_no_file_overwritten() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    assert_eq!(
+        make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created").len(),
+        4
+    );
+    assert_eq!(
+        make(folder.path(), &[holder("s2", true)], 2026).expect("the certificates are created").len(),
+        2
+    );
+    let again = make(folder.path(), &[holder("s2", true)], 2026).expect_err("the files already exist");
+    assert!(again.to_string().contains("s2-key.pem"), "{again}");
+    load_tls(folder.path(), "s1");
+    let missing = folder.path().join("nobody.pem");
+    let files = Files { authority: missing.clone(), certificate: missing.clone(), key: missing };
+    let said = Tls::open(files).expect_err("the file does not exist").to_string();
+    assert!(said.contains("nobody.pem") && said.contains("kv tls init"), "{said}");
+}

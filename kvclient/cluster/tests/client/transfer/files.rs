@@ -1,0 +1,231 @@
+//! Reads files as people and programs write them, and checks the errors for invalid ones.
+
+use kv_cluster::transfer::{AnyEntry, Entry, Export, Format, read, read_all};
+
+fn entries(file: impl AsRef<[u8]>) -> Result<Vec<(String, String)>, String> {
+    entries_in_format(file, None)
+}
+
+fn entries_in_format(
+    file: impl AsRef<[u8]>,
+    format: Option<Format>,
+) -> Result<Vec<(String, String)>, String> {
+    let mut entries = Vec::new();
+    let take = |Entry { key, value }: Entry| {
+        entries.push((key, value));
+        Ok::<_, &str>(())
+    };
+    read(file.as_ref(), format, take).map_err(|why| why.to_string())?;
+    Ok(entries)
+}
+
+fn two_pairs() -> Vec<(String, String)> {
+    vec![("a".to_owned(), "1".to_owned()), ("b".to_owned(), "zwei; \"2\"\n".to_owned())]
+}
+
+#[test]
+fn an_export_round_trips() {
+    let mut file = Vec::new();
+    let mut export = Export::begin(42, &mut file);
+    two_pairs().iter().for_each(|(key, value)| export.add(key, value, &mut file));
+    export.end(&mut file);
+    assert_eq!(entries(&file), Ok(two_pairs()));
+    let mut empty = Vec::new();
+    Export::begin(0, &mut empty).end(&mut empty);
+    assert_eq!(entries(&empty), Ok(Vec::new()));
+    file.truncate(file.len() - 3);
+    assert!(entries(&file).unwrap_err().starts_with("EOF while parsing"));
+}
+
+#[test]
+fn binary_values_follow_the_keys_of_an_export() {
+    let mut file = Vec::new();
+    let mut export = Export::begin(42, &mut file);
+    export.add("a", "1", &mut file);
+    let others = [(&b"b"[..], &b""[..]), (b"c", b"\xff"), (b"\xff", b"x")];
+    others.iter().for_each(|(key, value)| export.add_other(key, value, 7, &mut file));
+    export.end(&mut file);
+    let mut read = Vec::new();
+    let take = |entry| {
+        read.push(entry);
+        Ok::<_, &str>(())
+    };
+    read_all(&file[..], None, take).expect("the export is valid");
+    let others = others.iter().map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()));
+    let text = AnyEntry::Text(Entry { key: "a".to_owned(), value: "1".to_owned() });
+    assert_eq!(read, [text].into_iter().chain(others).collect::<Vec<_>>());
+    assert!(entries(&file).unwrap_err().starts_with("the value of \"c\" is not valid UTF-8"));
+    file.truncate(file.len() - 3);
+    assert!(entries(&file).is_err(), "accepted a truncated file");
+}
+
+#[test]
+fn equivalent_formats_result_in_the_same_entries() {
+    let (a, b) = (r#"{"key":"a","value":"1"}"#, r#"{"value":"zwei; \"2\"\n","key":"b"}"#);
+    let csv = "a;1\r\nb;\"zwei; \"\"2\"\"\n\"\r\n";
+    let utf16: Vec<u8> = format!("\u{feff}{csv}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let shapes = [
+        format!("{a}\n{b}\n"),
+        format!("\u{feff}[{a},{b}]"),
+        csv.to_owned(),
+        format!("Key;Value\r\n{csv}"),
+        "value,note,key,\n1,x,a,\n,,,\n\"zwei; \"\"2\"\"\n\",,b,\n".to_owned(),
+        format!("sep=;\r\n{csv}"),
+        csv.replace("a;1", "a,1").replace("b;", "b,"),
+        csv.replace("a;1", "a\t1").replace("b;", "b\t"),
+        "key, value\na, 1\nb,\"zwei; \"\"2\"\"\n\"\n".to_owned(),
+    ];
+    for shape in shapes {
+        assert_eq!(entries(&shape), Ok(two_pairs()), "{shape}");
+    }
+    assert_eq!(entries(utf16), Ok(two_pairs()));
+}
+
+#[test]
+fn invalid_files_are_rejected_with_the_line() {
+    for (file, error) in [
+        ("", "the file is empty"),
+        (r#"{"a":"1","b":2}"#, "invalid type: integer `2`, expected a value as a quoted string"),
+        (
+            "{\"keys\":{\n\"a\":true}}",
+            "invalid type: boolean `true`, expected a value as a quoted string at line 2",
+        ),
+        ("{\"keys\":{\n\"\":\"1\"}}", "the key must not be empty"),
+        ("a,1\nb\n", "line 2: expected 2 columns, a key and a value, but found 1"),
+        ("sep=,\na,1\n,2\n", "line 3: the key must not be empty"),
+        ("a;1,2\n", "line 1: the delimiter between key and value is ambiguous"),
+        ("just text\n", "line 1: expected JSON, or a key and a value"),
+        (
+            "key,value\nmotd,Hello, world\n",
+            "line 2: expected 2 columns as in the header, but found 3; quote values that contain a comma",
+        ),
+        ("value,note,key,\n1,x,a,b\n", "line 2: expected 3 columns as in the header, but found 4"),
+        ("key,value\nmotd,Hello\nworld\n", "line 3: expected 2 columns as in the header, but found 1"),
+        (
+            "a,1\nb,2,3\n",
+            "line 2: expected 2 columns, a key and a value, but found 3; quote values that contain a comma",
+        ),
+        ("a,1\ncolours, \"red, green\"\n", "line 2: unexpected space before a quote. Remove it"),
+        ("sep=,\na, 1\n", "line 2: the cell starts with a space. Remove the space, or quote"),
+        ("a,1\nb,\"red\" wine\n", "line 2: unexpected text after the closing quote. Quote the whole cell"),
+        (
+            "sep=,\na,\"1\n2\n3\" 4\n",
+            "line 4: unexpected text after the closing quote of the cell that starts on line 2",
+        ),
+        ("a,1\nb,\"2\nc,3\n", "line 2: the closing quote is missing"),
+        (r#"[{"Key":"a","Value":"1"}]"#, "unexpected field \"Value\"; expected an object"),
+        (r#"{"header":{},"count":"1"}"#, "unexpected field \"count\""),
+        (
+            "\"ClusterID\" : 1\n\"Key\" : \"a\"\n",
+            "line 1: expected JSON, or a key and a value separated by a comma",
+        ),
+    ] {
+        let said = entries(file).expect_err(file);
+        assert!(said.starts_with(error), "{said}");
+    }
+    let semicolons = Some(Format::Csv { delimiter: Some(b';') });
+    assert_eq!(entries_in_format("a;1,2\n", semicolons), Ok(vec![("a".to_owned(), "1,2".to_owned())]));
+}
+
+#[test]
+fn base64_entries_are_decoded() {
+    let listed = r#"{"keyBase64":"/wA=","value":"1"}{"key":"a","valueBase64":"/g=="}{"keyBase64":"Yg==","valueBase64":""}"#;
+    let mut all = Vec::new();
+    let take = |entry| {
+        all.push(entry);
+        Ok::<_, &str>(())
+    };
+    read_all(listed.as_bytes(), None, take).expect("the entries are valid");
+    let others = [(&b"\xff\0"[..], &b"1"[..]), (b"a", b"\xfe"), (b"b", b"")];
+    assert_eq!(all, others.map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec())));
+    let said = entries(r#"{"keyBase64":"a b","value":"1"}"#).expect_err("invalid base64");
+    assert!(said.starts_with("\"a b\" is not valid base64"), "{said}");
+}
+
+#[test]
+fn flat_objects_contain_keys_and_values() {
+    let pairs = |pairs: &[(&str, &str)]| {
+        Ok(pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
+    };
+    assert_eq!(entries(r#"{"a":"1", "b":""}"#), pairs(&[("a", "1"), ("b", "")]));
+    // Other formats also use these names.
+    assert_eq!(
+        entries(r#"{"version":"1.2","lease":"x","name":"shop"}"#),
+        pairs(&[("version", "1.2"), ("lease", "x"), ("name", "shop")])
+    );
+    assert_eq!(entries(r#"{"count":"1"}"#), pairs(&[("count", "1")]));
+    assert_eq!(entries(r#"{"keys":"2","lease":"x"}"#), pairs(&[("keys", "2"), ("lease", "x")]));
+    // Larger than the buffering limit.
+    let many: String = (0..200_000).map(|n| format!(",\"k{n}\":\"v{n}\"")).collect();
+    assert_eq!(entries(format!("{{{}}}", &many[1..])).map(|all| all.len()), Ok(200_000));
+    for records in [
+        r#"{"name":"alice","city":"Ulm"}{"name":"bob","city":"Bonn"}"#,
+        r#"[{"name":"alice","city":"Ulm"}]"#,
+        r#"{"key":"a","valeu":"1"}"#,
+        r#"{"key":"a","value":"1"}{"name":"bob"}"#,
+        r#"{"name":"shop","scripts":{"build":"make"}}"#,
+        r#"{"count":2,"name":"shop"}"#,
+    ] {
+        let mut taken = 0;
+        let take = |_| {
+            taken += 1;
+            Ok::<_, &str>(())
+        };
+        assert!(read(records.as_bytes(), None, take).is_err(), "{records}");
+        assert!(taken == 0 || records.starts_with(r#"{"key":"a","value""#), "{records}");
+    }
+}
+
+#[test]
+fn lines_of_other_formats_are_not_csv() {
+    for (file, format) in [
+        ("ALLOWED=alice,bob\nHOSTS=h1,h2\n", None),
+        ("hosts: a,b\n", None),
+        ("hosts:a,b\n", None),
+        ("Dear Ann,hello\n", None),
+        ("Hello, world\n", None),
+        ("a,1\nINSERT INTO kv VALUES (1,2);\n", None),
+        ("let pair = (a\t1)\n", None),
+        ("- a;b\n", None),
+        // Only the file name shows that these lines are from a crontab.
+        ("0,30 * * * * backup\n", Some(Format::JsonOrCsvWithHeader)),
+    ] {
+        let why = entries_in_format(file, format).expect_err(file);
+        assert!(why.contains("the file may not be CSV. Add the header"), "{why}");
+    }
+    let expected = Ok(vec![("user: 1".to_owned(), "x".to_owned())]);
+    for (file, format) in [
+        ("key,value\nuser: 1,x\n", Some(Format::JsonOrCsvWithHeader)),
+        ("sep=,\nuser: 1,x\n", None),
+        ("user: 1,x\n", Some(Format::Csv { delimiter: None })),
+    ] {
+        assert_eq!(entries_in_format(file, format), expected, "{file}");
+    }
+}
+
+#[test]
+fn keys_without_values_are_not_imported() {
+    let kvs = r#"{"key":"ZA==","mod_revision":3},{"key":"ZQ==","mod_revision":4}"#;
+    let dump = |last: &str| format!(r#"{{"header":{{"revision":5}},"kvs":[{kvs}{last}],"count":2}}"#);
+    for file in [dump(""), "key,value\nd,\ne,\n".to_owned()] {
+        let why = read_all(file.as_bytes(), None, |_| Ok::<_, &str>(())).expect_err(&file).to_string();
+        assert!(
+            why.starts_with(
+                "the file contains keys without values, like the output of `etcdctl get --keys-only`"
+            ),
+            "{why}"
+        );
+    }
+    // A single non-empty value shows that the others really are empty.
+    let full = dump(r#",{"key":"Zg==","mod_revision":4,"value":"MQ=="}"#);
+    let all = [("d", ""), ("e", ""), ("f", "1")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    assert_eq!(entries(full), Ok(all.to_vec()));
+    assert_eq!(entries("key,value\nd,\ne,\nf,1\n"), Ok(all.to_vec()));
+}
+
+#[test]
+fn special_characters_are_preserved_in_cells() {
+    let rows = "size,5\" pipe\nname,the \"big\" one\nempty,\n\"a\"\"b\",\" c \"\n";
+    let expected = [("size", "5\" pipe"), ("name", "the \"big\" one"), ("empty", ""), ("a\"b", " c ")];
+    assert_eq!(entries(rows), Ok(expected.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec()));
+}

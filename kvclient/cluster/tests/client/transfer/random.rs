@@ -1,0 +1,106 @@
+//! Random files are either read exactly as written or rejected. Nothing is silently dropped.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_cluster::transfer::{Entry, read};
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value, json};
+
+const FILE_COUNT: u64 = 500;
+
+fn entries(file: &[u8]) -> Result<Vec<(String, String)>, String> {
+    let mut entries = Vec::new();
+    let take = |Entry { key, value }: Entry| {
+        entries.push((key, value));
+        Ok::<_, &str>(())
+    };
+    read(file, None, take).map_err(|why| why.to_string())?;
+    Ok(entries)
+}
+
+/// Returns a random string of at most `most` characters from `letters`.
+fn text(random: &mut Pcg64Mcg, letters: &[char], most: usize) -> String {
+    (0..random.random_range(0..=most)).map(|_| letters[random.random_range(0..letters.len())]).collect()
+}
+
+fn pairs(random: &mut Pcg64Mcg) -> Vec<(String, String)> {
+    let letters = ['a', 'é', '"', ',', ';', '\t', ' ', '\n', '=', '{'];
+    let pair = |n| (format!("{n}{}", text(random, &letters, 4)), text(random, &letters, 6));
+    (0..4).map(pair).collect()
+}
+
+#[test]
+fn csv_from_other_programs_is_read_correctly() {
+    for seed in 0..FILE_COUNT {
+        let mut random = Pcg64Mcg::seed_from_u64(seed);
+        let pairs = pairs(&mut random);
+        let mut csv = csv::WriterBuilder::new()
+            .delimiter([b',', b';', b'\t'][seed as usize % 3])
+            .from_writer(Vec::new());
+        csv.write_record(["key", "value"]).expect("writing to memory cannot fail");
+        pairs
+            .iter()
+            .for_each(|(key, value)| csv.write_record([key, value]).expect("writing to memory cannot fail"));
+        let file = csv.into_inner().expect("writing to memory cannot fail");
+        assert_eq!(entries(&file), Ok(pairs), "{}", String::from_utf8_lossy(&file));
+    }
+}
+
+#[test]
+fn csv_data_is_never_silently_dropped() {
+    let mut taken = 0;
+    for seed in 0..40 * FILE_COUNT {
+        let mut random = Pcg64Mcg::seed_from_u64(seed);
+        let file =
+            format!("key,value\n{}", text(&mut random, &['a', 'b', 'a', '"', ',', ' ', '\n', '\r'], 12));
+        let Ok(entries) = entries(file.as_bytes()) else { continue };
+        taken += u32::from(!entries.is_empty());
+        let letters = |text: &str| text.chars().filter(|letter| matches!(letter, 'a' | 'b')).count();
+        let read: usize = entries.iter().map(|(key, value)| letters(key) + letters(value)).sum();
+        assert_eq!(read, letters(&file[10..]), "{file}");
+    }
+    assert!(taken > 1_000, "only {taken} files were valid");
+}
+
+#[test]
+fn consul_and_etcd_exports_are_decoded() {
+    for seed in 0..FILE_COUNT {
+        let mut random = Pcg64Mcg::seed_from_u64(seed);
+        let pairs = pairs(&mut random);
+        let encoded_or_null =
+            |value: &str| if value.is_empty() { Value::Null } else { STANDARD.encode(value).into() };
+        let of = |entry: &dyn Fn(&str, &str) -> Value| -> Value {
+            pairs.iter().map(|(key, value)| entry(key, value)).collect()
+        };
+        let exported = of(&|key, value| json!({"key": key, "flags": 0, "value": STANDARD.encode(value)}));
+        let answered = of(
+            &|key, value| json!({"LockIndex": 0, "Key": key, "Flags": 0, "Value": encoded_or_null(value), "CreateIndex": 8, "ModifyIndex": 9}),
+        );
+        let kvs = of(&|key, value| {
+            let mut entry =
+                json!({"key": STANDARD.encode(key), "create_revision": 2, "mod_revision": 3, "version": 2});
+            if !value.is_empty() {
+                entry["value"] = STANDARD.encode(value).into();
+            }
+            entry
+        });
+        let header =
+            json!({"cluster_id": 14841639068965178418u64, "member_id": 1, "revision": 5, "raft_term": 2});
+        for file in [exported, answered, json!({"header": header, "kvs": kvs, "count": 4})] {
+            assert_eq!(entries(file.to_string().as_bytes()), Ok(pairs.clone()), "{file}");
+            assert_eq!(entries(format!("{file:#}").as_bytes()), Ok(pairs.clone()), "{file}");
+        }
+        // Other values that look like base64 are not decoded.
+        let plain = of(&|key, value| json!({"key": key, "value": STANDARD.encode(value)}));
+        let encoded = pairs.iter().map(|(key, value)| (key.clone(), STANDARD.encode(value)));
+        assert_eq!(entries(plain.to_string().as_bytes()), Ok(encoded.collect()));
+
+        let bytes: [u8; 4] = random.random();
+        if std::str::from_utf8(&bytes).is_err() {
+            let file = json!([{"key": "photo", "flags": 0, "value": STANDARD.encode(bytes)}]).to_string();
+            let said = entries(file.as_bytes()).expect_err(&file);
+            assert!(said.starts_with("the value of \"photo\" is not valid UTF-8"), "{said}");
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Prometheus metrics for a production server.
+//!
+//! Counters and durations are recorded where they occur. Values that are part of the server's status are read when the
+//! metrics are requested.
+//!
+//! Invariant: once released, a metric name keeps its meaning, because dashboards and alerts depend on it.
+
+mod families;
+mod format;
+
+pub use families::Kind;
+use families::{ByCommand, ByPeer, Command, Gauges, Peer, Request};
+use kv_cluster::Expiry;
+use kv_cluster::protocol::NodeStatus;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::Registry;
+use raftlab_types::Server;
+use std::time::Duration;
+
+pub use format::Format;
+
+/// The content type of [`Metrics::render`].
+pub const CONTENT_TYPE: &str = Format::OpenMetrics.content_type();
+
+/// The metrics of one server.
+#[derive(Debug)]
+pub struct Metrics {
+    registry: Registry,
+    gauges: Gauges,
+    applied: ByCommand,
+    /// Elections started by this server.
+    pub elections: Counter,
+    /// Number of servers that can fail, in any combination, before the cluster can no longer write. Only the leader
+    /// knows it.
+    pub failure_tolerance: Gauge,
+    /// Leader changes seen by this server.
+    pub leader_changes: Counter,
+    /// Snapshots taken.
+    pub snapshots: Counter,
+    /// Snapshots from which the state was restored.
+    pub restores: Counter,
+    /// Time to apply a command.
+    apply: Histogram,
+    /// Time from appending an entry to the leader's log until it is applied there.
+    commit: Histogram,
+    /// Time to take a snapshot.
+    snapshot: Histogram,
+    /// Time to sync a batch of log entries to disk.
+    fsync: Histogram,
+    round_trips: ByPeer<Histogram>,
+    requests: Family<Request, Counter>,
+    /// Time to respond to a client's request, for reads and writes.
+    request: [Histogram; 2],
+}
+
+/// The outcome of a client's request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestOutcome {
+    /// The request was executed.
+    Done,
+    /// The request was rejected and had no effect.
+    Refused,
+    /// It is unknown whether the request was applied.
+    Unknown,
+}
+
+/// Creates a histogram that starts at 0.1 ms, because fast disks and networks take less than a millisecond.
+fn latency_histogram() -> Histogram {
+    Histogram::new(exponential_buckets(0.000_1, 2.0, 16))
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        let mut registry = Registry::default();
+        let gauges = Gauges::new(&mut registry);
+        let metrics = Metrics {
+            gauges,
+            applied: ByCommand::default(),
+            elections: Counter::default(),
+            failure_tolerance: Gauge::default(),
+            leader_changes: Counter::default(),
+            snapshots: Counter::default(),
+            restores: Counter::default(),
+            // Applying a command takes about a microsecond.
+            apply: Histogram::new(exponential_buckets(0.000_000_25, 4.0, 12)),
+            commit: latency_histogram(),
+            snapshot: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
+            fsync: latency_histogram(),
+            round_trips: ByPeer::new_with_constructor(latency_histogram),
+            requests: Family::default(),
+            request: [latency_histogram(), latency_histogram()],
+            registry,
+        };
+        metrics.register()
+    }
+}
+
+impl Metrics {
+    fn register(mut self) -> Self {
+        let registry = &mut self.registry;
+        // The library appends `_total` to the names of counters.
+        registry.register("raft_apply", "Commands applied, by kind", self.applied.clone());
+        registry.register(
+            "raft_leader_elections",
+            "Elections started by this server",
+            self.elections.clone(),
+        );
+        registry.register(
+            "raft_failure_tolerance",
+            "Number of servers that can fail, in any combination, before the cluster can no longer write; 0 \
+             except on the leader",
+            self.failure_tolerance.clone(),
+        );
+        registry.register(
+            "raft_leader_changes",
+            "Leader changes seen by this server",
+            self.leader_changes.clone(),
+        );
+        registry.register("raft_snapshot", "Snapshots taken", self.snapshots.clone());
+        registry.register(
+            "raft_restore",
+            "Snapshots from which the state was restored",
+            self.restores.clone(),
+        );
+        registry.register("raft_apply_duration_seconds", "Time to apply a command", self.apply.clone());
+        registry.register(
+            "raft_commit_duration_seconds",
+            "Time from appending an entry to the leader's log until it is applied there",
+            self.commit.clone(),
+        );
+        registry.register("raft_snapshot_duration_seconds", "Time to take a snapshot", self.snapshot.clone());
+        registry.register(
+            "raft_fsync_duration_seconds",
+            "Time to sync a batch of log entries to disk",
+            self.fsync.clone(),
+        );
+        registry.register(
+            "raft_peer_round_trip_seconds",
+            "Round-trip time from the leader to another server, sampled",
+            self.round_trips.clone(),
+        );
+        registry.register("kv_requests", "Client requests, by kind and outcome", self.requests.clone());
+        let [read, write] = self.request.clone();
+        registry.register("kv_read_duration_seconds", "Time to respond to a client's read", read);
+        registry.register("kv_write_duration_seconds", "Time to respond to a client's write", write);
+        self
+    }
+
+    /// Records the response to a client's request.
+    pub fn record_request(&self, kind: Kind, answer: RequestOutcome, took: Duration) {
+        self.requests.get_or_create(&Request::new(kind, answer)).inc();
+        self.request[usize::from(kind != Kind::Get)].observe(took.as_secs_f64());
+    }
+
+    /// Records that a command was applied.
+    pub fn record_apply(&self, command: Kind, took: Duration) {
+        self.applied.get_or_create(&Command { command }).inc();
+        self.apply.observe(took.as_secs_f64());
+    }
+
+    /// Records the time from appending an entry to applying it on the leader.
+    pub fn record_commit(&self, after: Duration) {
+        self.commit.observe(after.as_secs_f64());
+    }
+
+    /// Records that a batch of log entries was synced to disk.
+    pub fn record_fsync(&self, took: Duration) {
+        self.fsync.observe(took.as_secs_f64());
+    }
+
+    /// Records that a snapshot was taken.
+    pub fn record_snapshot(&self, took: Duration) {
+        self.snapshots.inc();
+        self.snapshot.observe(took.as_secs_f64());
+    }
+
+    /// Records the round-trip time of a message to another server.
+    pub fn record_round_trip(&self, peer: Server, took: Duration) {
+        self.round_trips.get_or_create(&Peer::new(peer)).observe(took.as_secs_f64());
+    }
+
+    /// Sets the expiry times of the server's certificates.
+    pub fn set_certificate_expiry(&self, ends: &Expiry) {
+        self.gauges.set_certificate_expiry(ends);
+    }
+
+    /// Returns all metrics in this format.
+    pub fn render_as(&self, format: Format, status: &NodeStatus) -> String {
+        let text = self.render(status);
+        match format {
+            Format::OpenMetrics => text,
+            Format::Text => format::to_legacy_format(&text),
+        }
+    }
+
+    /// Returns all metrics as text. `status` is the server's current status.
+    pub fn render(&self, status: &NodeStatus) -> String {
+        self.gauges.set(status);
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        let _ = encode(&mut text, &self.registry);
+        text
+    }
+}

@@ -1,0 +1,143 @@
+//! Checks that the metrics used in the dashboard and the alerts exist.
+
+use kv_cluster::Expiry;
+use kv_cluster::protocol::{Disk, Member, NodeStatus};
+use kv_http::metrics::{Format, Kind, Metrics, RequestOutcome};
+use raftlab_types::KvCall;
+use raftlab_types::{Role, Server};
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::process::{Command, Stdio};
+use std::time::{Duration, UNIX_EPOCH};
+
+fn status() -> NodeStatus {
+    let member = |number, matched| Member {
+        server: Server(number),
+        address: String::new(),
+        http: None,
+        votes: true,
+        heard_ms: Some(0),
+        matched: Some(matched),
+        refused: None,
+    };
+    NodeStatus {
+        cluster: "test".to_owned(),
+        server: Server(1),
+        version: String::new(),
+        incarnation: 1,
+        up_ms: 5_000,
+        role: Role::Leader,
+        term: 3,
+        leader: Some(Server(1)),
+        ready: true,
+        last_index: 10,
+        commit_index: 9,
+        applied_index: 9,
+        snapshot_index: 4,
+        log_bytes: 100,
+        keys: 2,
+        disk: Disk { free_bytes: 1_000, nearly_full: false },
+        members: vec![member(1, 10), member(2, 7)],
+        changing: false,
+        removed: false,
+        founders: Vec::new(),
+    }
+}
+
+/// Returns metrics in which everything has been recorded once.
+fn sample_metrics() -> Metrics {
+    let metrics = Metrics::default();
+    let get = KvCall::Get { key: "a".to_owned() };
+    let second = Duration::from_secs(1);
+    metrics.record_apply(Kind::from_call(&get), second);
+    metrics.record_commit(second);
+    metrics.record_fsync(second);
+    metrics.record_snapshot(second);
+    metrics.record_round_trip(Server(2), second);
+    metrics.record_request(Kind::from_call(&get), RequestOutcome::Done, second);
+    metrics.set_certificate_expiry(&Expiry {
+        certificate: UNIX_EPOCH + second,
+        authority: UNIX_EPOCH + 2 * second,
+    });
+    metrics
+}
+
+fn rendered() -> String {
+    sample_metrics().render(&status())
+}
+
+/// Runs promtool, which is part of Prometheus. Returns `None` if it is not installed.
+fn promtool(arguments: &[&str], input: &str) -> Option<(bool, String)> {
+    let mut command = Command::new("promtool");
+    command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/grafana"));
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let Ok(mut started) = command.spawn() else {
+        eprintln!("promtool is not installed; skipping its checks");
+        return None;
+    };
+    // This fails if promtool reads no input.
+    let _ = started.stdin.take().expect("the stream is piped").write_all(input.as_bytes());
+    let ended = started.wait_with_output().expect("the process exits");
+    let said = String::from_utf8_lossy(&ended.stdout).into_owned() + &String::from_utf8_lossy(&ended.stderr);
+    Some((ended.status.success(), said))
+}
+
+#[test]
+fn promtool_accepts_metrics_and_alerts() {
+    let metrics = sample_metrics().render_as(Format::Text, &status());
+    assert!(!metrics.contains("# EOF"));
+    for (arguments, input) in [
+        (&["check", "metrics"][..], &*metrics),
+        (&["check", "rules", "alerts.yaml"], ""),
+        (&["test", "rules", "alerts-test.yaml"], ""),
+    ] {
+        if let Some((passed, said)) = promtool(arguments, input) {
+            assert!(passed, "{arguments:?}: {said}");
+        }
+    }
+}
+
+#[test]
+fn accept_header_selects_the_format() {
+    for (accept, format) in [
+        ("", Format::Text),
+        ("*/*", Format::Text),
+        ("text/plain", Format::Text),
+        ("text/html, application/xhtml+xml, */*;q=0.8", Format::Text),
+        ("application/openmetrics-text", Format::OpenMetrics),
+        (
+            "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.2",
+            Format::OpenMetrics,
+        ),
+        ("application/openmetrics-text;q=0.1, text/plain", Format::Text),
+        ("application/openmetrics-text;q=0", Format::Text),
+    ] {
+        assert_eq!(Format::from_accept_header(accept), format, "{accept}");
+    }
+}
+
+#[test]
+fn dashboard_and_alerts_use_existing_metrics() {
+    let text = rendered();
+    let exist: BTreeSet<&str> = text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
+    for file in [
+        include_str!("../../../metrics/grafana/dashboard.json"),
+        include_str!("../../../metrics/grafana/alerts.yaml"),
+    ] {
+        let words = file.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+        let named =
+            words.filter(|word| ["raft_", "kv_", "process_"].iter().any(|begin| word.starts_with(begin)));
+        let missing: BTreeSet<&str> = named.filter(|name| !exist.contains(name)).collect();
+        assert!(missing.is_empty(), "these metrics do not exist: {missing:?}");
+    }
+    serde_json::from_str::<serde_json::Value>(include_str!("../../../metrics/grafana/dashboard.json"))
+        .expect("the dashboard is valid JSON");
+}
+
+#[test]
+fn leader_reports_the_lag_of_followers() {
+    let text = rendered();
+    for line in ["raft_replication_lag{peer=\"s2\"} 3", "raft_state 2", "raft_log_entries_total 6", "# EOF"] {
+        assert!(text.contains(line), "missing {line} in:\n{text}");
+    }
+}

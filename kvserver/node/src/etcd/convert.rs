@@ -1,0 +1,190 @@
+//! Converts etcd requests to store operations, and store responses to etcd messages.
+//!
+//! Requests that etcd rejects before accessing its store are rejected here, with the checks in the same order.
+
+use crate::etcd::messages::{
+    Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, PutRequest, PutResponse, RangeRequest,
+    RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+};
+use crate::etcd::status::Status;
+use bytes::Bytes;
+use kv_store::{
+    Answer, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read, Refusal,
+    Relation, Revision, Txn,
+};
+
+/// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from `key` onwards.
+pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
+    match end {
+        [] => Keys::One(key.into()),
+        [0] => Keys::From(key.into()),
+        end => Keys::Range(key.into(), end.into()),
+    }
+}
+
+fn required_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
+    if key.is_empty() { Err(Refusal::NoKey.into()) } else { Ok(keys(key, end)) }
+}
+
+/// Converts a request to a store operation.
+pub(crate) trait ToOperation {
+    fn operation(&self) -> Result<Operation, Status>;
+}
+
+impl ToOperation for RangeRequest {
+    fn operation(&self) -> Result<Operation, Status> {
+        read(self).map(Operation::Read)
+    }
+}
+
+/// Converts a range request to a store read.
+pub(crate) fn read(range: &RangeRequest) -> Result<Read, Status> {
+    let given = |revision: Revision| (revision != 0).then_some(revision);
+    let field = match range.sort_target {
+        1 => Field::Version,
+        2 => Field::Created,
+        3 => Field::Modified,
+        4 => Field::Value,
+        _ => Field::Key,
+    };
+    let falls = range.sort_order == 2;
+    Ok(Read {
+        keys: required_keys(&range.key, &range.range_end)?,
+        revision: Some(range.revision).filter(|revision| *revision > 0),
+        limit: u64::try_from(range.limit).ok().filter(|limit| *limit > 0),
+        // The store returns pairs in key order anyway.
+        order: (field != Field::Key || falls).then_some((field, falls)),
+        modified: (given(range.min_mod_revision), given(range.max_mod_revision)),
+        created: (given(range.min_create_revision), given(range.max_create_revision)),
+        without_values: range.keys_only,
+        only_count: range.count_only,
+    })
+}
+
+impl ToOperation for PutRequest {
+    fn operation(&self) -> Result<Operation, Status> {
+        if self.key.is_empty() {
+            return Err(Refusal::NoKey.into());
+        }
+        if self.ignore_value && !self.value.is_empty() {
+            return Err(Status::invalid("etcdserver: value is provided"));
+        }
+        if self.ignore_lease && self.lease != 0 {
+            return Err(Status::invalid("etcdserver: lease is provided"));
+        }
+        Ok(Operation::Put(Put {
+            key: (&self.key).into(),
+            value: (!self.ignore_value).then(|| (&self.value).into()),
+            lease: (!self.ignore_lease).then_some(self.lease),
+            previous: self.prev_kv,
+        }))
+    }
+}
+
+impl ToOperation for DeleteRangeRequest {
+    fn operation(&self) -> Result<Operation, Status> {
+        let keys = required_keys(&self.key, &self.range_end)?;
+        Ok(Operation::Delete(Delete { keys, previous: self.prev_kv }))
+    }
+}
+
+impl ToOperation for TxnRequest {
+    fn operation(&self) -> Result<Operation, Status> {
+        transaction(self, MAX_OPERATIONS).map(Operation::Txn)
+    }
+}
+
+fn transaction(txn: &TxnRequest, most: usize) -> Result<Txn, Status> {
+    let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
+    let left = most.checked_sub(count).ok_or(Refusal::TooManyOperations)?;
+    let compare = txn.compare.iter().map(condition).collect::<Result<_, _>>()?;
+    let branch = |all: &[RequestOp]| all.iter().map(|one| operation(one, left)).collect::<Result<_, _>>();
+    Ok(Txn { compare, success: branch(&txn.success)?, failure: branch(&txn.failure)? })
+}
+
+fn operation(one: &RequestOp, left: usize) -> Result<Operation, Status> {
+    match one {
+        RequestOp { request_range: Some(range), .. } => range.operation(),
+        RequestOp { request_put: Some(put), .. } => put.operation(),
+        RequestOp { request_delete_range: Some(delete), .. } => delete.operation(),
+        RequestOp { request_txn: Some(txn), .. } => transaction(txn, left).map(Operation::Txn),
+        _ => Err(Refusal::NothingToKeep.into()),
+    }
+}
+
+fn condition(one: &Compare) -> Result<kv_store::Compare, Status> {
+    Ok(kv_store::Compare {
+        keys: required_keys(&one.key, &one.range_end)?,
+        is: match one.result {
+            1 => Relation::Greater,
+            2 => Relation::Less,
+            3 => Relation::NotEqual,
+            _ => Relation::Equal,
+        },
+        to: match one.target {
+            1 => Operand::Created(one.create_revision),
+            2 => Operand::Modified(one.mod_revision),
+            3 => Operand::Value((&one.value).into()),
+            4 => Operand::Lease(one.lease),
+            _ => Operand::Version(one.version),
+        },
+    })
+}
+
+/// Converts a pair to an etcd message.
+pub(crate) fn pair(pair: Pair) -> KeyValue {
+    KeyValue {
+        key: Bytes::from_owner(pair.key),
+        create_revision: pair.created,
+        mod_revision: pair.modified,
+        version: pair.version,
+        value: Bytes::from_owner(pair.value),
+        lease: pair.lease,
+    }
+}
+
+/// Converts an event to an etcd message, including the previous pair if requested.
+pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
+    let previous = |old: Option<Pair>| old.filter(|_| with_previous).map(pair);
+    match event {
+        kv_store::Event::Put(new, old) => Event { r#type: 0, kv: Some(pair(new)), prev_kv: previous(old) },
+        kv_store::Event::Delete(key, mod_revision, old) => {
+            let kv = KeyValue { key: Bytes::from_owner(key), mod_revision, ..KeyValue::default() };
+            Event { r#type: 1, kv: Some(kv), prev_kv: previous(old) }
+        }
+    }
+}
+
+/// Converts the result of one operation. `header` is part of the response.
+pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
+    let header = Some(header);
+    match done {
+        Done::Read(found) => {
+            let kvs = found.pairs.into_iter().map(pair).collect();
+            let range = RangeResponse { header, kvs, more: found.more, count: found.count as i64 };
+            ResponseOp { response_range: Some(range), ..ResponseOp::default() }
+        }
+        Done::Put(old) => {
+            let put = PutResponse { header, prev_kv: old.map(pair) };
+            ResponseOp { response_put: Some(put), ..ResponseOp::default() }
+        }
+        Done::Delete(deleted, old) => {
+            let prev_kvs = old.into_iter().map(pair).collect();
+            let delete = DeleteRangeResponse { header, deleted: deleted as i64, prev_kvs };
+            ResponseOp { response_delete_range: Some(delete), ..ResponseOp::default() }
+        }
+        Done::Txn(succeeded, responses) => {
+            let responses = responses.into_iter().map(nested_response).collect();
+            let txn = TxnResponse { header, succeeded, responses };
+            ResponseOp { response_txn: Some(txn), ..ResponseOp::default() }
+        }
+        Done::Settled => ResponseOp::default(),
+    }
+}
+
+/// For operations in a transaction, etcd returns only the revision in the header; for nested transactions, not even
+/// that.
+fn nested_response(answer: Answer) -> ResponseOp {
+    let revision = if matches!(answer.done, Done::Txn(..)) { 0 } else { answer.revision };
+    response(answer.done, ResponseHeader { revision, ..ResponseHeader::default() })
+}

@@ -1,0 +1,214 @@
+//! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming methods return one
+//! response per line.
+
+use crate::etcd::cluster::VERSION;
+use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::json;
+use crate::etcd::methods::{self, Call};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use bytes::{Buf, Bytes};
+use futures::channel::mpsc;
+use futures::{SinkExt, StreamExt};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::combinators::BoxBody;
+use http_body_util::{BodyExt, Full, Limited, StreamBody};
+use hyper::body::Frame;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use prost::Message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::convert::Infallible;
+use std::error::Error;
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
+const MAX_BODY_BYTES: usize = 3 << 20;
+const JSON: http::HeaderValue = http::HeaderValue::from_static("application/json");
+/// The timeout for the headers of a request.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) type Body = BoxBody<Bytes, Infallible>;
+
+/// Serves a connection until it ends.
+pub(crate) async fn serve<N: Node>(
+    stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+    ctx: ServerContext<N>,
+) -> io::Result<()> {
+    let service = hyper::service::service_fn(move |request| {
+        let ctx = ctx.clone();
+        async move { Ok::<_, Infallible>(handle(ctx, request).await) }
+    });
+    http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT)
+        .serve_connection(TokioIo::new(stream), service)
+        .await
+        .map_err(io::Error::other)
+}
+
+fn response(status: StatusCode, value: &Value) -> Response<Body> {
+    let mut response = Response::new(Full::from(value.to_string()).boxed());
+    *response.status_mut() = status;
+    response.headers_mut().insert("content-type", JSON);
+    response
+}
+
+fn error_response(why: &Status) -> Response<Body> {
+    let Status { code, text } = why;
+    response(code.http_status(), &json!({"error": text, "message": text, "code": *code as u16}))
+}
+
+/// Reports whether the cluster accepts requests, for load balancers and monitoring. With `serializable=true`, reports
+/// whether this server can answer from its own data; `exclude=NOSPACE` ignores that alarm.
+async fn health<N: Node>(ctx: &ServerContext<N>, query: &str) -> Response<Body> {
+    let asks = |option| query.split('&').any(|one| one == option);
+    let knows_leader = ctx.replica().map(|replica| replica.raft().state().leader_id.is_some());
+    let problem = if !asks("exclude=NOSPACE") && !ctx.node.full_disks().await.is_empty() {
+        Some("ALARM NOSPACE".into())
+    } else if asks("serializable=true") {
+        knows_leader.err().map(|why| why.text)
+    } else if knows_leader == Ok(false) {
+        // A health check must respond promptly instead of waiting to confirm that there is no leader.
+        Some("RAFT NO LEADER".into())
+    } else {
+        ctx.catch_up().await.err().map(|why| why.text)
+    };
+    match problem {
+        None => response(StatusCode::OK, &json!({"health": "true"})),
+        Some(why) => response(StatusCode::SERVICE_UNAVAILABLE, &json!({"health": "false", "reason": why})),
+    }
+}
+
+pub(crate) async fn handle<N: Node, B>(ctx: ServerContext<N>, request: Request<B>) -> Response<Body>
+where
+    B: hyper::body::Body,
+    B::Error: Into<Box<dyn Error + Send + Sync>>,
+{
+    let (path, method) = (request.uri().path(), request.method());
+    if *method == Method::GET {
+        return match path {
+            "/version" => response(StatusCode::OK, &json!({"etcdserver": VERSION, "etcdcluster": "3.4.0"})),
+            "/health" => health(&ctx, request.uri().query().unwrap_or_default()).await,
+            _ => error_response(&Status::new(Code::NotFound, "Not Found")),
+        };
+    }
+    let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
+        return error_response(&Status::new(Code::NotFound, "Not Found"));
+    };
+    // Otherwise any web page could send requests to a server on its visitor's machine.
+    if request.headers().contains_key("origin") {
+        let why = "requests from web pages are not accepted here; use the server's own HTTP interface";
+        return error_response(&Status::new(Code::PermissionDenied, why));
+    }
+    let needs_leader = request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
+    let body = match Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await {
+        Ok(body) => body.to_bytes(),
+        Err(why) => return error_response(&Status::invalid(format!("cannot read the body: {why}"))),
+    };
+    let call = Call { method: method.to_owned(), needs_leader };
+    if methods::is_streaming(method) {
+        return stream(ctx, call, body).await;
+    }
+    let mut responses = UnaryResponse(Value::Null);
+    match methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
+        Ok(()) => response(StatusCode::OK, &responses.0),
+        Err(why) => error_response(&why),
+    }
+}
+
+/// Streams the responses, one per line. The first response determines the HTTP status, so the headers are delayed until
+/// it arrives.
+async fn stream<N: Node>(ctx: ServerContext<N>, call: Call, body: Bytes) -> Response<Body> {
+    // etcd reports an undecodable request before the method starts to stream.
+    let unreadable = if call.method.ends_with("Observe") { Code::InvalidArgument } else { Code::Unknown };
+    let (lines, mut sent) = mpsc::channel(1);
+    tokio::task::spawn_local(async move {
+        let mut responses = LineStream(lines);
+        if let Err(why) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
+            // Sending fails if the caller has disconnected.
+            let _ = responses.0.send(Err(why)).await;
+        }
+    });
+    let first = sent.next().await;
+    let status = match &first {
+        Some(Err(why)) if why.code == Code::InvalidArgument => {
+            return error_response(&Status::new(unreadable, why.text.clone()));
+        }
+        Some(Err(why)) => why.code.http_status(),
+        _ => StatusCode::OK,
+    };
+    let frames = futures::stream::iter(first).chain(sent).map(|line| {
+        let line = line.unwrap_or_else(|why| {
+            let (status, code) = (why.code.http_status(), why.code as u16);
+            let error = json!({
+                "grpc_code": code,
+                "http_code": status.as_u16(),
+                "message": why.text,
+                "http_status": status.canonical_reason(),
+            });
+            format!("{}\n", json!({"error": error})).into()
+        });
+        Ok(Frame::data(line))
+    });
+    let mut response = Response::new(BodyExt::boxed(StreamBody::new(frames)));
+    *response.status_mut() = status;
+    response.headers_mut().insert("content-type", JSON);
+    // Otherwise nginx would buffer the lines.
+    response.headers_mut().insert("x-accel-buffering", http::HeaderValue::from_static("no"));
+    response
+}
+
+/// The messages in a body, in order.
+struct Messages(Bytes);
+
+impl RequestStream for Messages {
+    async fn next<M: Message + Default + DeserializeOwned>(&mut self) -> Result<Option<M>, Status> {
+        let mut values = serde_json::Deserializer::from_slice(&self.0).into_iter::<Value>();
+        let Some(value) = values.next() else { return Ok(None) };
+        let end = values.byte_offset();
+        let read = value.and_then(json::read);
+        self.0.advance(end);
+        read.map(Some).map_err(|why| Status::invalid(why.to_string()))
+    }
+}
+
+fn value(answer: &impl Serialize) -> Result<Value, Status> {
+    serde_json::to_value(answer).map_err(|why| Status::new(Code::Unknown, why.to_string()))
+}
+
+/// The single response of a call.
+struct UnaryResponse(Value);
+
+impl ResponseStream for UnaryResponse {
+    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
+        self.0 = value(&answer)?;
+        Ok(())
+    }
+
+    async fn disconnected(&mut self) {
+        // When the caller disconnects, the connection drops the whole call.
+        std::future::pending().await
+    }
+}
+
+/// Responses as separate lines.
+struct LineStream(mpsc::Sender<Result<Bytes, Status>>);
+
+impl ResponseStream for LineStream {
+    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
+        let line = json!({"result": value(&answer)?});
+        let sent = self.0.send(Ok(format!("{line}\n").into())).await;
+        sent.map_err(|_| Status::new(Code::Unavailable, "the caller has disconnected"))
+    }
+
+    async fn disconnected(&mut self) {
+        while !self.0.is_closed() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Reads, writes and transactions.
+
+use crate::etcd::convert::{ToOperation, pair, read, response};
+use crate::etcd::messages::{
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
+    RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
+};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::Status;
+use kv_store::{Answer, Command, Read, Refusal, Revision};
+
+/// The number of pairs read at a time.
+const READ_BATCH: u64 = 5_000;
+
+/// Whether a transaction is read-only and accepts stale data.
+fn is_serializable(txn: &TxnRequest) -> bool {
+    let may_miss = |one: &RequestOp| match (&one.request_range, &one.request_txn) {
+        (Some(range), _) => range.serializable,
+        (_, Some(txn)) => is_serializable(txn),
+        _ => false,
+    };
+    txn.success.iter().chain(&txn.failure).all(may_miss)
+}
+
+impl<N: Node> ServerContext<N> {
+    /// Converts a store response and adds a header with its revision.
+    fn response(&self, Answer { revision, done }: Answer) -> ResponseOp {
+        response(done, self.header(revision).unwrap_or_default())
+    }
+
+    /// Reads pairs. Large results are read in parts, so that the server can handle other requests in between.
+    pub(crate) async fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Status> {
+        let whole = read(range)?;
+        let bounds = [whole.modified, whole.created];
+        let in_parts = whole.order.is_none() && bounds == [(None, None); 2] && !whole.only_count;
+        let most = whole.limit.unwrap_or(u64::MAX);
+        let limit = if in_parts { Some(most.min(READ_BATCH)) } else { whole.limit };
+        let answer = self.find(Read { limit, ..whole.clone() }, range.serializable).await?;
+        let at = whole.revision.unwrap_or(answer.revision);
+        let mut response = self.response(answer).response_range.unwrap_or_default();
+        let wanted = most.min(response.count as u64) as usize;
+        while in_parts && response.kvs.len() < wanted {
+            tokio::task::yield_now().await;
+            let Some(last) = response.kvs.last() else { break };
+            let (keys, left) = (whole.keys.after(&last.key), wanted - response.kvs.len());
+            let mut next =
+                self.with_store(|store| store.page(&keys, at, left.min(READ_BATCH as usize)))??;
+            if whole.without_values {
+                next.iter_mut().for_each(|pair| pair.value = Default::default());
+            }
+            response.kvs.extend(next.into_iter().map(pair));
+        }
+        if in_parts {
+            response.more = response.kvs.len() < response.count as usize;
+        }
+        Ok(response)
+    }
+
+    pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {
+        let answer = match self.perform(put.operation()?).await {
+            // If both the key and the lease are missing, etcd reports the key for a transaction, and the lease
+            // otherwise.
+            Err(why)
+                if why == Refusal::NothingToKeep.into()
+                    && put.lease != 0
+                    && self.with_store(|store| store.lease_ttl(put.lease))?.is_none() =>
+            {
+                return Err(Refusal::NoLease.into());
+            }
+            answer => answer?,
+        };
+        Ok(self.response(answer).response_put.unwrap_or_default())
+    }
+
+    pub(crate) async fn delete(&self, delete: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Status> {
+        let answer = self.perform(delete.operation()?).await?;
+        Ok(self.response(answer).response_delete_range.unwrap_or_default())
+    }
+
+    pub(crate) async fn transact(&self, txn: &TxnRequest) -> Result<TxnResponse, Status> {
+        let operation = txn.operation()?;
+        let answer = if operation.only_reads() && is_serializable(txn) {
+            operation.check()?;
+            self.with_store(|store| store.execute_read_only(&operation))??
+        } else {
+            self.perform(operation).await?
+        };
+        Ok(self.response(answer).response_txn.unwrap_or_default())
+    }
+
+    /// Compacts old revisions. `physical` asks the server to wait for completion, which it always does here.
+    pub(crate) async fn compact(&self, compaction: &CompactionRequest) -> Result<CompactionResponse, Status> {
+        if compaction.revision <= 0 {
+            // The response does not contain the revision, so any value will do.
+            return Err(Refusal::Compacted(Revision::default()).into());
+        }
+        let answer = self.execute(Command::Compact(compaction.revision)).await?;
+        Ok(CompactionResponse { header: self.header(answer.revision) })
+    }
+}

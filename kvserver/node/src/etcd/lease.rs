@@ -1,0 +1,106 @@
+//! Leases.
+
+#![allow(non_snake_case, reason = "field names follow the protocol")]
+
+use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::messages::{
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
+    LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse,
+};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use bytes::Bytes;
+use futures::FutureExt;
+use kv_cluster::protocol::NodeError;
+use kv_store::{Command, LeaseId, Refusal};
+use labrpc::context;
+
+/// The minimum time to live, as with etcd's default settings.
+const MIN_TTL_SECONDS: i64 = 2;
+/// The maximum time to live.
+const MAX_TTL_SECONDS: i64 = 9_000_000_000;
+/// The maximum number of pending renewals that are confirmed together.
+const MAX_RENEWAL_BATCH: usize = 1_000;
+
+impl<N: Node> ServerContext<N> {
+    /// Grants a lease, choosing an ID if none is given. Returns the ID and the time to live in seconds.
+    pub(crate) async fn create_lease(&self, lease: LeaseId, seconds: i64) -> Result<(LeaseId, i64), Status> {
+        let seconds = seconds.max(MIN_TTL_SECONDS);
+        loop {
+            let name = if lease == 0 { fastrand::i64(1..) } else { lease };
+            let granted = self.node.clone().execute(context(), Command::grant(name, seconds)).await?;
+            match granted {
+                Err(Refusal::LeaseExists) if lease == 0 => {}
+                granted => return Ok(granted.map(|_| (name, seconds))?),
+            }
+        }
+    }
+
+    pub(crate) async fn grant(&self, grant: &LeaseGrantRequest) -> Result<LeaseGrantResponse, Status> {
+        if grant.TTL > MAX_TTL_SECONDS {
+            return Err(Status::new(Code::OutOfRange, "etcdserver: too large lease TTL"));
+        }
+        let (ID, TTL) = self.create_lease(grant.ID, grant.TTL).await?;
+        Ok(LeaseGrantResponse { header: self.current_header(), ID, TTL, error: String::new() })
+    }
+
+    pub(crate) async fn revoke(&self, revoke: &LeaseRevokeRequest) -> Result<LeaseRevokeResponse, Status> {
+        let answer = self.execute(Command::Revoke(revoke.ID)).await?;
+        Ok(LeaseRevokeResponse { header: self.header(answer.revision) })
+    }
+
+    pub(crate) async fn time_to_live(
+        &self,
+        ctx: &LeaseTimeToLiveRequest,
+    ) -> Result<LeaseTimeToLiveResponse, Status> {
+        let remaining = self.node.clone().remaining(context(), ctx.ID).await?;
+        let (TTL, grantedTTL) = remaining.unwrap_or((-1, 0));
+        let keys = if ctx.keys && remaining.is_some() {
+            // This server may lag behind the leader.
+            self.catch_up().await?;
+            let all = |store: &kv_store::Store| {
+                let keys = store.keys_of(ctx.ID).into_iter().flatten();
+                keys.map(|key| Bytes::from_owner(key.clone())).collect()
+            };
+            self.with_store(all)?
+        } else {
+            Vec::new()
+        };
+        Ok(LeaseTimeToLiveResponse { header: self.current_header(), ID: ctx.ID, TTL, grantedTTL, keys })
+    }
+
+    pub(crate) async fn leases(&self, _: &LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Status> {
+        self.catch_up().await?;
+        let leases = self.with_store(|store| store.leases().map(|(ID, _)| LeaseStatus { ID }).collect())?;
+        Ok(LeaseLeasesResponse { header: self.current_header(), leases })
+    }
+}
+
+/// Renews leases until the caller closes the stream.
+pub(crate) async fn keep_alive<N: Node>(
+    ctx: &ServerContext<N>,
+    mut requests: impl RequestStream,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    while let Some(LeaseKeepAliveRequest { ID }) = requests.next().await? {
+        let mut leases = vec![ID];
+        while leases.len() < MAX_RENEWAL_BATCH
+            && let Some(Ok(Some(LeaseKeepAliveRequest { ID }))) = requests.next().now_or_never()
+        {
+            leases.push(ID);
+        }
+        // Read the header before the renewal: the lease still exists at this revision, so it can only expire at a later
+        // one.
+        let header = ctx.current_header();
+        let seconds = ctx.node.clone().renew(context(), leases.clone()).await;
+        let seconds = seconds.map_err(|why| match why {
+            NodeError::NoLeader => Status::no_leader(),
+            why => why.into(),
+        })?;
+        for (ID, TTL) in leases.into_iter().zip(seconds) {
+            responses.send(LeaseKeepAliveResponse { header: header.clone(), ID, TTL }).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,203 @@
+//! Locks and elections. Both use keys of the form `NAME/LEASE`: the oldest key under a name identifies the holder.
+//!
+//! Invariant: a client is told that it holds the lock only if its key was the oldest at a revision confirmed by a
+//! majority. A key is deleted along with its lease, so a holder that disappears loses the lock.
+
+use crate::etcd::convert::pair;
+use crate::etcd::exchange::{RequestStream, ResponseStream};
+use crate::etcd::messages::{
+    CampaignRequest, CampaignResponse, KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LockRequest,
+    LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse, UnlockRequest,
+    UnlockResponse,
+};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use crate::replication::Watcher;
+use bytes::Bytes;
+use kv_store::{
+    Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation,
+    Revision, Txn,
+};
+
+/// The TTL of the lease that the server grants to a caller that does not supply a lease.
+const LEASE_SECONDS: i64 = 60;
+
+fn expired() -> Status {
+    Status::new(Code::Unknown, "mutex: session is expired")
+}
+
+fn no_leader() -> Status {
+    Status::new(Code::Unknown, "election: no leader")
+}
+
+fn not_leader() -> Status {
+    Status::new(Code::Unknown, "election: not leader")
+}
+
+/// Returns the range of the keys under a name.
+fn keys_under(name: &[u8]) -> Keys {
+    Keys::with_prefix(&[name, b"/"].concat())
+}
+
+/// Returns a read for the oldest key under a name.
+fn first_under(name: &[u8]) -> Read {
+    Read { order: Some((Field::Created, false)), limit: Some(1), ..Read::of(keys_under(name)) }
+}
+
+fn first_pair(answer: Answer) -> (Revision, Option<Pair>) {
+    match answer.done {
+        Done::Read(found) => (answer.revision, found.pairs.into_iter().next()),
+        _ => (answer.revision, None),
+    }
+}
+
+/// Returns the condition that a key has existed since this revision.
+fn created_at(key: &Bytes, created: Revision) -> Compare {
+    Compare { keys: Keys::One(key.into()), is: Relation::Equal, to: Operand::Created(created) }
+}
+
+fn delete(key: &Bytes) -> Operation {
+    Operation::Delete(Delete { keys: Keys::One(key.into()), previous: false })
+}
+
+/// A position in the queue for a lock. Dropping it while waiting deletes the key.
+struct QueuePosition<N: Node> {
+    ctx: ServerContext<N>,
+    key: Bytes,
+    created: Revision,
+    lease: LeaseId,
+    /// Whether this call created the key and has not succeeded yet.
+    own: bool,
+}
+
+impl<N: Node> Drop for QueuePosition<N> {
+    fn drop(&mut self) {
+        if self.own {
+            let (ctx, key, created) = (self.ctx.clone(), self.key.clone(), self.created);
+            tokio::task::spawn_local(async move {
+                let give_back = Txn {
+                    compare: vec![created_at(&key, created)],
+                    success: vec![delete(&key)],
+                    failure: vec![],
+                };
+                // Without a leader, the key is deleted when the lease expires.
+                let _ = ctx.perform(Operation::Txn(give_back)).await;
+            });
+        }
+    }
+}
+
+impl<N: Node> ServerContext<N> {
+    /// Adds this lease to the queue under a name, or returns its existing position.
+    async fn enqueue(&self, name: &[u8], lease: LeaseId, value: &Bytes) -> Result<QueuePosition<N>, Status> {
+        let lease = if lease == 0 { self.create_lease(0, LEASE_SECONDS).await?.0 } else { lease };
+        let key =
+            Bytes::from([name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat());
+        let put = Put { key: (&key).into(), value: Some(value.into()), lease: Some(lease), previous: false };
+        let txn = Txn {
+            compare: vec![created_at(&key, 0)],
+            success: vec![Operation::Put(put)],
+            failure: vec![Operation::Read(Read::of(Keys::One((&key).into())))],
+        };
+        let answer = self.perform(Operation::Txn(txn)).await?;
+        let revision = answer.revision;
+        let Done::Txn(own, inside) = answer.done else { return Err(expired()) };
+        let before = inside.into_iter().next().and_then(|answer| first_pair(answer).1);
+        let created = if own { revision } else { before.ok_or_else(expired)?.created };
+        Ok(QueuePosition { ctx: self.clone(), key, created, lease, own })
+    }
+
+    /// Waits until this position reaches the front of the queue.
+    async fn wait_for(&self, name: &[u8], position: &QueuePosition<N>) -> Result<(), Status> {
+        loop {
+            let (revision, holder) = first_pair(self.find(first_under(name), false).await?);
+            // A newer key can be at the front only if this position's key has been deleted.
+            let holder = holder.filter(|holder| holder.created <= position.created).ok_or_else(expired)?;
+            if *holder.key == *position.key {
+                return if holder.created == position.created { Ok(()) } else { Err(expired()) };
+            }
+            let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1);
+            // The result does not matter, because the next read shows the current holder.
+            let _ = watcher.events(self.replica()?).await;
+        }
+    }
+
+    pub(crate) async fn lock(&self, lock: LockRequest) -> Result<LockResponse, Status> {
+        let mut position = self.enqueue(&lock.name, lock.lease, &Bytes::new()).await?;
+        self.wait_for(&lock.name, &position).await?;
+        position.own = false;
+        Ok(LockResponse { header: self.current_header(), key: position.key.clone() })
+    }
+
+    pub(crate) async fn unlock(&self, held: UnlockRequest) -> Result<UnlockResponse, Status> {
+        let answer = self.perform(delete(&held.key)).await?;
+        Ok(UnlockResponse { header: self.header(answer.revision) })
+    }
+
+    pub(crate) async fn campaign(&self, campaign: CampaignRequest) -> Result<CampaignResponse, Status> {
+        let CampaignRequest { name, lease, value } = campaign;
+        let mut position = self.enqueue(&name, lease, &value).await?;
+        let leader =
+            LeaderKey { name, key: position.key.clone(), rev: position.created, lease: position.lease };
+        if !position.own {
+            self.update_candidate(&leader, &value).await?;
+        }
+        self.wait_for(&leader.name, &position).await?;
+        position.own = false;
+        Ok(CampaignResponse { header: self.current_header(), leader: Some(leader) })
+    }
+
+    /// Updates the value of a candidate's key. Returns the revision.
+    async fn update_candidate(&self, leader: &LeaderKey, value: &Bytes) -> Result<Revision, Status> {
+        let key = (&leader.key).into();
+        let put = Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
+        let compare = vec![created_at(&leader.key, leader.rev)];
+        let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
+        let answer = self.perform(Operation::Txn(txn)).await?;
+        if matches!(answer.done, Done::Txn(true, _)) { Ok(answer.revision) } else { Err(not_leader()) }
+    }
+
+    pub(crate) async fn proclaim(&self, said: ProclaimRequest) -> Result<ProclaimResponse, Status> {
+        let leader = said.leader.ok_or_else(|| Status::invalid("\"leader\" field must be provided"))?;
+        Ok(ProclaimResponse { header: self.header(self.update_candidate(&leader, &said.value).await?) })
+    }
+
+    pub(crate) async fn resign(&self, resigns: ResignRequest) -> Result<ResignResponse, Status> {
+        let leader = resigns.leader.ok_or_else(|| Status::invalid("\"leader\" field must be provided"))?;
+        let compare = vec![created_at(&leader.key, leader.rev)];
+        let txn = Txn { compare, success: vec![delete(&leader.key)], failure: vec![] };
+        let answer = self.perform(Operation::Txn(txn)).await?;
+        Ok(ResignResponse { header: self.header(answer.revision) })
+    }
+
+    pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
+        let (revision, leader) = first_pair(self.find(first_under(&election.name), false).await?);
+        let kv = leader.map(pair).ok_or_else(no_leader)?;
+        Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
+    }
+
+    /// Streams the current leader's pair, followed by every change.
+    pub(crate) async fn observe(
+        &self,
+        mut requests: impl RequestStream,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let LeaderRequest { name } = requests.next().await?.unwrap_or_default();
+        let mut sent: Option<KeyValue> = None;
+        loop {
+            let (revision, leader) = first_pair(self.find(first_under(&name), false).await?);
+            let leader = leader.map(pair);
+            if leader.is_some() && leader != sent {
+                responses.send(LeaderResponse { header: self.header(revision), kv: leader.clone() }).await?;
+                sent = leader;
+            }
+            let mut watcher = Watcher::new(keys_under(&name), revision + 1);
+            let replica = self.replica()?;
+            tokio::select! {
+                // The result does not matter, because the next read shows the current leader.
+                _ = watcher.events(replica) => {}
+                () = responses.disconnected() => return Ok(()),
+            }
+        }
+    }
+}

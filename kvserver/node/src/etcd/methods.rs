@@ -1,0 +1,237 @@
+//! Dispatches calls to their methods.
+
+use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
+use crate::etcd::messages::{
+    AuthRequest, AuthResponse, HealthCheckRequest, HealthCheckResponse, MemberListRequest, StatusRequest,
+};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use crate::etcd::{lease, watch};
+use crate::replication::{Machine, Replica};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The properties of a call.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Call {
+    /// The service and the method, for example `etcdserverpb.KV/Range`.
+    pub(crate) method: String,
+    /// Whether the caller prefers an error to waiting for a leader.
+    pub(crate) needs_leader: bool,
+}
+
+const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
+
+/// How long a stream that requires a leader continues without one.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// Handles a call. A call that requires a leader is rejected if there is none, and its stream ends soon after the
+/// leader is lost.
+pub(crate) async fn handle_call<N: Node>(
+    ctx: &ServerContext<N>,
+    call: &Call,
+    requests: impl RequestStream,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    if !call.needs_leader {
+        return dispatch(ctx, &call.method, requests, responses).await;
+    }
+    let replica = ctx.replica()?.clone();
+    if replica.raft().state().leader_id.is_none() {
+        return Err(Status::no_leader());
+    }
+    tokio::select! {
+        ended = dispatch(ctx, &call.method, requests, responses) => ended,
+        () = leader_lost(&replica), if is_streaming(&call.method) => Err(Status::no_leader()),
+    }
+}
+
+/// Completes when this server has had no leader for a while.
+async fn leader_lost<M: Machine>(replica: &Replica<M>) {
+    let leader = |known: bool| async move {
+        loop {
+            let moved = replica.raft().moved();
+            if replica.raft().state().leader_id.is_some() == known {
+                return;
+            }
+            moved.await;
+        }
+    };
+    loop {
+        leader(false).await;
+        if timeout(LEADER_TIMEOUT, leader(true)).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn dispatch<N: Node>(
+    ctx: &ServerContext<N>,
+    method: &str,
+    mut requests: impl RequestStream,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    let (service, method) = method.split_once('/').unwrap_or_default();
+    match (service, method) {
+        ("etcdserverpb.KV", "Range") => {
+            unary(requests, responses, async |range| ctx.range(&range).await).await
+        }
+        ("etcdserverpb.KV", "Put") => unary(requests, responses, async |put| ctx.put(&put).await).await,
+        ("etcdserverpb.KV", "DeleteRange") => {
+            unary(requests, responses, async |delete| ctx.delete(&delete).await).await
+        }
+        ("etcdserverpb.KV", "Txn") => unary(requests, responses, async |txn| ctx.transact(&txn).await).await,
+        ("etcdserverpb.KV", "Compact") => {
+            unary(requests, responses, async |compaction| ctx.compact(&compaction).await).await
+        }
+        ("etcdserverpb.Watch", "Watch") => watch::watch(ctx, requests, responses).await,
+        ("etcdserverpb.Lease", "LeaseGrant") => {
+            unary(requests, responses, async |grant| ctx.grant(&grant).await).await
+        }
+        ("etcdserverpb.Lease", "LeaseRevoke") => {
+            unary(requests, responses, async |revoke| ctx.revoke(&revoke).await).await
+        }
+        ("etcdserverpb.Lease", "LeaseKeepAlive") => lease::keep_alive(ctx, requests, responses).await,
+        ("etcdserverpb.Lease", "LeaseTimeToLive") => {
+            unary(requests, responses, async |lease| ctx.time_to_live(&lease).await).await
+        }
+        ("etcdserverpb.Lease", "LeaseLeases") => {
+            unary(requests, responses, async |all| ctx.leases(&all).await).await
+        }
+        ("v3lockpb.Lock", "Lock") => {
+            cancellable(requests, responses, async |lock| ctx.lock(lock).await).await
+        }
+        ("v3lockpb.Lock", "Unlock") => unary(requests, responses, async |held| ctx.unlock(held).await).await,
+        ("v3electionpb.Election", "Campaign") => {
+            cancellable(requests, responses, async |campaign| ctx.campaign(campaign).await).await
+        }
+        ("v3electionpb.Election", "Proclaim") => {
+            unary(requests, responses, async |said| ctx.proclaim(said).await).await
+        }
+        ("v3electionpb.Election", "Leader") => {
+            unary(requests, responses, async |election| ctx.leader(&election).await).await
+        }
+        ("v3electionpb.Election", "Observe") => ctx.observe(requests, responses).await,
+        ("v3electionpb.Election", "Resign") => {
+            unary(requests, responses, async |leader| ctx.resign(leader).await).await
+        }
+        ("etcdserverpb.Cluster", "MemberList") => {
+            unary(requests, responses, async |_: MemberListRequest| ctx.members().await).await
+        }
+        ("etcdserverpb.Cluster", "MemberRemove") => {
+            unary(requests, responses, async |member| ctx.remove(&member).await).await
+        }
+        ("etcdserverpb.Cluster", "MemberPromote") => {
+            unary(requests, responses, async |member| ctx.promote(&member).await).await
+        }
+        ("etcdserverpb.Cluster", "MemberAdd") => Err(Status::unsupported(
+            "servers join automatically; start the new server with --cluster-join and the address of a \
+             member",
+        )),
+        ("etcdserverpb.Cluster", "MemberUpdate") => Err(Status::unsupported(
+            "servers announce their own addresses; change the settings of that server and restart it",
+        )),
+        ("etcdserverpb.Maintenance", "Status") => {
+            unary(requests, responses, async |_: StatusRequest| ctx.status().await).await
+        }
+        ("etcdserverpb.Maintenance", "Alarm") => {
+            unary(requests, responses, async |alarm| ctx.alarm(&alarm).await).await
+        }
+        ("etcdserverpb.Maintenance", "Defragment") => {
+            unary(requests, responses, async |all| ctx.defragment(&all).await).await
+        }
+        ("etcdserverpb.Maintenance", "Hash") => {
+            unary(requests, responses, async |all| ctx.hash(&all).await).await
+        }
+        ("etcdserverpb.Maintenance", "HashKV") => {
+            unary(requests, responses, async |upto| ctx.hash_pairs(&upto).await).await
+        }
+        ("etcdserverpb.Maintenance", "MoveLeader") => {
+            unary(requests, responses, async |to| ctx.move_leader(&to).await).await
+        }
+        ("etcdserverpb.Maintenance", "Snapshot") => Err(Status::unsupported(
+            "there is no bbolt database that `etcdctl snapshot restore` could read; create a backup with `kv \
+             backup`, and restore it with `kvserver restore`",
+        )),
+        ("etcdserverpb.Auth", "Authenticate") => {
+            Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"))
+        }
+        // These calls succeed without a result, because there are no users or roles.
+        ("etcdserverpb.Auth", "AuthDisable" | "UserList" | "RoleList") => {
+            let header = ctx.current_header();
+            unary(requests, responses, async |_: AuthRequest| Ok(AuthResponse { header })).await
+        }
+        ("etcdserverpb.Auth", "UserGet") => {
+            Err(Status::new(Code::FailedPrecondition, "etcdserver: user name not found"))
+        }
+        ("etcdserverpb.Auth", "RoleGet") => {
+            Err(Status::new(Code::FailedPrecondition, "etcdserver: role name not found"))
+        }
+        ("etcdserverpb.Auth", _) => Err(Status::unsupported(
+            "users and roles are not supported; use certificates to restrict access (`kv tls init`)",
+        )),
+        ("grpc.health.v1.Health", "Check") => {
+            unary(requests, responses, async |health| check_health(&health)).await
+        }
+        ("grpc.health.v1.Health", "Watch") => {
+            let health: HealthCheckRequest = requests.next().await?.unwrap_or_default();
+            responses.send(check_health(&health)?).await?;
+            responses.disconnected().await;
+            Ok(())
+        }
+        _ => Err(Status::new(Code::Unimplemented, format!("unknown method {method} of service {service}"))),
+    }
+}
+
+fn check_health(health: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+    if health.service.is_empty() { Ok(SERVING) } else { Err(Status::new(Code::NotFound, "unknown service")) }
+}
+
+/// Returns the method for a JSON path after `/v3`.
+pub(crate) fn method_for_path(path: &str) -> Option<&'static str> {
+    let path = path.strip_prefix("/v3beta/").or_else(|| path.strip_prefix("/v3/"))?;
+    Some(match path {
+        "kv/range" => "etcdserverpb.KV/Range",
+        "kv/put" => "etcdserverpb.KV/Put",
+        "kv/deleterange" => "etcdserverpb.KV/DeleteRange",
+        "kv/txn" => "etcdserverpb.KV/Txn",
+        "kv/compaction" => "etcdserverpb.KV/Compact",
+        "watch" => "etcdserverpb.Watch/Watch",
+        "lease/grant" => "etcdserverpb.Lease/LeaseGrant",
+        "lease/revoke" | "kv/lease/revoke" => "etcdserverpb.Lease/LeaseRevoke",
+        "lease/keepalive" => "etcdserverpb.Lease/LeaseKeepAlive",
+        "lease/timetolive" | "kv/lease/timetolive" => "etcdserverpb.Lease/LeaseTimeToLive",
+        "lease/leases" | "kv/lease/leases" => "etcdserverpb.Lease/LeaseLeases",
+        "lock/lock" => "v3lockpb.Lock/Lock",
+        "lock/unlock" => "v3lockpb.Lock/Unlock",
+        "election/campaign" => "v3electionpb.Election/Campaign",
+        "election/proclaim" => "v3electionpb.Election/Proclaim",
+        "election/leader" => "v3electionpb.Election/Leader",
+        "election/observe" => "v3electionpb.Election/Observe",
+        "election/resign" => "v3electionpb.Election/Resign",
+        "cluster/member/add" => "etcdserverpb.Cluster/MemberAdd",
+        "cluster/member/remove" => "etcdserverpb.Cluster/MemberRemove",
+        "cluster/member/update" => "etcdserverpb.Cluster/MemberUpdate",
+        "cluster/member/list" => "etcdserverpb.Cluster/MemberList",
+        "cluster/member/promote" => "etcdserverpb.Cluster/MemberPromote",
+        "maintenance/alarm" => "etcdserverpb.Maintenance/Alarm",
+        "maintenance/status" => "etcdserverpb.Maintenance/Status",
+        "maintenance/defragment" => "etcdserverpb.Maintenance/Defragment",
+        "maintenance/hash" => "etcdserverpb.Maintenance/HashKV",
+        "maintenance/snapshot" => "etcdserverpb.Maintenance/Snapshot",
+        "maintenance/transfer-leadership" => "etcdserverpb.Maintenance/MoveLeader",
+        "auth/authenticate" => "etcdserverpb.Auth/Authenticate",
+        "auth/disable" => "etcdserverpb.Auth/AuthDisable",
+        "auth/user/list" => "etcdserverpb.Auth/UserList",
+        "auth/role/list" => "etcdserverpb.Auth/RoleList",
+        "auth/user/get" => "etcdserverpb.Auth/UserGet",
+        "auth/role/get" => "etcdserverpb.Auth/RoleGet",
+        path if path.starts_with("auth/") => "etcdserverpb.Auth/AuthEnable",
+        _ => return None,
+    })
+}
+
+/// Whether a method returns a stream of responses.
+pub(crate) fn is_streaming(method: &str) -> bool {
+    ["Watch/Watch", "LeaseKeepAlive", "Observe"].iter().any(|end| method.ends_with(end))
+}

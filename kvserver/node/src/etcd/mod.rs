@@ -1,0 +1,114 @@
+//! The etcd v3 protocol on top of the versioned store, so that etcd clients such as `etcdctl`, Kubernetes and Patroni
+//! work unchanged.
+//!
+//! ```text
+//! gRPC ──▶ authority ─▶ grpc ─┐
+//!                             ├─▶ methods ─▶ kv, watch, lease, lock, cluster ─▶ the server's store
+//! JSON ──▶ gateway ───────────┘
+//! ```
+//!
+//! Invariants:
+//! - Any server accepts any request.
+//! - Responses, errors and events match those of etcd 3.4, character for character where clients compare strings.
+//!   Unsupported features return an error that suggests an alternative, and are never emulated with made-up data.
+//!
+//! Decision: `h2` with a small gRPC layer, on the server's own thread. Rejected: `tonic`, whose services must be
+//! `Send`, so that each request would wake two threads.
+
+mod authority;
+mod cluster;
+mod convert;
+mod encoded;
+mod exchange;
+mod gateway;
+mod grpc;
+mod json;
+mod kv;
+mod lease;
+mod lock;
+pub mod messages;
+mod methods;
+mod node;
+mod status;
+mod watch;
+
+pub use node::Node;
+
+use authority::{AuthorityRepair, PREFACE};
+use node::ServerContext;
+use raftlab_types::Server;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Serves etcd clients.
+#[derive(Clone)]
+pub struct EtcdServer<N>(ServerContext<N>);
+
+impl<N: Node> EtcdServer<N> {
+    /// Creates the service for server `me` of this cluster.
+    pub fn new(node: N, cluster: &str, me: Server) -> Self {
+        let (cluster, cache) = (xxh3_64(cluster.as_bytes()), encoded::EventCache::default());
+        EtcdServer(ServerContext { node, cluster, me, cache })
+    }
+
+    /// Serves a connection until it ends. The protocol is detected from its first bytes.
+    ///
+    /// # Errors
+    /// Returns an error if the protocol is unknown, or the connection fails.
+    pub async fn serve(self, mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static) -> io::Result<()> {
+        let mut begins = Vec::with_capacity(PREFACE.len());
+        while begins.len() < PREFACE.len() && PREFACE.starts_with(&begins) {
+            if (&mut stream).take((PREFACE.len() - begins.len()) as u64).read_buf(&mut begins).await? == 0 {
+                return Ok(());
+            }
+        }
+        if begins == PREFACE {
+            grpc::serve(AuthorityRepair::new(stream, begins), self.0).await
+        } else {
+            gateway::serve(PrefixedStream { begins, stream }, self.0).await
+        }
+    }
+}
+
+/// A stream whose first bytes have already been read.
+struct PrefixedStream<S> {
+    begins: Vec<u8>,
+    stream: S,
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.begins.is_empty() {
+            return Pin::new(&mut self.stream).poll_read(context, into);
+        }
+        let length = self.begins.len().min(into.remaining());
+        into.put_slice(&self.begins[..length]);
+        self.begins.drain(..length);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for PrefixedStream<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        from: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, from)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

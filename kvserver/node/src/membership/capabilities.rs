@@ -1,0 +1,47 @@
+//! Determines which commands all members of the cluster can decode.
+//!
+//! Invariant: a command introduced in this version is appended to the log only when no member runs an earlier version,
+//! which would halt on that entry.
+
+use crate::requests::node_service::NodeService;
+use crate::storage::cluster_files::format_servers;
+use futures::future::join_all;
+use kv_cluster::protocol::NodeError;
+use kv_store::Command;
+use labrpc::context;
+use raft::core::Server;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The timeout for a response from another server.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl NodeService {
+    /// Rejects a command if any member might not support it.
+    pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
+        let needs = command.needs();
+        if needs <= Command::KINDS_IN_FIRST_VERSION {
+            return Ok(());
+        }
+        let known = &self.0.known_commands;
+        let knows = |server: &Server| known.borrow().get(server).is_some_and(|kinds| *kinds >= needs);
+        let members = self.0.server.raft().members().all();
+        let others = || members.iter().copied().filter(|member| *member != self.0.settings.me);
+        join_all(others().filter(|member| !knows(member)).map(async |member| {
+            let Ok(peer) = self.peer(member) else { return };
+            if let Ok(Ok(kinds)) = timeout(RESPONSE_TIMEOUT, peer.node.known_commands(context())).await {
+                known.borrow_mut().insert(member, kinds);
+            }
+        }))
+        .await;
+        let unknown: Vec<Server> = others().filter(|member| !knows(member)).collect();
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        Err(NodeError::Invalid(format!(
+            "this request requires all servers to run this version. Start or upgrade the servers that are not \
+             responding or are running an earlier version ({}), and retry",
+            format_servers(&unknown)
+        )))
+    }
+}

@@ -1,0 +1,55 @@
+//! The server's implementation of [`ControlRpc`].
+
+use crate::lifecycle::migration::migration_obstacle;
+use crate::lifecycle::returning::RESPONSE_TIMEOUT;
+use crate::lifecycle::service_choice::Service;
+use crate::membership::address_book::Stage;
+use crate::membership::control::{ClusterView, ControlRpc};
+use crate::membership::disk_history::{DiskHistory, DiskIdentity, Refusal};
+use crate::requests::node_service::{Components, NodeService};
+use kv_cluster::handshake::ServerIdentity;
+use raft::core::{Index, Server};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tarpc::context::Context;
+
+impl ControlRpc for NodeService {
+    async fn view(self, _: Context) -> ClusterView {
+        let Components { book, disks, server, .. } = &*self.0;
+        let members = server.raft().members().all();
+        let places = book.entries().into_iter().filter(|(server, _)| members.contains(server));
+        ClusterView {
+            created: !matches!(book.stage(), Stage::New | Stage::Joining),
+            initial_members: book.initial_members.clone(),
+            places: places.map(|(server, place)| (server, place.address)).collect(),
+            disks: disks.all(book.me()),
+            cluster: book.cluster.clone(),
+        }
+    }
+
+    async fn stops(self, _: Context, server: Server, within_ms: u64) -> BTreeSet<Server> {
+        self.0.permits.record(server, Duration::from_millis(within_ms), &self.0.disks)
+    }
+
+    async fn service(self, _: Context) -> Service {
+        self.0.service
+    }
+
+    async fn may_return(
+        self,
+        _: Context,
+        server: Server,
+        identity: ServerIdentity,
+        past: DiskHistory,
+    ) -> Result<(), Refusal> {
+        self.0.admission.check(server, &identity, Some(&past), None, RESPONSE_TIMEOUT * 3 / 4).await
+    }
+
+    async fn confirmed(self, _: Context, server: Server, identity: DiskIdentity, index: Index) {
+        self.0.disks.confirm(server, Some(identity), index);
+    }
+
+    async fn cannot_migrate(self, _: Context) -> Option<String> {
+        migration_obstacle(&self.0.settings)
+    }
+}

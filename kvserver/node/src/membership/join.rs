@@ -1,0 +1,129 @@
+//! Joins a running cluster: the server fetches the cluster's information, and asks to be added.
+
+use crate::error::StartError;
+use crate::lifecycle::service_choice::Service;
+use crate::membership::address_book::{AddressBook, InitialCluster};
+use crate::membership::control::{ClusterView, ControlRpcClient, query_server};
+use crate::requests::engine::Engine;
+use crate::settings::Settings;
+use kv_cluster::handshake::{Handshake, Hello, Purpose};
+use kv_cluster::protocol::NodeError;
+use kv_cluster::{Cluster, Options, Tls};
+use labrpc::tcp::{self, Connection};
+use labrpc::{End, context};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// The timeout for the cluster's first response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between retries.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
+    let cluster = Some(settings.cluster.clone());
+    let options = Options { cluster, timeout: Duration::from_secs(5), tls: tls.clone() };
+    Cluster::new(addresses, options)
+}
+
+/// Asks a running cluster for its initial members and the addresses of its servers. `disk` is the ID of this server's
+/// disk.
+pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result<InitialCluster, StartError> {
+    let tls = settings.tls.clone().map(Tls::open).transpose()?;
+    let end = Instant::now() + RESPONSE_TIMEOUT;
+    let failed =
+        |why: String| StartError::Join(format!("cannot join the cluster `{}`: {why}", settings.cluster));
+    loop {
+        let why = match first_response(settings, &tls).await {
+            Ok((ClusterView { disks, .. }, _))
+                if disks.get(&settings.me).is_some_and(|met| met.disk != disk) =>
+            {
+                let me = settings.me;
+                return Err(failed(format!(
+                    "the ID {me} has already been used, with a different disk. Give this server an ID that \
+                     has never been used in this cluster. To replace the old server, also pass \
+                     `--cluster-replace {me}`. If server names count from 0, as in a StatefulSet, \
+                     `cluster.nodes` must contain the first one, for example kv-0"
+                )));
+            }
+            Ok((ClusterView { created: true, initial_members, places, cluster, .. }, service)) => {
+                return Ok(InitialCluster { initial_members, addresses: places, cluster, service });
+            }
+            Ok(_) => "its servers are still waiting for each other and have not created it yet".to_owned(),
+            Err(why) => why,
+        };
+        if Instant::now() >= end {
+            return Err(failed(why));
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Returns the cluster information and the service of the first server that answers.
+async fn first_response(settings: &Settings, tls: &Option<Tls>) -> Result<(ClusterView, Service), String> {
+    let name = Some(settings.cluster.clone());
+    let hello =
+        Hello { cluster: name, from: settings.me.into(), to: None, purpose: Purpose::Control, card: None };
+    let mut last = "no address was given".to_owned();
+    for address in &settings.join {
+        let control = || {
+            let handshake = Rc::new(Handshake::new(hello.clone(), tls.clone()));
+            let connection = Connection::through(address, tcp::Options::default(), handshake);
+            ControlRpcClient::from(End::over_tcp(settings.me.into(), Rc::new(|| None), connection))
+        };
+        let other = cluster(settings, tls, vec![address.clone()]);
+        let status = async || {
+            other.ask(async |node| node.status(context()).await).await.map_err(|why| why.to_string())
+        };
+        match query_server(control, status).await {
+            Ok(told) => return Ok(told),
+            Err(why) => last = format!("{address}: {why}"),
+        }
+    }
+    Err(last)
+}
+
+/// Asks the cluster to add this server, which has never been a member.
+pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine, book: &AddressBook) {
+    let mut join = settings.join.clone();
+    if join.is_empty() {
+        // This server knows the addresses from an earlier run or from other servers.
+        join.extend(
+            book.entries()
+                .into_iter()
+                .filter(|(other, _)| *other != settings.me)
+                .map(|(_, place)| place.address),
+        );
+    }
+    let cluster = cluster(settings, tls, join);
+    let address = settings.members.get(&settings.me);
+    let mut told = None;
+    loop {
+        let asked = cluster
+            .request(async |node| {
+                node.join(context(), settings.me, address.cloned(), settings.replaces).await
+            })
+            .await;
+        let why = match asked {
+            Ok(Ok(())) => return tracing::info!("joined the cluster as a voter"),
+            Ok(Err(why @ NodeError::Invalid(_))) => {
+                // The reason may be temporary, such as a server that is down.
+                tracing::error!("the cluster has not added this server yet: {why}");
+                tokio::time::sleep(25 * RETRY_DELAY).await;
+                continue;
+            }
+            Ok(Err(NodeError::UnderWay)) => {
+                "receiving the cluster's data; this server will then become a voter".to_owned()
+            }
+            Ok(Err(why)) => why.to_string(),
+            Err(why) => why.to_string(),
+        };
+        if told.as_ref() != Some(&why) {
+            tracing::info!("joining the cluster: {why}");
+            told = Some(why);
+        }
+        if server.raft().members().is_voter(settings.me) {
+            return tracing::info!("joined the cluster as a voter");
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}

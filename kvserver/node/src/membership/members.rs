@@ -1,0 +1,434 @@
+//! Membership changes: on request, and when a server stays down.
+//!
+//! Invariants
+//! - A change starts only if the healthy, reachable servers form a majority both before and after it.
+//! - The other servers know a new server's address before it becomes a member.
+
+use crate::membership::address_book::Stage;
+use crate::membership::changes::Change;
+use crate::network::acceptor::DIFFERENT_SERVICE_HINT;
+use crate::network::peer_rpc::{gossip, merge_gossip};
+use crate::requests::node_service::{Components, NodeService};
+use crate::storage::cluster_files::format_servers;
+use futures::future::join_all;
+use kv_cluster::describe_rpc_error;
+use kv_cluster::protocol::{Disk, NodeError, NodeRpc, NodeStatus};
+use kv_cluster::tolerance::ClusterHealth;
+use kvclient::remote::until;
+use labrpc::{context, incoming};
+use raft::core::{ChangeError, Membership, Role, Server, Term};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How long a request waits for its membership change to complete. The client can retry later.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the outcome of a change is kept for retries.
+const OUTCOME_TTL: Duration = Duration::from_secs(5);
+/// The timeout for a response from another server.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of entries by which a server can lag and still count as up to date, because it can catch up
+/// quickly.
+pub(crate) const MAX_LAG: u64 = 1_000;
+/// How long a stop permit is valid.
+const PERMIT_TTL: Duration = Duration::from_secs(60);
+/// The interval between gossip messages.
+const GOSSIP_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval at which the leader measures how many server failures the cluster can tolerate.
+const TOLERANCE_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval between checks for absent members.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of consecutive failed checks after which a server counts as absent.
+const MAX_FAILED_CHECKS: u32 = 6;
+
+impl NodeService {
+    /// Adds a server to the cluster, at this address. The address may be omitted for a former member.
+    pub(crate) async fn add_member(
+        &self,
+        server: Server,
+        address: Option<String>,
+        instead_of: Option<Server>,
+    ) -> Result<(), NodeError> {
+        if let Some(leader) = self.remote_leader()? {
+            let asked = self.peer(leader)?.node.join(context(), server, address, instead_of).await;
+            return asked.unwrap_or(Err(NodeError::NoLeader));
+        }
+        let members = self.0.server.raft().members();
+        if let Some(gone) = instead_of.filter(|gone| !self.0.book.knows(*gone) || *gone == server) {
+            return Err(NodeError::Invalid(format!(
+                "{server} cannot replace {gone}, which is not another server of this cluster; its servers \
+                 are {}",
+                format_servers(members.voters())
+            )));
+        }
+        if !members.all().contains(&server) {
+            self.introduce(server, address).await?;
+        }
+        let stay = members.voters().iter().filter(|voter| Some(**voter) != instead_of);
+        self.change_voters(&members, stay.copied().chain([server]).collect()).await
+    }
+
+    /// Removes a server from the cluster.
+    pub(crate) async fn remove_member(&self, server: Server) -> Result<(), NodeError> {
+        if let Some(leader) = self.remote_leader()? {
+            let asked = self.peer(leader)?.node.leave(context(), server).await;
+            return asked.unwrap_or(Err(NodeError::NoLeader));
+        }
+        let members = self.0.server.raft().members();
+        if !self.0.book.knows(server) {
+            let all = format_servers(members.voters());
+            return Err(NodeError::Invalid(format!(
+                "{server} is not a server of this cluster; its servers are {all}"
+            )));
+        }
+        let stay: BTreeSet<Server> =
+            members.voters().iter().copied().filter(|voter| *voter != server).collect();
+        if stay.is_empty() {
+            return Err(NodeError::Invalid(format!(
+                "{server} is the last server and cannot be removed; stop it instead"
+            )));
+        }
+        self.change_voters(&members, stay).await
+    }
+
+    /// Returns the leader if it is another server. A request that was already forwarded must not be forwarded again;
+    /// its sender finds the leader itself.
+    pub(crate) fn remote_leader(&self) -> Result<Option<Server>, NodeError> {
+        let passed_on = incoming().is_some_and(|incoming| incoming.from.server().is_some());
+        match self.0.server.raft().state().leader_id {
+            Some(leader) if leader == self.0.settings.me => Ok(None),
+            Some(leader) if !passed_on => Ok(Some(leader)),
+            _ => Err(NodeError::NoLeader),
+        }
+    }
+
+    /// Checks that a new server is reachable, and sends its address to all the others.
+    async fn introduce(&self, server: Server, address: Option<String>) -> Result<(), NodeError> {
+        let Some(newcomer) = self.0.peers.get(&server) else {
+            return Err(NodeError::Invalid(format!(
+                "invalid server {server}; IDs are numbers from 1 to 255"
+            )));
+        };
+        let (book, host) = (&self.0.book, &*self.0.host);
+        let Some(at) = address.clone().or_else(|| book.entry(server).map(|place| place.address)) else {
+            return Err(NodeError::Invalid(format!("the address of {server} is unknown; specify it")));
+        };
+        let end = host.now() + RESPONSE_TIMEOUT;
+        book.restrict_address(server, Some(at.clone()));
+        let met = loop {
+            let asked = async {
+                let told = newcomer.own.gossip(context(), gossip(book, self.0.server.raft())).await;
+                let told = told.map_err(|why| describe_rpc_error(&why))?;
+                newcomer.cluster_info().await.map(|(_, service)| (told, service))
+            };
+            let why = match until(host, end, asked).await {
+                Some(Ok(met)) => break Ok(met),
+                Some(Err(why)) => why,
+                None => "timed out".to_owned(),
+            };
+            if host.now() >= end {
+                break Err(NodeError::Invalid(format!(
+                    "{server} does not answer at {at} ({why}); start it first, with `--cluster-join`"
+                )));
+            }
+            host.sleep_until(end.min(host.now() + Duration::from_millis(100))).await;
+        };
+        book.restrict_address(server, None);
+        let ((told, service), own) = (met?, self.0.service);
+        if service != own {
+            return Err(NodeError::Invalid(format!(
+                "{server} runs the service `{service}`, but this cluster runs `{own}`; {DIFFERENT_SERVICE_HINT}"
+            )));
+        }
+        book.adopt_address(server, at);
+        merge_gossip(book, told);
+        self.gossip_to_all().await;
+        Ok(())
+    }
+
+    /// Exchanges server addresses with every other server.
+    pub(crate) async fn gossip_to_all(&self) {
+        let servers = self.gossip_targets();
+        join_all(servers.into_iter().map(|server| self.gossip_with(server))).await;
+    }
+
+    /// Returns the servers to exchange addresses with. These are all known servers, so that former members learn of
+    /// their removal, except those whose address now belongs to a member.
+    fn gossip_targets(&self) -> Vec<Server> {
+        let (book, members) = (&self.0.book, self.0.server.raft().members().all());
+        let at = |server: &Server| book.entry(*server).map(|place| place.address);
+        let taken: BTreeSet<_> = members.iter().filter_map(at).collect();
+        let there =
+            |server: &Server| members.contains(server) || at(server).is_some_and(|at| !taken.contains(&at));
+        book.servers().into_iter().filter(there).collect()
+    }
+
+    pub(crate) async fn gossip_with(&self, server: Server) {
+        let (book, raft, host) = (&self.0.book, &self.0.server, &*self.0.host);
+        let Ok(peer) = self.peer(server) else { return };
+        let asked = peer.own.gossip(context(), gossip(book, raft.raft()));
+        if let Some(Ok(told)) = until(host, host.now() + RESPONSE_TIMEOUT, asked).await {
+            merge_gossip(book, told);
+        }
+    }
+
+    /// Spreads server addresses: to all servers at startup, then to one at a time.
+    pub(crate) async fn gossip(self) {
+        // Cannot fail, because this service holds the address book.
+        let _ = self.0.book.watch().wait_for(|stage| *stage == Stage::Member).await;
+        self.gossip_to_all().await;
+        loop {
+            for server in self.gossip_targets() {
+                tokio::time::sleep(GOSSIP_INTERVAL).await;
+                self.gossip_with(server).await;
+                self.0.book.update_removed(self.0.server.raft());
+            }
+        }
+    }
+
+    /// Makes exactly these servers the voters. `from` is the membership on which the request was based.
+    async fn change_voters(&self, from: &Membership, voters: BTreeSet<Server>) -> Result<(), NodeError> {
+        let host = &self.0.host;
+        let end = host.now() + RESPONSE_TIMEOUT;
+        while let Err(why) = self.check_majority(&voters).await {
+            // On a busy machine, the deadline may already have passed.
+            if host.now() >= end {
+                return Err(why);
+            }
+            host.sleep_until(host.now() + Duration::from_millis(50)).await;
+        }
+        let (members, last) = (self.0.server.raft().members(), self.0.changes.0.borrow().clone());
+        // The outcome of a change is stale once another leader has made a later change.
+        let holds = |change: &Change| {
+            *change.outcome.borrow() != Some(Ok(())) || members == Membership::of(voters.iter().copied())
+        };
+        let mut change = match last {
+            Some(change) if change.voters == voters && holds(&change) => change,
+            Some(change) if change.outcome.borrow().is_none() => return Err(NodeError::UnderWay),
+            // Another change was made in the meantime, and this one would revert it.
+            _ if members != *from => return Err(NodeError::UnderWay),
+            _ => {
+                let (done, outcome) = watch::channel(None);
+                let change = Change { voters: voters.clone(), outcome };
+                self.0.changes.0.replace(Some(change.clone()));
+                let service = self.clone();
+                host.spawn(Box::pin(async move {
+                    let changed = service.0.server.raft().change(Membership::of(voters.clone())).await;
+                    match &changed {
+                        Ok(()) => {
+                            tracing::info!("the members of the cluster are now {}", format_servers(&voters))
+                        }
+                        Err(why) => {
+                            tracing::warn!("cannot change the members to {}: {why}", format_servers(&voters))
+                        }
+                    }
+                    done.send_replace(Some(changed));
+                    // Removed servers learn of their removal this way. Those that are down learn it when they return.
+                    service.gossip_to_all().await;
+                    tokio::time::sleep(OUTCOME_TTL).await;
+                    service.0.changes.0.borrow_mut().take_if(|change| change.voters == voters);
+                }));
+                change
+            }
+        };
+        let ended =
+            until(&**host, host.now() + CHANGE_TIMEOUT, change.outcome.wait_for(Option::is_some)).await;
+        let outcome = ended.and_then(|ended| ended.ok().and_then(|outcome| *outcome));
+        match outcome {
+            Some(Ok(())) => Ok(()),
+            None | Some(Err(ChangeError::Busy)) => Err(NodeError::UnderWay),
+            // The next leader may complete the change.
+            Some(Err(ChangeError::NotLeader(_))) => Err(NodeError::Unknown),
+            Some(Err(why)) => Err(NodeError::Invalid(why.to_string())),
+        }
+    }
+
+    /// Measures how many server failures the cluster can tolerate, while this server is the leader.
+    pub(crate) async fn watch_tolerance(self) {
+        let Components { host, server, .. } = &*self.0;
+        let gauge = &server.meter.metrics.failure_tolerance;
+        loop {
+            let members = server.raft().members();
+            let tolerance = if server.raft().state().role == Role::Leader {
+                let (working, _) = self.check_health(members.voters().iter().copied().collect()).await;
+                working.tolerance(members.voters().len()).unwrap_or(0)
+            } else {
+                0
+            };
+            gauge.set(tolerance as i64);
+            host.sleep_until(host.now() + TOLERANCE_INTERVAL).await;
+        }
+    }
+
+    /// Checks that the new voters would have a working majority, and that the current ones can make the change.
+    async fn check_majority(&self, voters: &BTreeSet<Server>) -> Result<(), NodeError> {
+        let members = self.0.server.raft().members();
+        let asked = members.all().union(voters).copied().collect::<Vec<_>>();
+        let (ClusterHealth { up: work, .. }, lacks) = self.check_health(asked).await;
+        for (voters, would) in [(members.voters(), "are"), (voters, "would be")] {
+            if !Membership::of(voters.iter().copied()).is_quorum(&work) {
+                let why = voters.iter().filter_map(|voter| lacks.get(voter).cloned());
+                return Err(NodeError::Invalid(format!(
+                    "the members {would} {}, but {}, so there would be no working majority. Bring the \
+                     missing servers back first, or replace them",
+                    format_servers(voters),
+                    why.collect::<Vec<_>>().join(", and ")
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Queries these servers. Returns those that could currently count toward a majority, and for each of the rest, the
+    /// reason why it could not.
+    async fn check_health(&self, servers: Vec<Server>) -> (ClusterHealth, BTreeMap<Server, String>) {
+        let (mut working, mut lacks) = (ClusterHealth::default(), BTreeMap::new());
+        let asked = servers.into_iter().map(|server| async move { (server, self.query(server).await) });
+        for (server, (status, missing)) in join_all(asked).await {
+            match missing {
+                Some(missing) => drop(lacks.insert(server, missing)),
+                None => drop(working.up.insert(server)),
+            }
+            let members = status.into_iter().flat_map(|status| status.members);
+            let refused = members.filter(|member| member.refused.is_some()).map(|member| member.server);
+            working.conflicts.extend(refused.map(|other| (server.min(other), server.max(other))));
+        }
+        (working, lacks)
+    }
+
+    /// Queries a server. Returns its status and, if it cannot currently count toward a majority, the reason.
+    async fn query(&self, server: Server) -> (Option<NodeStatus>, Option<String>) {
+        let Components { settings, host, .. } = &*self.0;
+        let status = if server == settings.me {
+            Some(self.clone().status(context()).await)
+        } else {
+            let Ok(peer) = self.peer(server) else {
+                return (None, Some(format!("{server} is not a valid server ID")));
+            };
+            until(&**host, host.now() + RESPONSE_TIMEOUT, peer.node.status(context()))
+                .await
+                .and_then(Result::ok)
+        };
+        let missing = match &status {
+            Some(status) => self.health_problem(server, status.disk.free_bytes),
+            None => Some(format!("{server} does not answer")),
+        };
+        (status, missing)
+    }
+
+    fn health_problem(&self, server: Server, free_bytes: u64) -> Option<String> {
+        let Components { settings, server: own, .. } = &*self.0;
+        if free_bytes < Disk::MIN_FREE_BYTES {
+            return Some(format!("the disk of {server} is full"));
+        }
+        let raft = own.raft();
+        // Raft itself waits until new servers are up to date.
+        let old = server != settings.me && raft.members().is_voter(server);
+        let matched = raft.heard().get(&server).map_or(0, |heard| heard.matched);
+        let lag = raft.state().last_index.saturating_sub(matched);
+        (old && lag > MAX_LAG).then(|| format!("{server} is missing {lag} entries"))
+    }
+
+    /// Permits a server to stop if a majority remains without it and without every other server that holds a stop
+    /// permit. Otherwise returns the reason for the refusal.
+    pub(crate) async fn permit_stop(&self, server: Server) -> Result<Option<String>, NodeError> {
+        if let Some(leader) = self.remote_leader()? {
+            let asked = self.peer(leader)?.node.may_stop(context(), server).await;
+            return asked.unwrap_or(Err(NodeError::NoLeader));
+        }
+        let members = self.0.server.raft().members();
+        if !members.all().contains(&server) {
+            return Err(NodeError::Invalid(format!("{server} is not a server of this cluster")));
+        }
+        if members.is_joint() || !members.learners().is_empty() {
+            return Ok(Some(
+                "a membership change is in progress; try again when it has completed".to_owned(),
+            ));
+        }
+        let (all, needed) = (members.voters().len(), members.voters().len() / 2 + 1);
+        let others = members.voters().iter().copied().filter(|voter| *voter != server);
+        let (working, lacks) = self.check_health(others.collect()).await;
+        let mut why: Vec<String> = lacks.into_values().collect();
+        if working.can_write_without(&BTreeSet::new(), all) {
+            let stopping = self.record_stop_permit(&working.up, server, PERMIT_TTL).await;
+            if working.can_write_without(&stopping, all) {
+                return Ok(None);
+            }
+            self.record_stop_permit(&working.up, server, Duration::ZERO).await;
+            let told = working.up.intersection(&stopping);
+            why.extend(told.map(|other| format!("{other} has just been permitted to stop")));
+        }
+        // Ignore refused connections that involve a server that is down anyway.
+        let conflicts = working
+            .conflicts
+            .iter()
+            .filter(|(one, other)| [one, other].iter().all(|it| working.up.contains(it)));
+        why.extend(
+            conflicts.map(|(one, other)| format!("{one} and {other} refuse each other's connections")),
+        );
+        Ok(Some(if why.is_empty() {
+            format!("writes need {needed} of the {all} servers, and no other server is available")
+        } else {
+            format!("{}, so there would be no majority without {server}", why.join(", and "))
+        }))
+    }
+
+    /// Records on a majority that `server` may be stopped during the next `within`. Returns the other servers that hold
+    /// a stop permit.
+    async fn record_stop_permit(
+        &self,
+        majority: &BTreeSet<Server>,
+        server: Server,
+        within: Duration,
+    ) -> BTreeSet<Server> {
+        let Components { settings, host, permits, disks, .. } = &*self.0;
+        let within_ms = within.as_millis() as u64;
+        let asked = majority.iter().filter(|other| **other != settings.me).map(|other| async {
+            let asked = self.peer(*other).ok()?.control.stops(context(), server, within_ms);
+            // Earlier versions do not support the call and store nothing.
+            until(&**host, host.now() + RESPONSE_TIMEOUT, asked).await?.ok()
+        });
+        let noted = join_all(asked).await.into_iter().flatten().flatten();
+        noted.chain(permits.record(server, within, disks)).filter(|other| *other != server).collect()
+    }
+
+    /// Whether a server was heard from recently.
+    fn is_responsive(&self, server: Server) -> bool {
+        let lately = 4 * self.0.settings.election_timeout;
+        server == self.0.settings.me
+            || self.last_contact_ms(server).is_some_and(|ms| u128::from(ms) < lately.as_millis())
+    }
+
+    /// Removes absent servers that have a replacement. The cluster never shrinks below `size`.
+    pub(crate) async fn replace_absent_members(self, size: usize) {
+        let mut absent: (Term, BTreeMap<Server, u32>) = Default::default();
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let raft = self.0.server.raft();
+            let (state, members) = (raft.state(), raft.members());
+            // A new leader starts counting again, because it has not heard from the others before.
+            if state.role != Role::Leader || state.term != absent.0 {
+                absent = (state.term, BTreeMap::new());
+                continue;
+            }
+            let failures = &mut absent.1;
+            for voter in members.voters() {
+                if self.is_responsive(*voter) {
+                    failures.remove(voter);
+                } else {
+                    *failures.entry(*voter).or_default() += 1;
+                }
+            }
+            let longest =
+                failures.iter().max_by_key(|(_, count)| **count).map(|(server, count)| (*server, *count));
+            if let Some((server, MAX_FAILED_CHECKS..)) = longest
+                && members.voters().len() > size
+                && !members.is_joint()
+            {
+                tracing::warn!("removing {server}, which has been absent for a minute and has a replacement");
+                // If this fails, the next check tries again.
+                let _ = self.remove_member(server).await;
+            }
+        }
+    }
+}

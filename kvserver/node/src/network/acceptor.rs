@@ -1,0 +1,259 @@
+//! Accepts connections from other servers and from programs. The handshake identifies the caller and the requested
+//! service, which then handles the connection.
+//!
+//! Invariants
+//! - A client that does not start with a handshake gets no response.
+//! - A caller that expects a different cluster or server is refused with an explanation.
+
+use crate::membership::address_book::{AddressBook, Stage};
+use crate::membership::admission::Admission;
+use crate::membership::disk_history::{Refusal, RefusalAction};
+use crate::membership::disks::Disks;
+use kv_cluster::handshake::{self, Hello, Purpose, Reply, Welcome};
+use kv_cluster::{Tls, server_name};
+use labrpc::schema::{Node, Stamp};
+use labrpc::tcp::{Stream, answer};
+use labrpc::{LocalBoxFuture, ServiceHandler, decode, encode};
+use raft::core::Server;
+use serde::{Serialize, de::DeserializeOwned};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tarpc::server::Serve;
+use tokio::net::TcpStream;
+
+/// How long a handshake waits for gossip that might allow the caller to be accepted. Callers time out after one second.
+const GOSSIP_TIMEOUT: Duration = Duration::from_millis(700);
+/// The timeout for a handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum message size. Commands and chunks of snapshots are far smaller.
+const MAX_MESSAGE_BYTES: usize = 16 << 20;
+
+/// The remedy for a server that runs a different service.
+pub(crate) const DIFFERENT_SERVICE_HINT: &str = "start it with the same version as the other servers. If it already \
+    has that version, start it with an empty data directory and with `--cluster-join` instead of \
+    `--service`";
+
+/// The server's side of all connections.
+pub(crate) struct Acceptor {
+    pub(crate) cluster: String,
+    pub(crate) me: Server,
+    pub(crate) book: Rc<AddressBook>,
+    pub(crate) disks: Rc<Disks>,
+    pub(crate) admission: Rc<Admission>,
+    pub(crate) tls: Option<Tls>,
+    /// The last reason for refusing each server. Refused servers retry several times per second, so each reason is
+    /// logged only once.
+    pub(crate) refused: RefCell<BTreeMap<Server, String>>,
+    /// Called when another server's Raft connection ends.
+    pub(crate) on_disconnect: Box<dyn Fn(Server)>,
+    /// The handshake purpose of Raft connections for this server's service.
+    pub(crate) raft: Purpose,
+    pub(crate) services: Services,
+}
+
+/// The handlers for each purpose.
+pub(crate) struct Services {
+    /// For servers that run the same service.
+    pub(crate) raft: ConnectionHandler,
+    pub(crate) kv: ConnectionHandler,
+    pub(crate) node: ConnectionHandler,
+    pub(crate) peer: ConnectionHandler,
+    pub(crate) control: ConnectionHandler,
+    /// Set only if this server runs the store.
+    pub(crate) replica: Option<ConnectionHandler>,
+    pub(crate) store: Option<ConnectionHandler>,
+}
+
+/// Handles a stream after the handshake until it ends.
+pub(crate) type ConnectionHandler =
+    Box<dyn Fn(Box<dyn Stream>, Node) -> LocalBoxFuture<'static, io::Result<()>>>;
+
+/// Creates a handler for this service on server `me`. `last` returns the stamp of the last record.
+pub(crate) fn handler<S>(me: Server, last: &Rc<dyn Fn() -> Option<Stamp>>, service: S) -> ConnectionHandler
+where
+    S: Serve + Clone + 'static,
+    S::Req: DeserializeOwned,
+    S::Resp: Serialize,
+{
+    let handler = ServiceHandler::new(me.into(), last.clone(), service);
+    Box::new(move |stream, peer| Box::pin(answer(stream, MAX_MESSAGE_BYTES, handler.to(peer))))
+}
+
+fn is_raft(hello: &Hello) -> bool {
+    matches!(hello.purpose, Purpose::Raft | Purpose::StoreRaft)
+}
+
+impl Acceptor {
+    /// Returns the reason for refusing this caller, if there is one.
+    fn refusal_reason(&self, hello: &Hello) -> Option<String> {
+        let Acceptor { cluster, me, book, .. } = self;
+        // On its first request, a caller knows only the cluster name from its settings.
+        let asks = hello.purpose == Purpose::Control
+            || (hello.purpose == Purpose::Node && hello.from.server().is_none());
+        let means = |meant: &String| *meant == book.cluster || (asks && meant == cluster);
+        if let Some(meant) = hello.cluster.as_ref().filter(|meant| !means(meant)) {
+            let name = &book.cluster;
+            if name.starts_with(cluster.as_str()) && meant.starts_with(cluster.as_str()) {
+                return Some(format!(
+                    "the cluster `{name}` was created from a single server of `{meant}`, and is now a \
+                     different cluster. To join `{name}`, a server of `{meant}` needs an empty data \
+                     directory and `--cluster-join`"
+                ));
+            }
+            return Some(format!(
+                "this is server {me} of the cluster `{cluster}`, but the caller expected the cluster \
+                 `{meant}`; check the address and the cluster name"
+            ));
+        }
+        if let Some(meant) = hello.to.filter(|meant| meant != me) {
+            return Some(format!(
+                "this is server {me}, but the caller expected {meant}; check the members' addresses, which \
+                 must be the same on every server"
+            ));
+        }
+        match hello.from {
+            Node::Server(server) if server == *me => Some(format!(
+                "the caller has the ID {me}, which is this server's ID; give every server a unique ID"
+            )),
+            Node::Server(_) if hello.purpose == Purpose::Control => None,
+            Node::Server(server) if is_raft(hello) && hello.purpose != self.raft => Some(format!(
+                "{server} runs a different service than {me}, possibly because it is an earlier version; \
+                 {DIFFERENT_SERVICE_HINT}"
+            )),
+            Node::Server(_) if book.stage() == Stage::New => {
+                Some(format!("{me} has an empty data directory and does not belong to a cluster yet"))
+            }
+            Node::Server(server) if !book.knows(server) => Some(format!(
+                "{server} is not a member of this cluster. Start all initial members with the same member \
+                 list, and later ones with `--cluster-join`"
+            )),
+            Node::Server(_)
+                if is_raft(hello) && matches!(book.stage(), Stage::Checking | Stage::Returning) =>
+            {
+                Some(format!(
+                    "{me} has just started and is checking with the other servers that its data is \
+                    up to date"
+                ))
+            }
+            Node::Server(_) if is_raft(hello) && book.stage() == Stage::Excluded => {
+                Some(format!("{me} is excluded from the cluster: {}", book.excluded.borrow()))
+            }
+            Node::Server(_) => None,
+            _ if hello.purpose == Purpose::Kv
+                && (*book.removed.borrow() || book.stage() == Stage::Excluded) =>
+            {
+                Some(format!("{me} is no longer a member of its cluster; use another server"))
+            }
+            _ if !matches!(hello.purpose, Purpose::Kv | Purpose::Node) => {
+                Some("only servers of this cluster may use this interface".to_owned())
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the decision may change soon: the cluster may have just been created or have just added the caller, or
+    /// this server has just started.
+    fn decision_may_change(&self, hello: &Hello) -> bool {
+        let caller = hello.from.server().filter(|_| hello.purpose != Purpose::Control);
+        caller.is_some_and(|server| match self.book.stage() {
+            Stage::New => true,
+            Stage::Checking | Stage::Returning if is_raft(hello) => true,
+            _ => !self.book.knows(server),
+        })
+    }
+
+    /// Checks the disk identity of a calling server.
+    async fn check_disk(&self, hello: &Hello, extension: &[u8]) -> Result<(), Refusal> {
+        let Node::Server(server) = hello.from else { return Ok(()) };
+        if hello.purpose == Purpose::Control {
+            return Ok(());
+        }
+        let no_disk = || Refusal::from("the handshake of a server must contain its disk identity".to_owned());
+        let identity = hello.card.as_ref().ok_or_else(no_disk)?;
+        self.admission.admit(server, identity, decode(extension).ok().as_ref(), None).await
+    }
+
+    /// Handles one connection until it ends.
+    pub(crate) async fn serve(&self, socket: TcpStream) -> io::Result<()> {
+        let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket)).await;
+        let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
+        let Some((stream, hello)) = admitted else { return Ok(()) };
+        let handler = match hello.purpose {
+            Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
+            Purpose::Kv => &self.services.kv,
+            Purpose::Node => &self.services.node,
+            Purpose::Peer => &self.services.peer,
+            Purpose::Control => &self.services.control,
+            Purpose::Replica | Purpose::Store => {
+                let own = if hello.purpose == Purpose::Store {
+                    &self.services.store
+                } else {
+                    &self.services.replica
+                };
+                let Some(handler) = own else { return Ok(()) };
+                handler
+            }
+        };
+        let mut removed = self.book.removed.subscribe();
+        let ended = tokio::select! {
+            ended = handler(stream, hello.from) => ended,
+            // The server was removed from the cluster. Closing the connection makes its clients switch to another
+            // server, instead of waiting for a leader.
+            Ok(_) = removed.wait_for(|removed| *removed && hello.purpose == Purpose::Kv) => Ok(()),
+        };
+        if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) = (hello.purpose, hello.from) {
+            (self.on_disconnect)(server);
+        }
+        ended
+    }
+
+    /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after sending it the
+    /// reason.
+    async fn admit(&self, socket: TcpStream) -> io::Result<Option<(Box<dyn Stream>, Hello)>> {
+        let (mut stream, certificate): (Box<dyn Stream>, _) = match &self.tls {
+            Some(tls) => {
+                let (stream, certificate) = tls.accept(socket).await?;
+                (Box::new(stream), Some(certificate))
+            }
+            None => (Box::new(socket), None),
+        };
+        let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
+        let end = Instant::now() + GOSSIP_TIMEOUT;
+        while self.decision_may_change(&hello) && Instant::now() < end {
+            self.book.recheck.notify_one();
+            tokio::time::sleep(GOSSIP_TIMEOUT / 20).await;
+        }
+        let refusal = match (&certificate, hello.from) {
+            (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
+                Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
+            }
+            _ => self.refusal_reason(&hello),
+        };
+        let checked = match refusal {
+            Some(why)
+                if is_raft(&hello) && matches!(self.book.stage(), Stage::Checking | Stage::Returning) =>
+            {
+                Err(Refusal { why, consequence: RefusalAction::AskAgain })
+            }
+            Some(why) => Err(Refusal::from(why)),
+            None => self.check_disk(&hello, &extension).await,
+        };
+        if let Err(Refusal { why, consequence }) = checked {
+            let reply = Reply { answer: Err(why.clone()), extension: encode(&consequence) };
+            handshake::reply(&mut *stream, reply).await?;
+            let known = |server| self.refused.borrow_mut().insert(server, why.clone()).as_ref() == Some(&why);
+            if consequence != RefusalAction::AskAgain && !hello.from.server().is_some_and(known) {
+                tracing::warn!(from = %hello.from, "refused a connection: {why}");
+            }
+            return Ok(None);
+        }
+        let (cluster, server, card) = (self.cluster.clone(), self.me, self.disks.own.clone());
+        let (answer, extension) = (Ok(Welcome { cluster, server, card }), self.admission.encoded_history());
+        handshake::reply(&mut *stream, Reply { answer, extension }).await?;
+        hello.from.server().and_then(|server| self.refused.borrow_mut().remove(&server));
+        Ok(Some((stream, hello)))
+    }
+}

@@ -1,0 +1,91 @@
+//! The listeners for peers and clients. More can be added at run time, because the server's host name may later resolve
+//! to a different address.
+
+use crate::network::acceptor::Acceptor;
+use crate::network::etcd_listener;
+use crate::requests::node_service::NodeService;
+use labrpc::tcp::{Listener, Server, serve_sockets};
+use std::convert::Infallible;
+use std::net::TcpListener;
+use std::rc::Rc;
+use tokio::sync::mpsc;
+
+/// Sockets that are added while a server is running.
+pub(crate) struct AddedSockets {
+    pub(crate) new: mpsc::UnboundedReceiver<TcpListener>,
+    /// The sockets added so far. They are reused if the server restarts within the process.
+    pub(crate) received: Vec<TcpListener>,
+}
+
+impl AddedSockets {
+    pub(crate) fn channel() -> (mpsc::UnboundedSender<TcpListener>, AddedSockets) {
+        let (to, new) = mpsc::unbounded_channel();
+        (to, AddedSockets { new, received: Vec::new() })
+    }
+}
+
+pub(crate) struct Listeners {
+    acceptor: Rc<Acceptor>,
+    servers: Vec<Server>,
+}
+
+impl Listeners {
+    pub(crate) fn open(first: Listener, acceptor: Rc<Acceptor>) -> Listeners {
+        let mut listeners = Listeners { acceptor, servers: Vec::new() };
+        listeners.serve(first);
+        listeners
+    }
+
+    fn serve(&mut self, listener: Listener) {
+        let acceptor = self.acceptor.clone();
+        self.servers.push(serve_sockets(listener, move |socket, _| {
+            let acceptor = acceptor.clone();
+            Box::pin(async move { acceptor.serve(socket).await })
+        }));
+    }
+
+    /// Accepts connections on this socket. The socket stays open after serving stops.
+    pub(crate) fn serve_at(&mut self, socket: &TcpListener) {
+        match socket.try_clone().and_then(Listener::take) {
+            Ok(listener) => self.serve(listener),
+            Err(why) => tracing::error!("cannot listen on a new address: {why}"),
+        }
+    }
+
+    /// Serves etcd clients on this socket. The socket stays open after serving stops.
+    pub(crate) fn serve_etcd_at(&mut self, socket: &TcpListener, node: &NodeService) {
+        match etcd_listener::serve_at(socket, node) {
+            Ok(server) => self.servers.push(server),
+            Err(why) => tracing::error!("cannot serve etcd clients: {why}"),
+        }
+    }
+
+    /// Serves on each socket that is added at run time, and keeps it for reuse.
+    pub(crate) async fn serve_added(
+        &mut self,
+        sockets: &mut AddedSockets,
+        etcd: &mut AddedSockets,
+        node: &NodeService,
+    ) -> Infallible {
+        loop {
+            tokio::select! {
+                Some(socket) = sockets.new.recv() => {
+                    self.serve_at(&socket);
+                    sockets.received.push(socket);
+                }
+                Some(socket) = etcd.new.recv() => {
+                    self.serve_etcd_at(&socket, node);
+                    etcd.received.push(socket);
+                }
+                else => return std::future::pending().await,
+            }
+        }
+    }
+
+    /// Closes the sockets, and completes when all connections have ended.
+    pub(crate) async fn stop(self) {
+        for server in self.servers {
+            server.stop().await;
+        }
+    }
+}

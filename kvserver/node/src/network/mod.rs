@@ -1,0 +1,8 @@
+//! Sockets: listeners, the handshake of incoming connections, and connections to the other servers.
+
+pub(crate) mod acceptor;
+pub(crate) mod etcd_listener;
+pub(crate) mod listeners;
+pub(crate) mod peer_rpc;
+pub(crate) mod peers;
+pub(crate) mod resolve;

@@ -1,0 +1,118 @@
+//! A state machine together with its position in the log.
+
+use crate::replication::entry::decode_entry;
+use crate::replication::{ExecutedRequests, RequestId};
+use raft::core::{Index, Snap, Term};
+
+/// A replicated state machine. It must be deterministic: its state may depend only on the executed commands.
+pub trait Machine: 'static {
+    /// The response to a command.
+    type Answer: 'static;
+
+    /// Executes the command of this entry.
+    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Self::Answer;
+
+    /// Called for an entry that must not be executed: a duplicate of an earlier request, or an entry without a request.
+    fn skip(&mut self, _: LogEntry<'_>) {}
+
+    /// Replaces the machine in `log` with the one restored from a snapshot.
+    fn restore(log: &mut Log<Self>, snap: &Snap)
+    where
+        Self: Sized;
+}
+
+/// A machine and its position in the log.
+#[derive(Debug, Default)]
+pub struct Log<M> {
+    /// The machine.
+    pub machine: M,
+    /// The requests that have been executed.
+    pub executed: ExecutedRequests,
+    /// The index and term of the last executed entry.
+    pub applied: (Index, Term),
+}
+
+/// An entry of the log.
+#[derive(Clone, Copy, Debug)]
+pub struct LogEntry<'a> {
+    /// Its index.
+    pub index: Index,
+    /// Its term.
+    pub term: Term,
+    /// The complete entry, including the request ID.
+    pub bytes: &'a [u8],
+}
+
+/// How an entry was handled.
+pub(crate) enum Execution<A> {
+    /// It was executed, with this response.
+    Executed(A),
+    /// It is a duplicate of a request that was executed earlier.
+    Duplicate,
+    /// It comes from an earlier run of its server, so no client is waiting for it.
+    Outdated,
+}
+
+impl<M: Machine> Log<M> {
+    /// Executes an entry that no client of this process is waiting for.
+    pub fn replay(&mut self, entry: LogEntry<'_>) {
+        self.execute(entry);
+    }
+
+    /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
+    pub(crate) fn execute(&mut self, entry: LogEntry<'_>) -> Option<(RequestId, Execution<M::Answer>)> {
+        self.applied = (entry.index, entry.term);
+        let Some((number, command)) = decode_entry(entry.bytes) else {
+            self.machine.skip(entry);
+            return None;
+        };
+        if self.executed.record_if_new(&number) {
+            return Some((number, Execution::Executed(self.machine.execute(entry, command))));
+        }
+        self.machine.skip(entry);
+        let executed = if self.executed.last_start(number.server) > number.start {
+            Execution::Outdated
+        } else {
+            Execution::Duplicate
+        };
+        Some((number, executed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replication::entry::{EMPTY_ENTRY, encode_entry};
+
+    /// The index of every entry, and whether it was executed.
+    #[derive(Default)]
+    struct RecordingMachine(Vec<(Index, bool)>);
+
+    impl Machine for RecordingMachine {
+        type Answer = ();
+
+        fn execute(&mut self, entry: LogEntry<'_>, _: &[u8]) {
+            self.0.push((entry.index, true));
+        }
+
+        fn skip(&mut self, entry: LogEntry<'_>) {
+            self.0.push((entry.index, false));
+        }
+
+        fn restore(_: &mut Log<RecordingMachine>, _: &Snap) {}
+    }
+
+    #[test]
+    fn a_machine_sees_every_entry_once() {
+        let request =
+            |start, number| encode_entry(&RequestId { server: 1, start, number, answered_below: 0 }, b"x");
+        // A request and its duplicate; a request of the next run; a late request of the first run; an entry without a
+        // request.
+        let entries = [request(1, 1), request(1, 1), request(2, 1), request(1, 2), EMPTY_ENTRY.to_vec()];
+        let mut log = Log::<RecordingMachine>::default();
+        for (index, bytes) in (1..).zip(&entries) {
+            log.replay(LogEntry { index, term: 1, bytes });
+        }
+        assert_eq!(log.machine.0, [(1, true), (2, false), (3, true), (4, false), (5, false)]);
+    }
+}

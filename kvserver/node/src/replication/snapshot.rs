@@ -1,0 +1,161 @@
+//! Snapshots of the whole store as a stream of parts, written while commands are executed.
+//!
+//! The server thread only collects references to keys and values, and another thread encodes and writes them. A
+//! snapshot therefore needs memory for only a few parts, however large the store is.
+
+use crate::replication::store_machine::{Entry, EntryResult, Sessions};
+use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
+use kv_store::{DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
+use labrpc::{decode, encode};
+use raft::core::Snap;
+use serde::{Deserialize, Serialize};
+use std::io::{self, Read, Write};
+
+/// The approximate size of the keys and values in one part.
+const PART_BYTES: usize = 1 << 18;
+
+/// The magic bytes that start a snapshot. Snapshots of the earlier service start with a postcard-encoded number, which
+/// can never be these bytes.
+const MAGIC: &[u8; 16] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffstore\n";
+
+/// Whether a snapshot with these first bytes contains a store.
+pub fn is_store_snapshot(first_bytes: &[u8]) -> bool {
+    first_bytes.starts_with(MAGIC)
+}
+
+/// A part of a snapshot. It may be empty.
+pub struct Part(Option<Content>);
+
+/// Invariant: the encoding never changes, because files contain it. New variants are added at the end.
+#[derive(Serialize, Deserialize)]
+enum Content {
+    /// The metadata; the first part.
+    Head(ExecutedRequests, Sessions, Head),
+    /// A batch of keys.
+    Keys(Vec<KeyHistory>),
+}
+
+/// A snapshot that is being written. While it exists, the store retains the versions that it needs.
+pub struct SnapshotParts {
+    first: Option<Part>,
+    snapshot: Snapshot,
+}
+
+impl SnapshotParts {
+    /// Starts a snapshot of the machine's current state.
+    pub fn begin<M: AsMut<StoreMachine>>(log: &mut Log<M>) -> SnapshotParts {
+        let StoreMachine { store, sessions, .. } = log.machine.as_mut();
+        let snapshot = store.snapshot();
+        let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
+        SnapshotParts { first: Some(Part(Some(first))), snapshot }
+    }
+
+    /// Returns the next part, or `None` at the end.
+    ///
+    /// # Errors
+    /// Returns an error if the store has been replaced by another server's snapshot, in which case this snapshot cannot
+    /// be completed.
+    pub fn next(&mut self, machine: &StoreMachine) -> io::Result<Option<Part>> {
+        if let Some(first) = self.first.take() {
+            return Ok(Some(first));
+        }
+        match self.snapshot.next(&machine.store, PART_BYTES) {
+            Next::Part(kept) => Ok(Some(Part(Some(Content::Keys(kept))))),
+            Next::Soon => Ok(Some(Part(None))),
+            Next::End => Ok(None),
+            Next::Replaced => Err(io::Error::other("the store was replaced during the snapshot")),
+        }
+    }
+}
+
+impl Part {
+    /// Writes this part. Parts must be written in order.
+    ///
+    /// # Errors
+    /// Returns an error if writing to `out` fails.
+    pub fn write(&self, out: &mut (impl Write + ?Sized)) -> io::Result<()> {
+        let Some(content) = &self.0 else { return Ok(()) };
+        if matches!(content, Content::Head(..)) {
+            out.write_all(MAGIC)?;
+        }
+        let bytes = encode(content);
+        out.write_all(&(bytes.len() as u64).to_le_bytes())?;
+        out.write_all(&bytes)
+    }
+
+    /// Reads the next part; `None` at the end.
+    fn read(from: &mut impl Read) -> io::Result<Option<Content>> {
+        let mut length = [0; 8];
+        // The stream may end only between two parts.
+        if from.read(&mut length[..1])? == 0 {
+            return Ok(None);
+        }
+        from.read_exact(&mut length[1..])?;
+        let mut bytes = Vec::new();
+        let length = u64::from_le_bytes(length);
+        if from.take(length).read_to_end(&mut bytes)? as u64 != length {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot is truncated"));
+        }
+        decode(&bytes).map(Some).map_err(io::Error::other)
+    }
+}
+
+impl Log<StoreMachine> {
+    /// Whether no command has been executed yet.
+    pub fn is_new(&self) -> bool {
+        let StoreMachine { store, sessions, .. } = &self.machine;
+        self.executed == ExecutedRequests::default()
+            && *sessions == Sessions::default()
+            && (store.revision(), store.leases().next()) == (1, None)
+    }
+}
+
+/// Writes a snapshot of a machine.
+///
+/// # Errors
+/// Returns an error if writing to `out` fails.
+pub fn save(log: &mut Log<StoreMachine>, out: &mut (impl Write + ?Sized)) -> io::Result<()> {
+    let mut saving = SnapshotParts::begin(log);
+    while let Some(part) = saving.next(&log.machine)? {
+        part.write(out)?;
+    }
+    Ok(())
+}
+
+/// Restores a machine from a snapshot.
+///
+/// # Errors
+/// Returns an error if reading fails or the snapshot is invalid.
+pub fn load(mut from: impl Read) -> io::Result<Log<StoreMachine>> {
+    let none = || io::Error::other("not a snapshot of a store");
+    let mut first_bytes = [0; MAGIC.len()];
+    from.read_exact(&mut first_bytes).map_err(|_| none())?;
+    let first = if is_store_snapshot(&first_bytes) { Part::read(&mut from)? } else { None };
+    let Some(Content::Head(once, sessions, head)) = first else { return Err(none()) };
+    let mut restoring = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
+    while let Some(part) = Part::read(&mut from)? {
+        if let Content::Keys(kept) = part {
+            restoring.add(kept);
+        }
+    }
+    let machine = StoreMachine { store: restoring.finish(), sessions, ..StoreMachine::default() };
+    Ok(Log { machine, executed: once, applied: (0, 0) })
+}
+
+impl Machine for StoreMachine {
+    type Answer = EntryResult;
+
+    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
+        self.execute_entry(entry.term, Entry::decode(command))
+    }
+
+    fn skip(&mut self, LogEntry { term, bytes, .. }: LogEntry<'_>) {
+        if let Some(request) = lab_request(bytes) {
+            self.execute_entry(term, request);
+        }
+    }
+
+    fn restore(log: &mut Log<StoreMachine>, snap: &Snap) {
+        *log = load(&snap.data[..]).expect("snapshots from other servers are valid");
+    }
+}

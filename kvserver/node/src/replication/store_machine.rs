@@ -1,0 +1,120 @@
+//! The versioned store as a replicated state machine.
+
+use kv_store::{Answer, Command, LeaseId, Refusal, Revision, Store, Waiters};
+use labrpc::decode;
+use portable_tokio::sync::oneshot;
+use raft::core::Term;
+use raftlab_types::{KvCall, KvOutcome, Op};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A log entry of the store.
+///
+/// Invariant: the encoding never changes, because logs contain it. New variants are added at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Entry {
+    /// A client's command.
+    Asked(Command),
+    /// A lease has expired. Valid only if the leader of the entry's term proposed it, because a new leader resets the
+    /// time to live of all leases.
+    Ended {
+        /// The expired lease.
+        lease: LeaseId,
+        /// The term in which its time was measured.
+        term: Term,
+    },
+    /// An operation of the unversioned protocol.
+    Call(KvCall),
+    /// Like `Call`, but from a client that numbers its operations and may retry them on another server.
+    Numbered(Op, KvCall),
+}
+
+impl Entry {
+    /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a lease.
+    pub fn frees_space(&self) -> bool {
+        match self {
+            Entry::Asked(Command::Do(operation)) => operation.only_deletes(),
+            Entry::Asked(Command::Compact(_) | Command::Revoke(_)) | Entry::Ended { .. } => true,
+            Entry::Asked(Command::Grant { .. } | Command::GrantNegative { .. }) => false,
+            Entry::Call(call) | Entry::Numbered(_, call) => matches!(call, KvCall::Delete { .. }),
+        }
+    }
+
+    /// Decodes the command of a log entry.
+    ///
+    /// # Panics
+    /// Panics if the command is invalid. This cannot happen, because servers only propose entries that all members can
+    /// decode.
+    pub fn decode(command: &[u8]) -> Entry {
+        decode(command).expect("all members can decode the proposed entries")
+    }
+}
+
+/// The response to an entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EntryResult {
+    /// The store's response.
+    Store(Result<Answer, Refusal>),
+    /// The outcome of an operation of the unversioned protocol.
+    Call(KvOutcome),
+}
+
+/// The last write of each client that numbers its operations.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sessions(pub(crate) BTreeMap<u32, (u64, KvOutcome)>);
+
+/// The store, and all other state derived from its log.
+#[derive(Debug, Default)]
+pub struct StoreMachine {
+    /// The store.
+    pub store: Store,
+    /// The sessions of clients that use the unversioned protocol.
+    pub(crate) sessions: Sessions,
+    /// The watchers that have received all events and are waiting for the next one.
+    pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
+    /// The leases granted since the last check for expired leases.
+    pub(crate) granted: Vec<LeaseId>,
+}
+
+impl StoreMachine {
+    /// Replaces the machine with one restored from a snapshot. Watchers then read the events that they missed.
+    pub fn replace_with(&mut self, restored: StoreMachine) {
+        *self = restored;
+    }
+
+    /// Executes an entry that was proposed in `term`.
+    pub fn execute_entry(&mut self, term: Term, entry: Entry) -> EntryResult {
+        match entry {
+            Entry::Asked(command) => EntryResult::Store(self.execute_command(&command)),
+            Entry::Ended { lease, term: measured } if measured == term => {
+                EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
+            }
+            Entry::Ended { .. } => EntryResult::Store(Err(Refusal::NoLease)),
+            Entry::Call(call) => EntryResult::Call(self.execute_call(&call)),
+            Entry::Numbered(op, call) => EntryResult::Call(self.execute_numbered(op, &call)),
+        }
+    }
+
+    pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, Refusal> {
+        let before = self.store.revision();
+        let answer = self.store.execute(command)?;
+        if let Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } = command {
+            self.granted.push(*lease);
+        }
+        if answer.revision > before && !self.watchers.is_empty() {
+            for key in self.store.changed_at(answer.revision) {
+                self.watchers.take(key, |watcher| {
+                    // Sending fails if the watcher no longer exists.
+                    let _ = watcher.send(answer.revision);
+                });
+            }
+        }
+        Ok(answer)
+    }
+}
+
+impl AsMut<StoreMachine> for StoreMachine {
+    fn as_mut(&mut self) -> &mut StoreMachine {
+        self
+    }
+}

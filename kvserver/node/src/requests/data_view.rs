@@ -1,0 +1,141 @@
+//! Read access to the data of either service: as pairs of arbitrary bytes, or as text for clients that do not use
+//! revisions.
+
+use crate::replication::StoreMachine;
+use kv_cluster::protocol::{Page, Pairs, ReadInfo};
+use kv_store::{Keys, Pair, Revision};
+use kvserver::Machine;
+use std::ops::Bound;
+
+/// The maximum size of the keys and values in one page, not counting its last pair.
+const MAX_PAGE_BYTES: usize = 1 << 20;
+
+/// Read access to the data of either service.
+pub(crate) trait DataView {
+    /// Returns the value of a key as text; empty if the key does not exist.
+    fn value(&self, key: &str) -> String;
+    /// Passes the pairs with this prefix after key `after` to `take`, in key order, until `take` returns false.
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool);
+    /// Returns the number of keys.
+    fn count(&self) -> u64;
+    /// Returns the revision of the last write; 0 for a service without revisions.
+    fn revision(&self) -> Revision {
+        0
+    }
+}
+
+/// An empty data set.
+impl DataView for () {
+    fn value(&self, _: &str) -> String {
+        String::new()
+    }
+
+    fn scan(&self, _: &[u8], _: Option<&[u8]>, _: &mut dyn FnMut(Pair) -> bool) {}
+
+    fn count(&self) -> u64 {
+        0
+    }
+}
+
+impl DataView for Machine {
+    fn value(&self, key: &str) -> String {
+        self.keys().get(key).cloned().unwrap_or_default()
+    }
+
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
+        // All keys of this service are valid UTF-8.
+        let (Ok(prefix), Ok(after)) =
+            (std::str::from_utf8(prefix), after.map(std::str::from_utf8).transpose())
+        else {
+            return;
+        };
+        let from = match after {
+            Some(after) if after >= prefix => Bound::Excluded(after),
+            _ => Bound::Included(prefix),
+        };
+        let pairs = self.keys().range::<str, _>((from, Bound::Unbounded));
+        for (key, value) in pairs.take_while(|(key, _)| key.starts_with(prefix)) {
+            if !take(Pair { key: key.into(), value: value.into(), ..Pair::default() }) {
+                return;
+            }
+        }
+    }
+
+    fn count(&self) -> u64 {
+        self.keys().len() as u64
+    }
+}
+
+impl DataView for StoreMachine {
+    fn value(&self, key: &str) -> String {
+        self.text(key)
+    }
+
+    fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
+        let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
+        let rest = match after {
+            Some(after) if after >= prefix => all.after(after),
+            _ => all,
+        };
+        self.store.scan(&rest).all(take);
+    }
+
+    fn count(&self) -> u64 {
+        self.store.count()
+    }
+
+    fn revision(&self) -> Revision {
+        self.store.revision()
+    }
+}
+
+/// Returns the next pairs for which `shown` holds: at most `limit` pairs and about one page of bytes. Also returns
+/// whether there are more.
+fn take_page(
+    machine: &dyn DataView,
+    (prefix, after): (&[u8], Option<&[u8]>),
+    limit: u32,
+    shown: impl Fn(&Pair) -> bool,
+) -> (Vec<Pair>, bool) {
+    let (mut pairs, mut bytes, mut more) = (Vec::new(), 0, false);
+    machine.scan(prefix, after, &mut |pair| {
+        if !shown(&pair) {
+            return true;
+        }
+        more = pairs.len() >= limit as usize || bytes >= MAX_PAGE_BYTES;
+        if !more {
+            bytes += pair.key.len() + pair.value.len();
+            pairs.push(pair);
+        }
+        !more
+    });
+    (pairs, more)
+}
+
+/// Returns the next pairs with this prefix after key `after`.
+pub(crate) fn pairs(
+    machine: &dyn DataView,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+    limit: u32,
+    how: ReadInfo,
+) -> Pairs {
+    let (pairs, more) = take_page(machine, (prefix, after), limit, |_| true);
+    Pairs { pairs, more, revision: machine.revision(), how }
+}
+
+/// Like [`pairs`], but for clients that do not use revisions. Omits pairs that are not text, because writing them back
+/// would change them, and empty values, which these clients treat as missing keys.
+pub(crate) fn page(
+    machine: &dyn DataView,
+    prefix: &str,
+    after: Option<&str>,
+    limit: u32,
+    how: ReadInfo,
+) -> Page {
+    let range = (prefix.as_bytes(), after.map(str::as_bytes));
+    let (pairs, more) =
+        take_page(machine, range, limit, |pair| pair.text().is_some_and(|(_, value)| !value.is_empty()));
+    let texts = pairs.iter().filter_map(Pair::text);
+    Page { keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(), more, how }
+}

@@ -1,0 +1,137 @@
+//! The entry point of key/value requests: refuses writes while the disk is nearly full, passes the rest to the service
+//! that this server runs, and records their metrics.
+//!
+//! A cluster keeps its initial service until it [migrates to the store](crate::lifecycle::migration).
+
+use crate::replication::RequestError;
+use crate::requests::data_view::DataView;
+use crate::requests::meter::Meter;
+use crate::requests::store_server::StoreServer;
+use kv_http::metrics::{Kind, RequestOutcome};
+use kvclient::protocol::{KvCall, KvOutcome, Refusal, Request, Response, Status};
+use kvclient::remote::Handlers;
+use kvserver::KvServer;
+use raft::Raft;
+use raft::core::{Index, Server};
+use raft_wal::Wal;
+use std::rc::Rc;
+use std::time::Instant;
+
+/// The two services that a server can run on Raft.
+#[derive(Clone)]
+pub(crate) enum Backend {
+    /// The versioned store.
+    Store(StoreServer),
+    /// The service that students write in lab 3.
+    Lab(KvServer),
+}
+
+/// This server's service, with its metrics and its disk. Clones share the same service.
+#[derive(Clone)]
+pub(crate) struct Engine {
+    pub(crate) backend: Backend,
+    pub(crate) meter: Rc<Meter>,
+    pub(crate) wal: Wal,
+}
+
+impl Engine {
+    pub(crate) fn raft(&self) -> &Raft {
+        match &self.backend {
+            Backend::Store(server) => server.replica.raft(),
+            Backend::Lab(server) => server.raft(),
+        }
+    }
+
+    /// Whether a quorum confirms that this server is still the leader.
+    pub(crate) async fn confirm_leadership(&self) -> bool {
+        match &self.backend {
+            Backend::Store(server) => server.replica.confirm().await.is_ok(),
+            Backend::Lab(server) => server.raft().read().await.is_ok(),
+        }
+    }
+
+    /// Calls `f` with this server's current data.
+    pub(crate) fn with_data<T>(&self, f: impl FnOnce(&dyn DataView) -> T) -> T {
+        match &self.backend {
+            Backend::Store(server) => server.replica.with_machine(|machine| f(machine.view())),
+            Backend::Lab(server) => server.with_machine(|machine, _| f(machine)),
+        }
+    }
+
+    /// Returns the index of the last applied entry.
+    pub(crate) fn applied(&self) -> Index {
+        match &self.backend {
+            Backend::Store(server) => server.replica.with_log(|log| log.applied.0),
+            Backend::Lab(server) => server.with_machine(|_, (applied, _)| applied),
+        }
+    }
+
+    /// Refuses a request without processing it.
+    pub(crate) fn refuse(&self, request: &Request, forwarded_by: Option<Server>, why: Refusal) -> Response {
+        match &self.backend {
+            Backend::Store(server) => server.refuse(request, forwarded_by, why),
+            Backend::Lab(server) => server.refuse(request, forwarded_by, why),
+        }
+    }
+
+    /// Whether the leader's disk has no space for the request. Deletions are accepted, because they free space.
+    fn lacks_space(&self, request: &Request) -> bool {
+        let needs_space = !matches!(request.call, KvCall::Get { .. } | KvCall::Delete { .. });
+        let low =
+            if self.meter.is_leader.get() { self.wal.space().low } else { self.meter.leader_disk_full.get() };
+        needs_space && low
+    }
+
+    /// Executes a store operation and records its metrics. Returns `None` if too many operations are in progress or the
+    /// leader's disk is full.
+    pub(crate) async fn run_metered(
+        &self,
+        request: &Request,
+        operation: impl Future<Output = Option<Result<KvOutcome, RequestError>>>,
+    ) -> Option<Result<KvOutcome, RequestError>> {
+        let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
+        let result = if self.lacks_space(request) { None } else { operation.await };
+        let outcome = match &result {
+            Some(Ok(_)) => RequestOutcome::Done,
+            Some(Err(RequestError::Unknown)) => RequestOutcome::Unknown,
+            _ => RequestOutcome::Refused,
+        };
+        self.meter.metrics.record_request(kind, outcome, began.elapsed());
+        result
+    }
+}
+
+impl Handlers for Engine {
+    async fn request(&self, request: Request) -> Response {
+        let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
+        let response = match &self.backend {
+            _ if self.lacks_space(&request) => self.refuse(&request, None, Refusal::Busy),
+            Backend::Store(server) => server.request(request).await,
+            Backend::Lab(server) => server.request(request).await,
+        };
+        let outcome = match &response {
+            Response::Done(_) => RequestOutcome::Done,
+            Response::Refused { taken: false, .. } => RequestOutcome::Refused,
+            Response::Refused { taken: true, .. } => RequestOutcome::Unknown,
+        };
+        self.meter.metrics.record_request(kind, outcome, began.elapsed());
+        response
+    }
+
+    async fn forward(&self, from: Server, request: Request) -> Response {
+        match &self.backend {
+            _ if self.lacks_space(&request) => self.refuse(&request, Some(from), Refusal::Busy),
+            Backend::Store(server) => server.forward(from, request).await,
+            Backend::Lab(server) => server.forward(from, request).await,
+        }
+    }
+
+    fn server_join(&self, server: Server) {
+        self.raft().joined(server);
+    }
+
+    fn status(&self) -> Status {
+        let (raft, state) = (self.raft(), self.raft().state());
+        Status { joined: raft.has_joined(), coord_term: state.leader_id.map(|_| state.term) }
+    }
+}

@@ -1,0 +1,10 @@
+//! Requests from clients, from their arrival at `engine` to the store or the lab service, and their metrics.
+
+pub(crate) mod data_view;
+pub(crate) mod engine;
+pub(crate) mod health;
+pub(crate) mod meter;
+pub(crate) mod node_service;
+pub(crate) mod operations;
+pub(crate) mod reads;
+pub(crate) mod store_server;

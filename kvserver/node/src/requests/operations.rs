@@ -1,0 +1,252 @@
+//! Operations from programs that have no session. This server acts as the client on their behalf.
+//!
+//! Invariant: each client ID has at most one operation in progress, and its operation numbers increase even if the ID
+//! changes owner, so no operation is mistaken for a retry of another.
+
+use crate::requests::engine::{Backend, Engine};
+use crate::requests::meter::{VALUE_TOO_LONG, is_too_long};
+use crate::requests::store_server::{StoreServer, to_client_error};
+use kv_cluster::protocol::{Lease, NodeError, OperationResult};
+use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response, Server};
+use kvclient::remote::{Handlers, until};
+use labrpc::Host;
+use labrpc::schema::client_ids;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// How long this server tries to execute an operation.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long this server then waits for the operation to be applied locally.
+const LOCAL_EXECUTION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The client IDs that a server assigns.
+///
+/// The state machine remembers client IDs forever, including those assigned before a server lost its disk, so the
+/// server cannot rely on a counter on disk. Instead, client IDs start at a random position, and operation numbers are
+/// derived from the time. No client completes a million operations per millisecond, so a later owner of an ID always
+/// has higher numbers.
+pub(crate) struct ClientIds {
+    /// The IDs for clients.
+    clients: RangeInclusive<u32>,
+    /// The IDs for this server itself.
+    server: RangeInclusive<u32>,
+    /// The position of the next ID in `clients`. Starts at a random value.
+    next_client: Cell<u32>,
+    /// The position of the next ID in `server`. Starts at a random value.
+    next_own: Cell<u32>,
+    /// This server's idle IDs, each with its last operation number.
+    free: RefCell<Vec<(u32, u64)>>,
+    /// IDs returned by clients, each with its last operation number.
+    returned: RefCell<BTreeMap<u32, u64>>,
+}
+
+impl ClientIds {
+    pub(crate) fn new(server: Server, host: &dyn Host) -> ClientIds {
+        let [clients, server] = client_ids(server.0);
+        let place =
+            |ids: &RangeInclusive<u32>| Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32);
+        ClientIds {
+            next_client: place(&clients),
+            next_own: place(&server),
+            clients,
+            server,
+            free: RefCell::default(),
+            returned: RefCell::default(),
+        }
+    }
+
+    /// Assigns an ID to a client: a returned one, or a new one. After eight million assignments, IDs are reused; the
+    /// earlier owner of an ID is then told that the outcome of its operation is unknown.
+    pub(crate) fn lease(&self) -> Lease {
+        let returned = self.returned.borrow_mut().pop_first();
+        let (client_id, last) = returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client), 0));
+        // The clock may have been set back since then.
+        Lease { client_id, last_op: initial_op_number().max(last) }
+    }
+
+    /// Takes back the ID of a client that has finished and knows the outcome of its last operation. Any requests still
+    /// in flight have no effect, so the ID can be assigned again.
+    pub(crate) fn reclaim(&self, Lease { client_id, last_op }: Lease) {
+        // Higher numbers would leave too few for the operations of the next owner.
+        if self.clients.contains(&client_id) && last_op < u64::MAX / 2 {
+            self.returned.borrow_mut().insert(client_id, last_op);
+        }
+    }
+
+    fn take_own_id(&self) -> (u32, u64) {
+        let free = self.free.borrow_mut().pop();
+        free.unwrap_or_else(|| (next_id(&self.server, &self.next_own), initial_op_number()))
+    }
+}
+
+/// Returns the next ID in `ids`, wrapping around at the end.
+fn next_id(ids: &RangeInclusive<u32>, counter: &Cell<u32>) -> u32 {
+    let place = counter.get();
+    let is_last = ids.start() + place == *ids.end();
+    counter.set(if is_last { 0 } else { place + 1 });
+    ids.start() + place
+}
+
+/// Returns the milliseconds since 1970, scaled to allow a million operations in each.
+fn initial_op_number() -> u64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    (since_1970.as_millis() as u64) << 20
+}
+
+/// Executes an operation on whichever server is the leader.
+pub(crate) async fn operate(
+    server: &Engine,
+    host: &Rc<dyn Host>,
+    client_ids: &ClientIds,
+    call: KvCall,
+) -> Result<OperationResult, NodeError> {
+    let lab = match &server.backend {
+        Backend::Store(store) => return operate_store(server, store, call).await,
+        Backend::Lab(lab) => lab,
+    };
+    let write = !call.is_get();
+    let (client_id, last) = client_ids.take_own_id();
+    let op = Op { client_id, op_id: last + 1 };
+    let request = Request { op, call };
+    if let Err(why) = request.check_size() {
+        client_ids.free.borrow_mut().push((client_id, last));
+        return Err(NodeError::TooLarge(why.to_string()));
+    }
+    let executed = write.then(|| lab.executed(op));
+    let before = server.applied();
+    let result = request_with_retries(server, host, &request).await;
+    if result != Err(NodeError::Unknown) {
+        client_ids.free.borrow_mut().push((client_id, op.op_id));
+    }
+    let outcome = result?;
+    if is_too_long(&request.call, &outcome) {
+        return Err(NodeError::TooLarge(VALUE_TOO_LONG.to_owned()));
+    }
+    let index = match executed {
+        Some(executed) => {
+            // A client that now reads from this server will see the write. Usually this takes only a round trip.
+            let _ = until(&**host, host.now() + LOCAL_EXECUTION_TIMEOUT, executed).await;
+            server.applied()
+        }
+        // The leader had applied at least this much.
+        None => before,
+    };
+    Ok(OperationResult { outcome, index })
+}
+
+/// Executes an operation on the store, which numbers requests itself.
+async fn operate_store(
+    server: &Engine,
+    store: &StoreServer,
+    call: KvCall,
+) -> Result<OperationResult, NodeError> {
+    let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
+    request.check_size().map_err(|why| NodeError::TooLarge(why.to_string()))?;
+    let Some(done) =
+        server.run_metered(&request, store.operate(request.call.clone(), OPERATION_TIMEOUT)).await
+    else {
+        return Err(NodeError::Busy);
+    };
+    let outcome = done.map_err(to_client_error)?;
+    if is_too_long(&request.call, &outcome) {
+        return Err(NodeError::TooLarge(VALUE_TOO_LONG.to_owned()));
+    }
+    Ok(OperationResult { outcome, index: server.applied() })
+}
+
+/// Retries until the outcome is known or the timeout expires. All attempts have the same operation ID, so the operation
+/// is executed at most once.
+async fn request_with_retries(
+    server: &Engine,
+    host: &Rc<dyn Host>,
+    request: &Request,
+) -> Result<KvOutcome, NodeError> {
+    let end = host.now() + OPERATION_TIMEOUT;
+    let mut may_be_applied = false;
+    loop {
+        match server.request(request.clone()).await {
+            Response::Done(KvOutcome::Unknown {}) => return Err(NodeError::Unknown),
+            Response::Done(outcome) => return Ok(outcome),
+            Response::Refused { why: Refusal::Busy, taken: false } if !may_be_applied => {
+                return Err(NodeError::Busy);
+            }
+            Response::Refused { taken, .. } => may_be_applied |= taken,
+        }
+        if !may_be_applied {
+            return Err(NodeError::NoLeader);
+        }
+        if host.now() >= end {
+            return Err(NodeError::Unknown);
+        }
+        host.sleep_until(host.now() + Duration::from_millis(20)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kvserver::Machine;
+    use labrpc::real::{HostOptions, RealHost};
+
+    /// Returns the IDs for a new run of server 3. The random starting position is the same every time, which is
+    /// unlikely in practice but possible.
+    fn new_run() -> ClientIds {
+        let options = HostOptions { seed: Some(1), ..HostOptions::default() };
+        let host = RealHost::without_disk(Server(3).into(), 1, options, false)
+            .expect("a host without a disk cannot fail");
+        // Real restarts take longer than this.
+        std::thread::sleep(Duration::from_millis(2));
+        ClientIds::new(Server(3), &*host)
+    }
+
+    /// Executes a put as this client, and returns the key's value afterwards.
+    fn put(machine: &mut Machine, client_id: u32, last: u64, value: &str) -> Option<String> {
+        let call = KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
+        machine.execute(Op { client_id, op_id: last + 1 }, &call);
+        machine.keys().get("k").cloned()
+    }
+
+    #[test]
+    fn a_server_that_lost_its_disk_does_not_reuse_operation_numbers() {
+        let mut machine = Machine::default();
+        let former = new_run();
+        let (own, first) = (former.take_own_id(), former.lease());
+        assert_eq!(put(&mut machine, own.0, own.1, "1").as_deref(), Some("1"));
+        assert_eq!(put(&mut machine, first.client_id, first.last_op, "2").as_deref(), Some("2"));
+        let now = new_run();
+        let (again, second) = (now.take_own_id(), now.lease());
+        assert_eq!(
+            (again.0, second.client_id),
+            (own.0, first.client_id),
+            "the random position differs, so this test proves nothing"
+        );
+        assert_eq!(put(&mut machine, again.0, again.1, "3").as_deref(), Some("3"));
+        assert_eq!(put(&mut machine, second.client_id, second.last_op, "4").as_deref(), Some("4"));
+    }
+
+    #[test]
+    fn a_returned_id_is_reused_with_higher_numbers() {
+        let (ids, mut machine) = (new_run(), Machine::default());
+        let first = ids.lease();
+        assert_ne!(ids.lease().client_id, first.client_id);
+        // The clock was ahead.
+        let ahead = first.last_op + (1 << 40);
+        assert_eq!(put(&mut machine, first.client_id, ahead, "1").as_deref(), Some("1"));
+        ids.reclaim(Lease { last_op: ahead + 1, ..first });
+        let second = ids.lease();
+        assert_eq!(second.client_id, first.client_id);
+        assert_eq!(put(&mut machine, second.client_id, second.last_op, "2").as_deref(), Some("2"));
+        // A late retry by the ID's previous owner.
+        assert_eq!(put(&mut machine, first.client_id, ahead, "1").as_deref(), Some("2"));
+        // Clients are never assigned another server's IDs, IDs for this server's own use, or IDs whose operation
+        // numbers are exhausted.
+        let foreign =
+            [ids.take_own_id().0, *client_ids(4)[0].start()].map(|client_id| Lease { client_id, last_op: 1 });
+        let last = Lease { last_op: u64::MAX, ..second };
+        foreign.into_iter().chain([last]).for_each(|lease| ids.reclaim(lease));
+        assert!(ids.returned.borrow().is_empty());
+    }
+}

@@ -1,0 +1,399 @@
+//! Runs the versioned store on this server's Raft, including support for clients that do not use revisions.
+
+use crate::network::peers::StoreEnds;
+use crate::replication::{
+    Entry, EntryResult, Leases, Log, LogEntry, Machine, Replica, RequestError, StoreMachine,
+    is_replica_entry, lab_request,
+};
+use crate::requests::data_view::DataView;
+use crate::requests::meter::{Meter, NextSnapshot};
+use crate::storage::disk_machine::{DiskMachine, migrate};
+use futures::future::{Either, select};
+use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
+use kv_http::metrics::Kind;
+use kv_store::{Answer, Command};
+use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
+use kvclient::remote::{Remote, until};
+use labrpc::schema::Event;
+use labrpc::{Host, Recorder, encode};
+use raft::core::reserved::split_snapshot;
+use raft::core::{Config, Server, Snap};
+use raft::storage::Store;
+use raft::{Raft, StartError};
+use raft_wal::Wal;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// How long a request waits for a leader with a majority.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a request waits if its entry may be in the log.
+const MAX_WAIT: Duration = Duration::from_secs(10);
+/// The maximum number of waiting requests.
+const MAX_WAITING: usize = 10_000;
+/// The interval between attempts to announce this server's start.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The service that has executed the log so far.
+#[derive(Default)]
+pub(crate) enum Epoch {
+    /// Neither, because there has been nothing to execute.
+    #[default]
+    New,
+    /// The lab service. The store replaces it at the migration entry.
+    Lab(kvserver::Machine),
+    Store,
+}
+
+/// The store with metrics, restored from snapshot files.
+pub(crate) struct NodeMachine {
+    pub(crate) store: StoreMachine,
+    pub(crate) epoch: Epoch,
+    pub(crate) meter: Rc<Meter>,
+    pub(crate) ready: NextSnapshot,
+    pub(crate) recorder: Recorder,
+}
+
+impl AsMut<StoreMachine> for NodeMachine {
+    fn as_mut(&mut self) -> &mut StoreMachine {
+        &mut self.store
+    }
+}
+
+impl Machine for NodeMachine {
+    type Answer = EntryResult;
+
+    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
+        self.migrate(entry.bytes);
+        self.execute_entry(entry, Entry::decode(command))
+    }
+
+    fn skip(&mut self, entry: LogEntry<'_>) {
+        self.migrate(entry.bytes);
+        if let Epoch::Lab(machine) = &mut self.epoch {
+            kvserver::replay(machine, entry.bytes);
+        } else if let Some(request) = lab_request(entry.bytes) {
+            self.execute_entry(entry, request);
+            return;
+        }
+        if self.recorder.is_enabled() {
+            let LogEntry { index, bytes, .. } = entry;
+            self.recorder.record(Event::StoreExecuted { index, operation: xxh3_64(bytes) }, None, None);
+        }
+    }
+
+    fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
+        log.machine.meter.metrics.restores.inc();
+        // Raft removes the members from the data before it delivers a snapshot.
+        let ready = log.machine.ready.take().filter(|(ready, _)| {
+            (ready.index, ready.term, split_snapshot(&ready.data).1) == (snap.index, snap.term, &snap.data)
+        });
+        let restored = match ready {
+            Some((_, DiskMachine::Store(restored))) => restored,
+            Some((_, DiskMachine::Lab(machine))) => {
+                log.machine.epoch = Epoch::Lab(machine);
+                return;
+            }
+            Some((_, DiskMachine::New)) => return,
+            None => panic!("no server has the snapshot at index {}", snap.index),
+        };
+        log.executed = restored.executed;
+        log.machine.epoch = Epoch::Store;
+        log.machine.store.replace_with(restored.machine);
+    }
+}
+
+impl NodeMachine {
+    /// Determines the service to which an entry belongs. At the migration entry, the store replaces the lab service and
+    /// converts its data.
+    fn migrate(&mut self, entry: &[u8]) {
+        match &mut self.epoch {
+            Epoch::New if is_replica_entry(entry) => self.epoch = Epoch::Store,
+            Epoch::New => self.epoch = Epoch::Lab(kvserver::Machine::default()),
+            Epoch::Lab(machine) if is_replica_entry(entry) => {
+                self.store.replace_with(migrate(std::mem::take(machine), entry));
+                self.epoch = Epoch::Store;
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns read access to the keys and values.
+    pub(crate) fn view(&self) -> &dyn DataView {
+        match &self.epoch {
+            Epoch::Lab(machine) => machine,
+            _ => &self.store,
+        }
+    }
+
+    fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
+        let began = Instant::now();
+        let kind = match &entry {
+            Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
+            Entry::Asked(_) | Entry::Ended { .. } => Kind::Store,
+        };
+        let traced = match &entry {
+            Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
+            _ => None,
+        };
+        let answer = self.store.execute_entry(term, entry);
+        if self.recorder.is_enabled() {
+            let operation = xxh3_64(bytes);
+            let event = match (traced, &answer) {
+                (Some((op, call)), EntryResult::Call(outcome)) => {
+                    Event::Executed { index, operation, op, call, outcome: outcome.clone() }
+                }
+                _ => Event::StoreExecuted { index, operation },
+            };
+            self.recorder.record(event, None, None);
+        }
+        self.meter.record_execution(index, kind, began);
+        answer
+    }
+}
+
+/// The store as a service. Clones share the same store.
+#[derive(Clone)]
+pub(crate) struct StoreServer {
+    pub(crate) replica: Replica<NodeMachine>,
+    pub(crate) leases: Leases<NodeMachine>,
+    pub(crate) host: Rc<dyn Host>,
+    pub(crate) waiting: Rc<Cell<usize>>,
+    me: Server,
+    /// The key/value protocol connections to the other servers.
+    others: Rc<BTreeMap<Server, Remote>>,
+}
+
+/// Converts a replica error to the error that clients receive.
+pub(crate) fn to_client_error(why: RequestError) -> protocol::NodeError {
+    match why {
+        RequestError::NoLeader => protocol::NodeError::NoLeader,
+        RequestError::NoSpace => protocol::NodeError::NoSpace,
+        RequestError::Unknown => protocol::NodeError::Unknown,
+    }
+}
+
+/// Returns the response for a request that was not applied.
+fn not_applied(why: Refusal) -> Response {
+    Response::Refused { why, taken: false }
+}
+
+fn to_response(done: Result<KvOutcome, RequestError>) -> Response {
+    match done {
+        Ok(outcome) => Response::Done(outcome),
+        Err(RequestError::NoSpace) => not_applied(Refusal::Busy),
+        Err(why) => Response::Refused { why: Refusal::NoQuorum, taken: why == RequestError::Unknown },
+    }
+}
+
+/// A waiting request. Dropping it frees its slot.
+struct WaitingSlot(Rc<Cell<usize>>);
+
+impl Drop for WaitingSlot {
+    fn drop(&mut self) {
+        self.0.set(self.0.get() - 1);
+    }
+}
+
+impl StoreServer {
+    /// Starts the store of server `me` on a Raft server that uses `store` as its disk.
+    pub(crate) fn start(
+        host: Rc<dyn Host>,
+        me: Server,
+        ends: StoreEnds,
+        config: Config,
+        store: Box<dyn Store>,
+        machine: NodeMachine,
+        wal: Wal,
+    ) -> Result<StoreServer, StartError> {
+        let StoreEnds { raft, replicas, leases, kv } = ends;
+        let start = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
+        let replica = Replica::start(host.clone(), me, replicas, machine, start)?;
+        if !raft::can_read() {
+            replica.confirm_by_entries();
+        }
+        replica.set_space_check(move |command| !wal.space().low || Entry::decode(command).frees_space());
+        let leases = Leases::start(host.clone(), me, replica.clone(), leases);
+        let remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
+        let others = Rc::new(kv.into_iter().map(remote).collect());
+        let server = StoreServer { replica, leases, host: host.clone(), waiting: Rc::default(), me, others };
+        host.spawn(Box::pin(server.clone().announce()));
+        Ok(server)
+    }
+
+    fn reserve_slot(&self) -> Option<WaitingSlot> {
+        let waiting = self.waiting.get();
+        (waiting < MAX_WAITING).then(|| {
+            self.waiting.set(waiting + 1);
+            WaitingSlot(self.waiting.clone())
+        })
+    }
+
+    fn record(&self, event: Event) {
+        self.host.recorder().record(event, None, None);
+    }
+
+    /// Records the arrival of a request from a client or from another server. Returns its operation, and whether it is
+    /// a get.
+    fn record_arrival(&self, request: &Request, forwarded_by: Option<Server>) -> (Op, bool) {
+        let (op, is_get) = (request.op, request.call.is_get());
+        self.record(match (is_get, forwarded_by) {
+            (true, None) => Event::GetRecvd { op },
+            (false, None) => Event::PutRecvd { op },
+            (true, Some(from)) => Event::GetFwdRecvd { op, from },
+            (false, Some(from)) => Event::PutFwdRecvd { op, from },
+        });
+        (op, is_get)
+    }
+
+    /// Refuses a request without processing it.
+    pub(crate) fn refuse(&self, request: &Request, forwarded_by: Option<Server>, why: Refusal) -> Response {
+        let (op, is_get) = self.record_arrival(request, forwarded_by);
+        self.record_response(op, is_get, not_applied(why))
+    }
+
+    /// Handles a client's request, which the client may have sent to another server before.
+    pub(crate) async fn request(&self, request: Request) -> Response {
+        let (op, is_get) = self.record_arrival(&request, None);
+        let response = self.serve(request).await;
+        self.record_response(op, is_get, response)
+    }
+
+    /// Handles a get that another server forwarded to this one as the leader.
+    pub(crate) async fn forward(&self, from: Server, request: Request) -> Response {
+        let (op, is_get) = self.record_arrival(&request, Some(from));
+        let response = if is_get && self.replica.raft().state().leader_id == Some(self.me) {
+            to_response(self.read(request.call.key(), self.host.now() + LEADER_TIMEOUT).await)
+        } else {
+            not_applied(Refusal::NotCoordinator)
+        };
+        self.record_response(op, is_get, response)
+    }
+
+    /// Records a response.
+    fn record_response(&self, op: Op, is_get: bool, response: Response) -> Response {
+        let outcome = match &response {
+            Response::Done(outcome) => outcome.clone(),
+            Response::Refused { taken: true, .. } => KvOutcome::Unknown {},
+            Response::Refused { taken: false, .. } => KvOutcome::Failed {},
+        };
+        self.record(if is_get { Event::GetResult { op, outcome } } else { Event::PutResult { op, outcome } });
+        response
+    }
+
+    async fn serve(&self, request: Request) -> Response {
+        let Some(_waits) = self.reserve_slot() else {
+            return not_applied(Refusal::Busy);
+        };
+        let end = self.host.now() + LEADER_TIMEOUT;
+        if request.call.is_get() {
+            return self.get(request, end).await;
+        }
+        to_response(self.execute(&Entry::Numbered(request.op, request.call), end).await)
+    }
+
+    /// Forwards a get to the leader. This server could serve the read itself, but then the trace would not show that
+    /// leadership was confirmed.
+    async fn get(&self, request: Request, end: Duration) -> Response {
+        loop {
+            let moved = self.replica.raft().moved();
+            match self.replica.raft().state().leader_id {
+                Some(leader) if leader == self.me => {
+                    return to_response(self.read(request.call.key(), end).await);
+                }
+                Some(leader) => {
+                    self.record(Event::GetFwd { op: request.op, to: leader });
+                    let asked = self.others[&leader].forward(&request, end);
+                    if let Either::Left((Some(Response::Done(outcome)), _)) =
+                        select(pin!(asked), pin!(moved)).await
+                    {
+                        return Response::Done(outcome);
+                    }
+                }
+                None => {}
+            }
+            if self.host.now() >= end {
+                return not_applied(Refusal::NoQuorum);
+            }
+            until(&*self.host, end.min(self.host.now() + ANNOUNCE_INTERVAL), self.replica.raft().moved())
+                .await;
+        }
+    }
+
+    /// Executes an operation for a client that does not number its operations. Returns `None` if too many requests are
+    /// waiting.
+    pub(crate) async fn operate(
+        &self,
+        call: KvCall,
+        patience: Duration,
+    ) -> Option<Result<KvOutcome, RequestError>> {
+        let _waits = self.reserve_slot()?;
+        let end = self.host.now() + patience;
+        Some(if call.is_get() {
+            self.read(call.key(), self.host.now() + LEADER_TIMEOUT).await
+        } else {
+            self.execute(&Entry::Call(call), end).await
+        })
+    }
+
+    /// Executes a command.
+    pub(crate) async fn command(&self, command: Command) -> StoreResult<Answer> {
+        if let Command::Do(operation) = &command
+            && let Err(why) = operation.check()
+        {
+            return Ok(Err(why));
+        }
+        let _waits = self.reserve_slot().ok_or(protocol::NodeError::Busy)?;
+        if let Command::Do(operation) = &command
+            && operation.only_reads()
+        {
+            self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
+            return Ok(self.replica.with_machine(|machine| machine.store.store.execute_read_only(operation)));
+        }
+        let entry = encode(&Entry::Asked(command));
+        if entry.len() > MAX_REQUEST_BYTES {
+            return Err(protocol::NodeError::TooLarge(format!(
+                "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
+                entry.len()
+            )));
+        }
+        let now = self.host.now();
+        match self.replica.execute_until(&entry, now + LEADER_TIMEOUT, now + MAX_WAIT).await {
+            Ok(EntryResult::Store(answer)) => Ok(answer),
+            Ok(EntryResult::Call(_)) => unreachable!("a command returns `EntryResult::Store`"),
+            Err(why) => Err(to_client_error(why)),
+        }
+    }
+
+    async fn read(&self, key: &str, end: Duration) -> Result<KvOutcome, RequestError> {
+        self.replica.catch_up(end).await?;
+        Ok(KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) })
+    }
+
+    async fn execute(&self, entry: &Entry, end: Duration) -> Result<KvOutcome, RequestError> {
+        let not_applied = self.host.now() + LEADER_TIMEOUT;
+        match self.replica.execute_until(&encode(entry), not_applied, end).await? {
+            EntryResult::Call(outcome) => Ok(outcome),
+            EntryResult::Store(_) => unreachable!("a call returns `EntryResult::Call`"),
+        }
+    }
+
+    /// Announces this server's start to its peers until each has received the announcement or this server knows a
+    /// leader. This prompts the leader to bring it up to date immediately.
+    async fn announce(self) {
+        let members = self.replica.raft().members().all();
+        let mut deaf: Vec<&Remote> =
+            self.others.values().filter(|one| members.contains(&one.server())).collect();
+        while !deaf.is_empty() && self.replica.raft().state().leader_id.is_none() {
+            for other in std::mem::take(&mut deaf) {
+                if !other.announce(self.me, self.host.now() + ANNOUNCE_INTERVAL).await {
+                    deaf.push(other);
+                }
+            }
+            self.host.sleep_until(self.host.now() + ANNOUNCE_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Files in the data directory that identify its cluster, and that mark incomplete operations.
+
+use crate::lifecycle::service_choice::Service;
+use crate::storage::files::{bad_line, read, write};
+use raft::core::Server;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+/// An operation that creates a cluster in a data directory. While its marker file exists, the data is incomplete and no
+/// server may use it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Marker {
+    Restoring,
+    Recovering,
+}
+
+impl Marker {
+    fn file(self, folder: &Path) -> PathBuf {
+        folder.join(if self == Marker::Restoring { "restoring" } else { "recovering" })
+    }
+
+    pub(crate) fn set(self, folder: &Path) -> io::Result<()> {
+        write(&self.file(folder), "\n")
+    }
+
+    pub(crate) fn remove(self, folder: &Path) -> io::Result<()> {
+        fs::remove_file(self.file(folder))
+    }
+
+    pub(crate) fn is_set(self, folder: &Path) -> bool {
+        self.file(folder).exists()
+    }
+
+    /// Returns the recovery instructions for an interrupted operation.
+    pub(crate) fn advice(self) -> &'static str {
+        match self {
+            Marker::Restoring => {
+                "a backup was only partly restored here. Empty the data directory and restore the backup \
+                 again"
+            }
+            Marker::Recovering => "`kvserver recover` was interrupted here; run it again",
+        }
+    }
+}
+
+/// The file that records why the data is outdated.
+pub(crate) const OUTDATED_FILE: &str = "outdated";
+
+/// The file that lists the initial members.
+fn members_file(folder: &Path) -> PathBuf {
+    folder.join("members")
+}
+
+/// The file that stores the internal name of a recovered cluster.
+pub(crate) fn name_file(folder: &Path) -> PathBuf {
+    folder.join("recovered")
+}
+
+/// Returns the initial members stored in a data directory, and the cluster's service; `None` if the directory does not
+/// belong to a cluster yet.
+pub(crate) fn read_cluster(folder: &Path) -> io::Result<Option<(Vec<Server>, Service)>> {
+    read_marked_cluster(folder, None)
+}
+
+/// Rejects a data directory if the snapshot from which its cluster was created is missing. This applies to clusters
+/// created from a backup or from another cluster's data. Earlier versions left a log entry before the snapshot, which
+/// could hide the loss of a damaged snapshot.
+pub(crate) fn require_snapshot(folder: &Path, me: Server) -> io::Result<()> {
+    match read_cluster(folder)? {
+        Some((initial_members, _)) if initial_members == [me] && name_file(folder).exists() => {
+            Err(io::Error::other(
+                "the snapshot with the restored data is damaged or missing. Restore the backup again in an \
+             empty data directory",
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Like [`read_cluster`], for use by the operation that set this marker.
+pub(crate) fn read_marked_cluster(
+    folder: &Path,
+    goes_on: Option<Marker>,
+) -> io::Result<Option<(Vec<Server>, Service)>> {
+    let marks = [Marker::Restoring, Marker::Recovering].into_iter().filter(|mark| Some(*mark) != goes_on);
+    if let Some(mark) = marks.into_iter().find(|mark| mark.is_set(folder)) {
+        return Err(io::Error::other(mark.advice()));
+    }
+    let file = members_file(folder);
+    let Some(text) = read(&file)? else { return Ok(None) };
+    let bad = || bad_line(&file, &text);
+    let (names, service) = text.trim_end().split_once('\n').unwrap_or((&text, "lab"));
+    let service = service.split_whitespace().next().unwrap_or_default();
+    let names = names.split(',').map(|name| name.trim().parse().map_err(|_| bad()));
+    Ok(Some((names.collect::<Result<_, _>>()?, service.parse().map_err(|_| bad())?)))
+}
+
+/// Stores a cluster's initial members, its service, and its internal name if that differs from the configured one.
+///
+/// The lab service is not recorded, so that earlier versions can keep using the data. Those versions cannot read a
+/// store's data directory, so they reject it and print the line that explains why.
+pub(crate) fn write_cluster(
+    folder: &Path,
+    initial_members: &[Server],
+    service: Service,
+    name: Option<&String>,
+) -> io::Result<()> {
+    if let Some(name) = name {
+        write(&name_file(folder), &format!("{name}\n"))?;
+    }
+    let service = match service {
+        Service::Lab => String::new(),
+        Service::Store => {
+            format!("{service} (earlier versions of this program cannot go on with this folder)\n")
+        }
+    };
+    write(&members_file(folder), &format!("{}\n{service}", format_servers(initial_members)))
+}
+
+/// Removes all information about the previous cluster from a data directory.
+pub(crate) fn clear(folder: &Path) -> io::Result<()> {
+    for name in ["places", "disks", "origin", OUTDATED_FILE] {
+        match fs::remove_file(folder.join(name)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Formats a list of servers for messages.
+pub(crate) fn format_servers<'a>(servers: impl IntoIterator<Item = &'a Server>) -> String {
+    servers.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,128 @@
+//! The state machine of either service, read from disk.
+//!
+//! The log determines the service: the store takes effect at the migration entry, or at the first entry of a new
+//! cluster.
+
+use crate::replication::{
+    Log, LogEntry, StoreMachine, is_replica_entry, is_store_snapshot, migration_entry, read_migration_entry,
+};
+use crate::requests::data_view::DataView;
+use kv_store::Revision;
+use kvserver::Machine;
+use labrpc::schema::state_digest;
+use raft::core::reserved::is_reserved;
+use raft::core::{Index, Saved};
+use raft_wal::{Descriptor, Snapshots};
+use std::io::{self, BufRead, BufReader, Write};
+
+/// The revision of migrated data, unless the cluster was created from another cluster's data.
+pub(crate) const FIRST_REVISION: Revision = 2;
+
+/// The state machine of either service, read from disk.
+pub(crate) enum DiskMachine {
+    /// No command has been executed yet.
+    New,
+    Lab(Machine),
+    Store(Box<Log<StoreMachine>>),
+}
+
+/// Migrates the state of the lab service to the store at this entry.
+pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
+    let revision = read_migration_entry(entry).expect("the first entry of the store is the migration entry");
+    let earlier = kvserver::save(&machine);
+    // Drop the old machine early, because there are already two copies of the data in memory.
+    drop(machine);
+    // Before it proposed the migration entry, the leader checked that all members can migrate.
+    StoreMachine::migrate(&earlier, revision).expect("the machine has the released format")
+}
+
+impl DiskMachine {
+    /// Loads the machine from a snapshot.
+    pub(crate) fn load(snapshots: &Snapshots, descriptor: &Descriptor) -> io::Result<DiskMachine> {
+        let mut from = BufReader::new(snapshots.open(descriptor)?);
+        if !is_store_snapshot(from.fill_buf()?) {
+            return Ok(DiskMachine::Lab(kvserver::load(&snapshots.read(descriptor)?)));
+        }
+        let log = crate::replication::load(from)?;
+        // If the log contained only Raft's internal entries, either service can continue from it.
+        Ok(if log.is_new() { DiskMachine::New } else { DiskMachine::Store(Box::new(log)) })
+    }
+
+    /// Writes a snapshot of the machine.
+    pub(crate) fn save(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        match self {
+            DiskMachine::New => crate::replication::save(&mut Log::default(), out),
+            DiskMachine::Store(log) => crate::replication::save(log, out),
+            DiskMachine::Lab(machine) => out.write_all(&kvserver::save(machine)),
+        }
+    }
+
+    /// Assigns the log to the lab service if no command has been executed yet.
+    pub(crate) fn default_to_lab(&mut self) {
+        if let DiskMachine::New = self {
+            *self = DiskMachine::Lab(Machine::default());
+        }
+    }
+
+    /// Converts the machine to a store, even if the log ends before the migration entry.
+    pub(crate) fn into_store(self) -> Box<Log<StoreMachine>> {
+        match self {
+            DiskMachine::New => Box::default(),
+            DiskMachine::Store(log) => log,
+            DiskMachine::Lab(machine) => new_store_log(migrate(machine, &migration_entry(FIRST_REVISION))),
+        }
+    }
+
+    fn execute(&mut self, entry: LogEntry<'_>) {
+        match self {
+            DiskMachine::New if is_replica_entry(entry.bytes) => *self = DiskMachine::Store(Box::default()),
+            DiskMachine::Lab(machine) if is_replica_entry(entry.bytes) => {
+                let machine = std::mem::take(machine);
+                *self = DiskMachine::Store(new_store_log(migrate(machine, entry.bytes)));
+            }
+            _ => self.default_to_lab(),
+        }
+        match self {
+            DiskMachine::New => {}
+            DiskMachine::Lab(machine) => kvserver::replay(machine, entry.bytes),
+            DiskMachine::Store(log) => log.replay(entry),
+        }
+    }
+
+    pub(crate) fn view(&self) -> &dyn DataView {
+        match self {
+            DiskMachine::New => &(),
+            DiskMachine::Store(log) => &log.machine,
+            DiskMachine::Lab(machine) => machine,
+        }
+    }
+
+    /// The digest of the state for traces; 0 for the store, whose state is not part of traces.
+    pub(crate) fn digest(&self) -> u64 {
+        match self {
+            DiskMachine::New | DiskMachine::Store(_) => 0,
+            DiskMachine::Lab(machine) => state_digest(machine.keys()),
+        }
+    }
+}
+
+fn new_store_log(machine: StoreMachine) -> Box<Log<StoreMachine>> {
+    Box::new(Log { machine, ..Log::default() })
+}
+
+/// Rebuilds the state machine as of index `upto` from the data on disk.
+pub(crate) fn rebuild_machine(saved: &Saved, upto: Index, snapshots: &Snapshots) -> io::Result<DiskMachine> {
+    let mut machine = match &saved.snap {
+        Some(snap) => DiskMachine::load(snapshots, &Descriptor::from_snap(snap).map_err(io::Error::other)?)?,
+        None => DiskMachine::New,
+    };
+    // After a crash, the log may still contain entries that the snapshot covers.
+    let covered = saved.snap.as_ref().map_or(0, |snap| snap.index).max(saved.log.base().0);
+    for index in covered + 1..=upto {
+        let command = saved.log.entry(index).and_then(|entry| Some((entry.term, entry.command.as_ref()?)));
+        if let Some((term, bytes)) = command.filter(|(_, command)| !is_reserved(command)) {
+            machine.execute(LogEntry { index, term, bytes });
+        }
+    }
+    Ok(machine)
+}

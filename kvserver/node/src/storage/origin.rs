@@ -1,0 +1,196 @@
+//! Detects copied data directories.
+//!
+//! Two servers with the same data can lose acknowledged writes, because each votes and acknowledges independently. A
+//! copied file has a different inode or birth time, so the file `origin` stores its own inode and birth time, and those
+//! of the log segment that was in use at the last start. These do not change when a disk is moved to another machine.
+//! The file also lists the server's starts, which lets peers detect disks that were cloned at the block level and have
+//! since diverged.
+//!
+//! Invariants
+//! - A copy is refused before anything in it changes, and before a socket is opened.
+//! - Data directories of earlier versions, and file systems without stable inodes, are accepted.
+//!
+//! Decision: `adopt` accepts only copies made while the server was stopped. Rejected: accepting all copies; a copy made
+//! while the server was running lacks later acknowledged writes.
+
+use crate::error::{StartError, failed_to};
+use crate::settings::Settings;
+use crate::storage::files::{bad_line, read, write_with};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+/// The maximum number of starts stored in the file.
+const MAX_STARTS: usize = 100;
+
+/// The inode of a file, and its birth time in nanoseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FileId {
+    inode: u64,
+    born: u128,
+}
+
+/// The history of a data directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// Files whose inodes must not have changed, if they still exist.
+    files: Vec<(String, FileId)>,
+    /// The server's most recent starts with their random numbers.
+    pub(crate) starts: Vec<(u32, u64)>,
+    /// The last start that ended in a clean shutdown. Everything that the server had acknowledged by then is in this
+    /// directory.
+    stopped: Option<u32>,
+}
+
+fn path(folder: &Path) -> PathBuf {
+    folder.join("origin")
+}
+
+/// Returns the identity of a file, or `None` if its file system does not guarantee a stable one.
+#[cfg(target_os = "linux")]
+fn id(file: &Path) -> io::Result<Option<FileId>> {
+    use std::os::unix::fs::MetadataExt;
+    /// The file systems that store inode numbers and birth times on disk: btrfs, ext2 to ext4, f2fs, tmpfs, xfs, zfs.
+    const STABLE_FILE_SYSTEMS: [u64; 6] =
+        [0x9123_683e, 0xef53, 0xf2f5_2010, 0x0102_1994, 0x5846_5342, 0x2fc1_2fc1];
+    let kind = rustix::fs::statfs(file)?.f_type;
+    let metadata = file.metadata()?;
+    // The size and signedness of this field vary by architecture.
+    let is_stable = STABLE_FILE_SYSTEMS.contains(&(kind as u64 & 0xffff_ffff));
+    let born = metadata.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
+    Ok(born.filter(|_| is_stable).map(|born| FileId { inode: metadata.ino(), born: born.as_nanos() }))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn id(_: &Path) -> io::Result<Option<FileId>> {
+    Ok(None)
+}
+
+impl Origin {
+    fn parse(text: &str) -> Result<Origin, &str> {
+        let mut origin = Origin::default();
+        for line in text.lines() {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let known = match &words[..] {
+                ["file", name, inode, born] => {
+                    inode.parse().ok().zip(born.parse().ok()).map(|(inode, born)| {
+                        origin.files.push(((*name).to_owned(), FileId { inode, born }));
+                    })
+                }
+                ["start", start, drawn] => {
+                    start.parse().ok().zip(u64::from_str_radix(drawn, 16).ok()).map(|start| {
+                        origin.starts.push(start);
+                    })
+                }
+                ["stopped", start] => start.parse().ok().map(|start| origin.stopped = Some(start)),
+                _ => None,
+            };
+            known.ok_or(line)?;
+        }
+        Ok(origin)
+    }
+
+    fn encode(&self) -> String {
+        let files =
+            self.files.iter().map(|(name, FileId { inode, born })| format!("file {name} {inode} {born}\n"));
+        let starts = self.starts.iter().map(|(start, drawn)| format!("start {start} {drawn:016x}\n"));
+        files.chain(starts).chain(self.stopped.map(|start| format!("stopped {start}\n"))).collect()
+    }
+
+    /// Reads the file. The result is empty if no server of this version has run in the directory.
+    fn read(folder: &Path) -> io::Result<Origin> {
+        let text = read(&path(folder))?.unwrap_or_default();
+        Origin::parse(&text).map_err(|line| bad_line(&path(folder), line))
+    }
+
+    /// Replaces the file with a new one that contains its own identity.
+    fn write(&mut self, folder: &Path) -> io::Result<()> {
+        self.files.retain(|(name, _)| name != "origin");
+        write_with(&path(folder), |file, new| {
+            self.files.extend(id(new)?.map(|id| ("origin".to_owned(), id)));
+            io::Write::write_all(file, self.encode().as_bytes())
+        })
+    }
+
+    /// Whether the identity of any file in the directory has changed.
+    fn is_copied(&self, folder: &Path) -> io::Result<bool> {
+        for (name, before) in &self.files {
+            match id(&folder.join(name)) {
+                Ok(Some(now)) if now != *before => return Ok(true),
+                // Old segments are deleted. On a file system without stable inodes, only the other servers can detect a
+                // copy.
+                Ok(_) => {}
+                Err(why) if why.kind() == ErrorKind::NotFound => {}
+                Err(why) => return Err(why),
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Refuses a copied data directory.
+pub(crate) fn check(settings: &Settings) -> Result<(), StartError> {
+    let (folder, me) = (&settings.data, settings.me);
+    let origin = Origin::read(folder).map_err(failed_to("read the origin of the data directory"))?;
+    if !origin.is_copied(folder).map_err(failed_to("check whether the data directory is a copy"))? {
+        return Ok(());
+    }
+    Err(StartError::Other(format!(
+        "{} is a copy of the data of {me}. If the original is still running, two servers with the same data \
+         would lose confirmed writes. To create a separate cluster from the copy, run `kvserver recover`. \
+         If the original is gone for good, run `kvserver adopt`",
+        folder.display()
+    )))
+}
+
+/// Records a start (its number and random number), and the segment to which the log is written. Returns the earlier
+/// starts.
+pub(crate) fn record_start(folder: &Path, start: (u32, u64), segment: &str) -> io::Result<Vec<(u32, u64)>> {
+    let mut origin = Origin::read(folder)?;
+    origin.stopped = None;
+    origin.files = id(&folder.join(segment))?.map(|id| (segment.to_owned(), id)).into_iter().collect();
+    let earlier = origin.starts.clone();
+    origin.starts.push(start);
+    origin.starts.drain(..origin.starts.len().saturating_sub(MAX_STARTS));
+    origin.write(folder)?;
+    Ok(earlier)
+}
+
+/// Records that the server has shut down cleanly.
+pub(crate) fn record_clean_shutdown(folder: &Path) -> io::Result<()> {
+    let mut origin = Origin::read(folder)?;
+    origin.stopped = origin.starts.last().map(|(start, _)| *start);
+    origin.write(folder)
+}
+
+/// Accepts a copied data directory as the replacement for the original, which must never be used again.
+///
+/// # Errors
+/// Returns an error if the directory has no data, is not a copy, or was copied while its server was running. In the
+/// last case, acknowledged writes may be missing.
+pub fn adopt(settings: &Settings) -> Result<(), StartError> {
+    let (folder, me) = (&settings.data, settings.me);
+    let shown = folder.display();
+    let mut origin = Origin::read(folder).map_err(failed_to("read the origin of the data directory"))?;
+    if !origin.is_copied(folder).map_err(failed_to("check whether the data directory is a copy"))? {
+        return Err(StartError::Other(format!("{shown} is not a copy; start {me} with `kvserver run`")));
+    }
+    // An earlier version, which does not update this file, may have run since then.
+    let last = raft_wal::inspect(folder)?.incarnation;
+    if origin.stopped != Some(last) {
+        return Err(StartError::Other(format!(
+            "{shown} was copied while {me} was running or after it had crashed, so confirmed writes may be \
+             missing. If the original can still be started, start it, stop it, and copy it again. If a \
+             majority of the cluster is running, replace {me} with a new server, which needs a new ID, an \
+             empty data directory and `--cluster-replace {me}`. Otherwise run `kvserver recover`"
+        )));
+    }
+    let files = std::mem::take(&mut origin.files);
+    for (name, _) in files.into_iter().filter(|(name, _)| name != "origin") {
+        let now = id(&folder.join(&name)).map_err(failed_to("read the log file"))?;
+        origin.files.extend(now.map(|now| (name, now)));
+    }
+    origin.write(folder).map_err(failed_to("write to the data directory"))?;
+    crate::lifecycle::recover::chown_to_dir_owner(folder)
+        .map_err(failed_to("change the new file's owner to match the data directory"))
+}

@@ -1,0 +1,9 @@
+//! Tests the etcd protocol from a client's perspective.
+
+mod calls;
+mod client;
+mod comparison;
+mod documented;
+mod random;
+mod server;
+mod watches;

@@ -1,0 +1,51 @@
+//! Real servers for the tests, each on its own thread.
+
+use kv_node::{Node, Settings};
+use labrpc::process::free_addresses;
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// A server of a cluster.
+pub(crate) struct Server {
+    pub(crate) address: SocketAddr,
+    _node: Node,
+    _folder: TempDir,
+}
+
+impl Server {
+    /// Starts a cluster of one server.
+    pub(crate) fn start() -> Server {
+        let [server] = Server::start_all(|_, _| {});
+        server
+    }
+
+    /// Starts a cluster of several servers, applying `change` to the settings of each.
+    pub(crate) fn start_all<const COUNT: usize>(change: impl Fn(usize, &mut Settings)) -> [Server; COUNT] {
+        let addresses = free_addresses(2 * COUNT).expect("there are two free ports per server");
+        let (peers, clients) = addresses.split_at(COUNT);
+        let members: BTreeMap<_, _> =
+            (1..).map(raftlab_types::Server).zip(peers.iter().map(ToString::to_string)).collect();
+        std::array::from_fn(|at| {
+            let folder = tempfile::tempdir().expect("a temporary directory can be created");
+            let me = raftlab_types::Server(at as u8 + 1);
+            let mut settings = Settings::new("test", me, members.clone(), folder.path().to_owned());
+            settings.etcd = Some(clients[at].to_string());
+            // These tests do not depend on durability.
+            settings.fsync = false;
+            change(at, &mut settings);
+            let node = Node::start(settings).expect("the server starts");
+            let socket = TcpListener::bind(clients[at]).expect("the port is free");
+            node.etcd_sockets().send(socket).expect("the server is running");
+            Server { address: clients[at], _node: node, _folder: folder }
+        })
+    }
+}
+
+/// Runs a test that communicates with servers.
+pub(crate) fn run_local<T>(test: impl Future<Output = T>) -> T {
+    let test = async { tokio::time::timeout(Duration::from_secs(60), test).await };
+    labrpc::real::run(test).expect("the runtime starts").expect("the test timed out")
+}

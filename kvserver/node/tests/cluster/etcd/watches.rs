@@ -1,0 +1,102 @@
+//! Watches.
+
+use super::client::{Client, Stream};
+use super::server::{Server, run_local};
+use kv_node::etcd::messages::*;
+
+async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
+    let put = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
+    let put: PutResponse = client.call("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
+    put.header.expect("the field is set").revision
+}
+
+fn create(stream: &mut Stream, create: WatchCreateRequest) {
+    stream.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
+}
+
+async fn next(stream: &mut Stream) -> WatchResponse {
+    stream.next().await.expect("the stream continues").expect("the stream continues")
+}
+
+#[test]
+fn watches_share_a_stream_and_report_progress() {
+    let server = Server::start();
+    run_local(async {
+        let client = Client::connect(server.address).await;
+        put(&client, "a", vec![1]).await;
+        let mut stream = client.open("etcdserverpb.Watch/Watch").await;
+        let of = |key: &'static str| WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
+        create(&mut stream, WatchCreateRequest { start_revision: 1, ..of("a") });
+        let created = next(&mut stream).await;
+        assert_eq!((created.watch_id, created.created), (0, true));
+        assert_eq!(next(&mut stream).await.events.len(), 1);
+        create(&mut stream, WatchCreateRequest { watch_id: 5, ..of("b") });
+        assert_eq!(next(&mut stream).await.watch_id, 5);
+        create(&mut stream, WatchCreateRequest { watch_id: 5, ..of("c") });
+        let refused = next(&mut stream).await;
+        assert_eq!((refused.watch_id, refused.created, refused.canceled), (-1, true, true));
+        // Another key has changed, and all watches have received all of their events.
+        let last = put(&client, "z", vec![1]).await;
+        stream.send_message(&WatchRequest {
+            progress_request: Some(WatchProgressRequest {}),
+            ..WatchRequest::default()
+        });
+        let progress = next(&mut stream).await;
+        assert_eq!((progress.watch_id, progress.header.expect("the field is set").revision), (-1, last));
+        let cancel_request = Some(WatchCancelRequest { watch_id: 0 });
+        stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
+        let ended = next(&mut stream).await;
+        assert_eq!((ended.watch_id, ended.canceled), (0, true));
+        put(&client, "a", vec![2]).await;
+        put(&client, "b", vec![2]).await;
+        let told = next(&mut stream).await;
+        assert_eq!((told.watch_id, told.events.len()), (5, 1));
+    });
+}
+
+#[test]
+fn a_compacted_watch_ends_and_a_large_response_is_split() {
+    let server = Server::start();
+    run_local(async {
+        let client = Client::connect(server.address).await;
+        for key in ["a", "b", "c", "d", "e"] {
+            put(&client, key, vec![7; 500_000]).await;
+        }
+        // A single revision with more than two megabytes of events, including the previous pairs.
+        let last = {
+            let delete = DeleteRangeRequest { key: "a".into(), range_end: "f".into(), prev_kv: false };
+            let deleted: DeleteRangeResponse =
+                client.call("etcdserverpb.KV/DeleteRange", &delete).await.expect("the call succeeds");
+            deleted.header.expect("the field is set").revision
+        };
+        let mut stream = client.open("etcdserverpb.Watch/Watch").await;
+        let all = WatchCreateRequest {
+            key: vec![0].into(),
+            range_end: vec![0].into(),
+            start_revision: 2,
+            prev_kv: true,
+            fragment: true,
+            ..WatchCreateRequest::default()
+        };
+        create(&mut stream, all.clone());
+        assert!(next(&mut stream).await.created);
+        let (mut events, mut in_parts) = (Vec::new(), 0);
+        while events.len() < 10 {
+            let told = next(&mut stream).await;
+            in_parts += usize::from(told.fragment);
+            events.extend(told.events);
+        }
+        assert_eq!(in_parts, 1);
+        let revision = |event: &Event| event.kv.as_ref().expect("the field is set").mod_revision;
+        assert!(events.iter().map(revision).eq((2..7).chain([last; 5])));
+        let compaction = CompactionRequest { revision: last, physical: false };
+        client
+            .call::<CompactionResponse>("etcdserverpb.KV/Compact", &compaction)
+            .await
+            .expect("the call succeeds");
+        create(&mut stream, all);
+        assert!(next(&mut stream).await.created);
+        let ended = next(&mut stream).await;
+        assert_eq!((ended.watch_id, ended.canceled, ended.compact_revision), (1, true, last));
+    });
+}

@@ -1,0 +1,22 @@
+//! Decides what the Kubernetes operator does next: [`plan`] compares the observed state with the desired one and
+//! returns a single step.
+//!
+//! Its only persistent state is the [`Record`], which is stored in Kubernetes. The operator can therefore be killed
+//! between any two steps, and another instance can take over. `tests/explore` explores every order of steps and
+//! failures, including two concurrent operators that act on stale information.
+//!
+//! Invariants
+//! - A server ID is used only once. It belongs to one volume, and a server without that volume is permanently lost.
+//! - A volume is deleted only after its server has left the cluster and stopped.
+//! - A membership change starts only after the previous one has finished.
+//! - Healthy servers are stopped one at a time, and a leader first transfers leadership.
+//!
+//! This crate uses no clock, no network and no Kubernetes API.
+
+mod planner;
+mod state;
+mod step;
+
+pub use planner::plan;
+pub use state::{Backup, Cluster, Desired, Newcomer, Observed, Pod, Record, Recovery, Stage, Volume};
+pub use step::{Problem, StartMode, Step, WaitReason};

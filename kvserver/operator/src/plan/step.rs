@@ -1,0 +1,92 @@
+//! The steps that the operator can take, and the reasons to wait or stop.
+
+use crate::plan::Record;
+use raftlab_types::Server;
+
+/// The next step. Every step is safe if it is executed late or repeatedly.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Step {
+    /// Write the record, unless it has changed since it was read.
+    Write(Record),
+    /// Create a server's volume, unless one with that name exists.
+    CreateVolume(Server),
+    /// Start a server on its volume, unless the record has changed since it was read.
+    CreatePod(Server, StartMode),
+    /// Delete the observed pod. If its server is a member, the other servers must first confirm that they will still
+    /// have a quorum.
+    DeletePod(Server),
+    /// Delete the observed pod even though the cluster will be unavailable until it restarts. With one or two servers,
+    /// this cannot be avoided.
+    Interrupt(Server),
+    /// Delete the observed volume.
+    DeleteVolume(Server),
+    /// Transfer leadership to another server.
+    Transfer {
+        /// The current leader.
+        from: Server,
+        /// The new leader.
+        to: Server,
+    },
+    /// Add a server to the cluster, optionally in place of another one, unless the record has changed since it was
+    /// read. A server also requests this itself, but only on its first start.
+    Join(Server, Option<Server>),
+    /// Remove a member from the cluster.
+    Remove(Server),
+    /// Create the cluster without these initial members, which were lost before it was created.
+    Bootstrap(Vec<Server>),
+    /// Take a backup.
+    Backup,
+    /// Create a new cluster from this server's volume, which no pod uses.
+    Recover(Server),
+    /// Wait for an operation in progress.
+    Wait(WaitReason),
+    /// Stop until a user makes a decision.
+    Stop(Problem),
+    /// The observed state matches the desired one.
+    Done,
+}
+
+/// How a server joins its cluster on its first start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum StartMode {
+    /// It creates the cluster together with the other initial members, from s1 up to the given ID.
+    Bootstrap(Server),
+    /// It joins an existing cluster, optionally in place of another server.
+    Join(Option<Server>),
+}
+
+/// What the operator is waiting for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum WaitReason {
+    /// A volume that is being deleted.
+    Volume(Server),
+    /// A pod that is being deleted.
+    Pod(Server),
+    /// A server that is not ready yet.
+    Starting(Server),
+    /// A new server that is catching up.
+    CatchingUp(Server),
+    /// A membership change.
+    Change,
+    /// An election.
+    Leader,
+    /// A backup.
+    Backup,
+}
+
+/// A problem that requires a user decision.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Problem {
+    /// The number of servers is 0.
+    NoServers,
+    /// There are volumes, but no record of which servers they belong to.
+    NoRecord,
+    /// All server IDs have been used.
+    NoIds,
+    /// A majority of the volumes has been lost. Contains the remaining servers.
+    MajorityLost(Vec<Server>),
+    /// A recovery was requested, but the majority has not been lost.
+    NothingToRecover,
+    /// The backup before an image change failed.
+    BackupFailed,
+}

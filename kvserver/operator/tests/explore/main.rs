@@ -1,0 +1,104 @@
+//! Explores every order of the operator's steps, concurrent events and failures.
+//!
+//! Two operators read the state of Kubernetes, query the servers, decide, and act. Each of these may happen arbitrarily
+//! late, or never if an operator is killed. From every reachable state, a single operator must reach the desired state.
+
+mod world;
+
+use operator::plan::{Observed, Step, plan};
+use std::collections::HashSet;
+use world::{Disruptions, MISSING_IMAGE, StepBasis, World};
+
+/// The progress of one operator.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Operator {
+    Idle,
+    Looked(Box<(World, Observed)>),
+    Decided(Box<(StepBasis, Step)>),
+}
+
+type State = (World, [Operator; 2]);
+
+/// Returns all successors of a state. A single operator queries the servers some time after it queries Kubernetes; with
+/// two operators, each reads everything at once.
+fn successors((world, operators): &State, together: usize) -> Vec<State> {
+    let moves = world.events().into_iter().chain(world.disruptions());
+    let mut next: Vec<State> = moves.map(|world| (world, operators.clone())).collect();
+    for (place, operator) in operators.iter().enumerate().take(together) {
+        let (mut world, mut operators) = (world.clone(), operators.clone());
+        operators[place] = match operator {
+            Operator::Idle if together == 1 => Operator::Looked(Box::new((world.visible(), world.observe()))),
+            Operator::Idle => decide(&world, &world, world.observe()),
+            Operator::Looked(looked) => decide(&looked.0, &world, looked.1.clone()),
+            Operator::Decided(decided) => {
+                world.act(&decided.1, &decided.0);
+                Operator::Idle
+            }
+        };
+        next.push((world, operators));
+    }
+    next.retain(|(world, _)| world.is_within_bounds());
+    next
+}
+
+fn decide(before: &World, now: &World, seen: Observed) -> Operator {
+    let step = plan(&Observed { cluster: now.query_servers(), ..seen }, &before.wanted());
+    if matches!(step, Step::Wait(_) | Step::Done | Step::Stop(_)) {
+        Operator::Idle
+    } else {
+        Operator::Decided(Box::new((before.step_basis(&step), step)))
+    }
+}
+
+/// Explores all states, starting from the creation of a cluster. Returns the number of states.
+fn explore(size: u8, together: usize, future: Disruptions) -> usize {
+    let first = (World::new(size, future), [Operator::Idle, Operator::Idle]);
+    let (mut found, mut open) = (HashSet::from([first.clone()]), vec![first]);
+    let mut settled: HashSet<World> = HashSet::new();
+    while let Some(state) = open.pop() {
+        let way = state.0.settle(&|world| settled.contains(world));
+        settled.extend(way);
+        for next in successors(&state, together) {
+            if found.insert(next.clone()) {
+                open.push(next);
+            }
+        }
+    }
+    found.len()
+}
+
+/// Explores with one and with two operators, and prints the number of states.
+fn explore_all(size: u8, future: &Disruptions) {
+    for together in [1, 2] {
+        println!("{together} operators: {} states", explore(size, together, future.clone()));
+    }
+}
+
+#[test]
+fn size_can_change_during_a_membership_change() {
+    explore_all(1, &Disruptions { spec_changes: vec![(2, 0), (1, 0)], ..Disruptions::default() });
+    explore_all(1, &Disruptions { spec_changes: vec![(3, 0)], ..Disruptions::default() });
+}
+
+#[test]
+fn image_changes_interrupt_only_small_clusters() {
+    explore_all(1, &Disruptions { spec_changes: vec![(1, 1)], ..Disruptions::default() });
+    explore_all(2, &Disruptions { spec_changes: vec![(2, 1)], ..Disruptions::default() });
+    explore(3, 1, Disruptions { spec_changes: vec![(3, MISSING_IMAGE), (3, 1)], ..Disruptions::default() });
+}
+
+#[test]
+fn lost_pods_and_volumes_are_replaced() {
+    explore_all(3, &Disruptions { evictions: 1, ..Disruptions::default() });
+    explore_all(3, &Disruptions { losses: 1, ..Disruptions::default() });
+    explore_all(3, &Disruptions { deletions: 1, ..Disruptions::default() });
+    explore(3, 1, Disruptions { losses: 2, ..Disruptions::default() });
+}
+
+#[test]
+#[ignore = "takes several minutes"]
+fn several_concurrent_failures_are_handled() {
+    explore_all(3, &Disruptions { spec_changes: vec![(3, MISSING_IMAGE), (3, 1)], ..Disruptions::default() });
+    explore_all(3, &Disruptions { losses: 1, deletions: 1, ..Disruptions::default() });
+    explore_all(3, &Disruptions { losses: 1, spec_changes: vec![(5, 0), (3, 0)], ..Disruptions::default() });
+}

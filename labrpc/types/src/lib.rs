@@ -1,0 +1,10 @@
+//! The basic types of Raft and of the key/value service. They are in a separate crate because traces and clients
+//! contain them too: traces must not depend on Raft, and Raft's core must not depend on traces.
+//!
+//! Invariant: their JSON and binary encodings never change, because traces and disks contain them.
+
+mod kv;
+mod raft;
+
+pub use kv::{KvCall, KvOutcome, Op, client_ids};
+pub use raft::{Durability, Index, ParseServerError, Role, Server, Term, Timer};

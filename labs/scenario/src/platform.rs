@@ -1,0 +1,29 @@
+//! Tells students on macOS and Windows what does not work there, and how to get a Linux environment.
+
+/// What the labs lack on an operating system, and the way around it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlatformLimits {
+    /// A sentence about the missing features.
+    pub missing: String,
+    /// A sentence that says what to do. It starts in lower case, to follow a label.
+    pub remedy: &'static str,
+}
+
+/// Returns the limits of a system, named as in [`std::env::consts::OS`]. Linux has none.
+pub fn platform_limits(os: &str) -> Option<PlatformLimits> {
+    const CONTAINER: &str = "for the full feature set, open this folder in its dev container (Docker and VS Code), or \
+        use a Linux virtual machine. See labs/PLATFORMS.md.";
+    const WSL: &str = "for the full feature set, run `wsl --install`, then clone the course inside WSL and install Rust \
+        there. See labs/PLATFORMS.md.";
+    let (system, remedy) = match os {
+        "linux" => return None,
+        "macos" => ("macOS", CONTAINER),
+        "windows" => ("Windows", WSL),
+        other => (other, CONTAINER),
+    };
+    let missing = format!(
+        "The labs are tested only on Linux. On {system}, endless loops and stack overflows are not reported with their \
+         line, and code that uses the system clock, threads or a HashMap may behave differently in each run."
+    );
+    Some(PlatformLimits { missing, remedy })
+}
