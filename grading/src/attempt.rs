@@ -1,12 +1,12 @@
 //! Runs one program's scenarios, and records which ones fail and with which seed.
 //!
-//! Each scenario runs in its own process, one seed after the other, until one fails. If a program crashes or hangs, the
-//! run that caused it is therefore known, and the other scenarios continue.
+//! Each scenario runs in its own process, with successive seeds, until one fails. If a program crashes or hangs, this
+//! identifies the run responsible and lets the other scenarios continue.
 //!
-//! Choice: [`run_until`] runs a mutant with one seed, then with three, and stops once the mutant has been found as
-//! expected. Reason: developers check every day whether each mutant is still found, and running all scenarios with all
+//! Choice: [`run_until`] runs a mutant with one seed, then with three, and stops once the mutant has been caught as
+//! expected. Reason: developers check every day that each mutant is still caught, and running all scenarios with all
 //! seeds takes several times as long. Rejected: stopping at the first failure, because the matrix would not show which
-//! scenarios find a bug.
+//! scenarios catch a bug.
 
 use crate::json_lines::{Finding, Observation, SkippedRuns};
 use labs::error::CliError;
@@ -28,8 +28,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Returns limits of ten times what the reference needs for this many seeds on a busy machine. `programs` is the
-    /// number of programs that run in parallel and share the processors.
+    /// Returns limits that allow ten times the time the reference needs for this many seeds on a busy machine.
+    /// `programs` is the number of programs that run in parallel and share the processors.
     pub fn new(seeds: u64, programs: usize) -> Limits {
         let all = 600_u64.saturating_add(seeds.saturating_mul(6));
         let scenarios = (default_jobs() / programs.max(1)).max(1);
@@ -42,17 +42,17 @@ impl Limits {
 pub struct Attempt {
     /// The scenarios that did not pass, in scenario order.
     pub findings: Vec<Finding>,
-    /// Number of runs with a verdict.
+    /// Number of runs that produced a verdict.
     pub runs: u64,
-    /// What was skipped because the findings were sufficient.
+    /// The runs that were skipped because the findings were already sufficient.
     pub skipped: Option<SkippedRuns>,
 }
 
-/// Seed counts that [`run_until`] tries first. The first seed finds most bugs.
+/// Seed counts that [`run_until`] tries first. The first seed catches most bugs.
 const INITIAL_SEED_COUNTS: [u64; 2] = [1, 3];
 
-/// Runs the fast scenarios with a few seeds. Unless `enough` accepts the result, runs all scenarios with all seeds
-/// afterwards.
+/// Runs the fast scenarios with a few seeds. If `enough` does not accept the result, goes on to run all scenarios with
+/// all seeds.
 pub fn run_until(
     suites: &[Suite],
     seeds: u64,
@@ -70,8 +70,8 @@ pub fn run_until(
     run(suites, seeds, limits)
 }
 
-/// Returns whether a scenario is an exploration or a memory measurement, which takes as long as a hundred ordinary
-/// runs. Such scenarios have neither seeds nor rules that they must exercise.
+/// Returns whether a scenario is an exploration or a memory measurement, either of which takes as long as a hundred
+/// ordinary runs. Such scenarios have no seeds and are not required to exercise any rules.
 pub(crate) fn is_slow(scenario: &Listed) -> bool {
     !scenario.seeded && scenario.rules.is_empty()
 }
@@ -98,7 +98,7 @@ fn run_matching(
             let Some((binary, scenario)) = all.get(number) else { return Ok(results) };
             let left = ends.saturating_duration_since(Instant::now());
             let (finding, runs) = if left.is_zero() {
-                let sentence = format!("all runs together took more than {} s", limits.total.as_secs());
+                let sentence = format!("the runs took more than {} s in total", limits.total.as_secs());
                 (Some(aborted_finding(scenario, 1, Observation::NotJudged(sentence))), 0)
             } else {
                 run_one(binary, scenario, seeds, limits.per_run.min(left))?
@@ -162,7 +162,7 @@ fn aborted_finding(scenario: &Listed, seeds: u64, seen: Observation) -> Finding 
 /// Number of seeds the reference must pass before anything is compared with it. `cargo labs soak` tries many more.
 const REFERENCE_SEEDS: u64 = 30;
 
-/// Runs all scenarios of the reference's `programs`, `jobs` programs in parallel.
+/// Runs all scenarios on the reference's `programs`, `jobs` programs at a time.
 ///
 /// # Errors
 /// Returns an error for the first scenario that fails: if the reference fails, a mutant's failure proves nothing.

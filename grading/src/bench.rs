@@ -40,7 +40,7 @@ impl Course {
 /// What to run, and how.
 #[derive(Debug)]
 pub struct BenchConfig<'a> {
-    /// The packages whose scenarios run, in order.
+    /// The packages whose scenarios are run, in order.
     pub packages: Vec<String>,
     /// The mutants to run; known in advance so that they can be built together.
     pub mutants: &'a [Mutant],
@@ -55,14 +55,13 @@ pub fn jobs(asked: Option<NonZeroUsize>, items: usize) -> usize {
     asked.map_or_else(run::default_jobs, NonZeroUsize::get).min(items).max(1)
 }
 
-/// A copy of the workspace in which the reference was built and has passed its scenarios.
+/// A copy of the workspace in which the reference has been built and has passed its scenarios.
 #[derive(Debug)]
 pub struct TestBench<'a> {
     /// The reference's programs, by package.
     pub reference: BTreeMap<String, Vec<Suite>>,
     combined: Vec<CombinedProgram>,
-    /// Only one job compiles at a time; the others run tests meanwhile. The compiler uses several processors on its
-    /// own.
+    /// Only one job compiles at a time while the others run tests. The compiler already uses several processors.
     tree: Mutex<Tree<'a>>,
 }
 
@@ -97,7 +96,7 @@ impl<'a> TestBench<'a> {
     }
 
     /// Returns a package's program with these edits applied, and the wall-clock build time in milliseconds. The program
-    /// exists until the same job requests another.
+    /// remains valid until the same job requests another build.
     pub fn build_edited(
         &self,
         job: usize,
@@ -111,7 +110,7 @@ impl<'a> TestBench<'a> {
         Ok((built, elapsed_ms(began)))
     }
 
-    /// Returns the header of each package's results, for this number of seeds.
+    /// Returns the results header for each package, for this number of seeds.
     pub fn headers(&self, course: &Course, seeds: u64) -> Vec<Header> {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let command = format!("cargo kit {}", arguments.join(" "));
@@ -139,9 +138,9 @@ fn names(suites: &[Suite]) -> Vec<String> {
 /// The result of one mutant or variant.
 #[derive(Debug)]
 pub struct TrialResult {
-    /// What its scenarios found; empty if it does not compile.
+    /// The scenarios' findings; empty if the code does not compile.
     pub attempt: Attempt,
-    /// The compiler's output, if it does not compile.
+    /// The compiler's output, if compilation failed.
     pub compiler: Option<String>,
     /// Wall-clock build time in milliseconds.
     pub build_ms: u64,

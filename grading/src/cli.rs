@@ -22,14 +22,14 @@ pub struct Cli {
 /// The command to run.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run all scenarios against each planted bug in grading/mutants, and show which scenarios find it.
+    /// Run all scenarios against each planted bug in grading/mutants, and show which scenarios catch it.
     #[command(
         after_help = "Examples:\n  cargo kit mutants\n  cargo kit mutants --only 15 --seeds 100\n\nExit \
             codes: 0 every mutant was killed by an expected rule or scenario; 1 some were not; 2 the \
             command could not run."
     )]
     Mutants(MutantsArguments),
-    /// Generate every small change to the solution, run all scenarios, and list the changes that survive.
+    /// Generate all small mutations of the solution, run all scenarios, and list the mutants that survive.
     #[command(
         after_help = "Examples:\n  cargo kit generated --only lab2a\n  cargo kit generated --only Core::on_vote --format json"
     )]
@@ -40,13 +40,13 @@ pub enum Command {
             some did not; 2 the command could not run."
     )]
     Variants(VariantsArguments),
-    /// Update the generated tables and command outputs in the books, or check that they are up to date.
+    /// Update the generated tables and command output in the books, or check that they are up to date.
     Book(BookArguments),
-    /// Check that exhaustive exploration finds each mutant with an `explore` field, and sees no difference in
-    /// equivalent ones.
+    /// Check that exhaustive exploration catches every mutant that has an `explore` field, and finds no difference for
+    /// equivalent mutants.
     #[command(
-        after_help = "Example:\n  cargo kit explore --only 15\n\nExit codes: 0 it found every bug, and no \
-            difference in equivalent mutants; 1 it did not; 2 the command could not run."
+        after_help = "Example:\n  cargo kit explore --only 15\n\nExit codes: 0 every bug was caught and no \
+            equivalent mutant behaved differently; 1 otherwise; 2 the command could not run."
     )]
     Explore(ExploreArguments),
     /// Shrink the first failing run of every mutant, and check that the reference passes the shrunk run.
@@ -57,15 +57,15 @@ pub enum Command {
     Shrink(ShrinkArguments),
     /// Record each demo with its mutant and with the reference, or check that the recordings are up to date.
     Demos(DemosArguments),
-    /// Write the failure reports that students read to grading/reports, or check that they are up to date.
+    /// Write the student-facing failure reports to grading/reports, or check that they are up to date.
     #[command(after_help = "Without --only, the command covers the mutants that have a report in \
             grading/reports.\n\nExamples:\n  cargo kit reports --only 15-commits-by-counting\n  cargo kit \
             mutants --full --format json > target/mutants.jsonl\n  cargo kit reports --sentences \
             target/mutants.jsonl")]
     Reports(ReportsArguments),
-    /// Write grading/POWER.md, the summary of what the tests find and accept, from grading/results.
+    /// Generate grading/POWER.md, the summary of what the tests catch and accept, from grading/results.
     ///
-    /// New results replace those of the same mutants, variants or scenarios; all others stay.
+    /// New results replace earlier results for the same mutants, variants or scenarios; all others are kept.
     #[command(
         after_help = "Example:\n  cargo kit mutants --full --format json > target/mutants.jsonl\n  cargo kit page \
                       --matrix target/mutants.jsonl\n  cargo kit page --check"
@@ -88,10 +88,10 @@ pub struct MutantsArguments {
     /// Run every scenario with all seeds, even after a mutant has been killed as expected.
     #[arg(long)]
     pub full: bool,
-    /// Run nothing; only report which mutants and variants do not compile.
+    /// Report which mutants and variants do not compile, without running anything.
     #[arg(long, conflicts_with_all = ["full", "format"])]
     pub check: bool,
-    /// Number of mutants to run in parallel; they are built one after the other [default: one per processor].
+    /// Number of mutants to run in parallel; builds are sequential [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
@@ -102,8 +102,7 @@ pub struct MutantsArguments {
 /// Options of `generated`.
 #[derive(Debug, Args)]
 pub struct GeneratedArguments {
-    /// Only changes in this part, function, file, or line of a file, such as `lab2a`, `on_vote` or `election.rs:57`.
-    /// Can be repeated.
+    /// Only mutate this part, function, file or line, such as `lab2a`, `on_vote` or `election.rs:57`. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub only: Vec<String>,
     /// Run seeds 0 to N−1 of each scenario, until one fails.
@@ -140,7 +139,7 @@ pub struct VariantsArguments {
     /// Run only this variant, given by name. Can be repeated.
     #[arg(long, value_name = "ID")]
     pub only: Vec<String>,
-    /// Run this package's scenarios on variants of the packages it depends on: `kvserver` on those of raft.
+    /// Run this package's scenarios on variants of its dependencies, for example `kvserver` on the raft variants.
     #[arg(long, value_name = "PACKAGE")]
     pub under: Option<String>,
     /// Run only scenarios whose names start with NAME, for example new ones. Can be repeated.
@@ -149,7 +148,7 @@ pub struct VariantsArguments {
     /// Run seeds 0 to N−1 of each scenario, until one fails.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "1000")]
     pub seeds: NonZeroU64,
-    /// Number of variants to run in parallel; they are built one after the other [default: one per processor].
+    /// Number of variants to run in parallel; builds are sequential [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
@@ -181,7 +180,7 @@ pub struct ShrinkArguments {
     /// Look for a failure among seeds 0 to N−1 of each scenario.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
-    /// Number of mutants to shrink in parallel; they are built one after the other [default: one per processor].
+    /// Number of mutants to shrink in parallel; builds are sequential [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Output format.
@@ -206,14 +205,14 @@ pub struct ReportsArguments {
     /// Report only this scenario. If the mutant already has a report, the new one gets its own file.
     #[arg(long, value_name = "NAME", conflicts_with = "check")]
     pub scenario: Option<String>,
-    /// List the scenarios' messages that no mutant triggers, based on the output of `cargo kit mutants --full --format
-    /// json`.
+    /// List the scenario failure messages that no mutant triggers, based on the output of `cargo kit mutants --full
+    /// --format json`.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "scenario", "check", "jobs"])]
     pub sentences: Option<PathBuf>,
     /// Write nothing; check that the reports are up to date.
     #[arg(long)]
     pub check: bool,
-    /// Number of mutants to run in parallel; they are built one after the other [default: one per processor].
+    /// Number of mutants to run in parallel; builds are sequential [default: one per processor].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
 }
@@ -221,17 +220,17 @@ pub struct ReportsArguments {
 /// Options of `page`.
 #[derive(Debug, Args)]
 pub struct PageArguments {
-    /// Add results from the output of `cargo kit mutants --format json`, for all mutants or some.
+    /// Add results from the output of `cargo kit mutants --format json`, for some or all mutants.
     #[arg(long, value_name = "FILE")]
     pub matrix: Option<PathBuf>,
-    /// Add results from the output of `cargo kit variants --format json`, for all variants or some.
+    /// Add results from the output of `cargo kit variants --format json`, for some or all variants.
     #[arg(long, value_name = "FILE")]
     pub variants: Option<PathBuf>,
     /// Replace the summary of generated mutants with the output of `cargo kit generated --format json`, run on all
     /// parts.
     #[arg(long, value_name = "FILE")]
     pub generated: Option<PathBuf>,
-    /// Add results from the output of `cargo labs soak --format json`, for all scenarios or some.
+    /// Add results from the output of `cargo labs soak --format json`, for some or all scenarios.
     #[arg(long, value_name = "FILE")]
     pub soak: Option<PathBuf>,
     /// Print the section about this package.
@@ -243,7 +242,7 @@ pub struct PageArguments {
     /// Write nothing; check that the page matches grading/results.
     #[arg(long, conflicts_with_all = ["matrix", "variants", "soak", "generated"])]
     pub check: bool,
-    /// Ignored; the command runs nothing.
+    /// Ignored, because this command does not run any tests.
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs, hide = true)]
     pub jobs: Option<NonZeroUsize>,
 }

@@ -1,9 +1,9 @@
-//! Combines several mutants in one program, in which an environment variable selects the active one.
+//! Combines several mutants into one program. An environment variable selects the active mutant.
 //!
-//! Choice: a function that several mutants edit is compiled in all its versions, and a variable selects one. Reason:
-//! building two hundred mutants one by one took 60% of the matrix's running time; this approach needs only eight
-//! builds.
-//! Rejected: combining edits outside function bodies, whose versions cannot coexist; such a mutant is built alone.
+//! Choice: every version of a mutated function is compiled in, and a variable selects one of them. Reason: building two
+//! hundred mutants one by one took 60% of the matrix's running time; this approach needs only eight builds.
+//! Rejected: combining edits outside function bodies, because their versions cannot coexist. Such mutants are built
+//! separately.
 //!
 //! Source positions reported by a combined program are wrong, because its line numbers are shifted.
 
@@ -45,8 +45,7 @@ impl CombinedProgram {
     }
 }
 
-/// Builds the mutants of a package in as few programs as possible. A mutant that ends up in none of them must be built
-/// alone.
+/// Builds a package's mutants into as few programs as possible. Any mutant that is left out must be built separately.
 pub fn build(
     tree: &mut Tree<'_>,
     files: &Files,
@@ -90,7 +89,7 @@ pub fn build(
     Ok(programs)
 }
 
-/// A hand-written change: its name, the package whose scenarios run it, and its edits.
+/// A hand-written change: its name, the package whose scenarios test it, and its edits.
 pub type Change<'a> = (&'a str, &'a str, &'a [Edit]);
 
 /// Returns the changes that the compiler rejects, with its output.
@@ -178,7 +177,7 @@ fn outside_bodies<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a str> {
     starts.zip(ends).map(|(start, end)| &text[start..end]).collect()
 }
 
-/// Returns the files that these mutants change, with all versions of their functions.
+/// Returns the files changed by these mutants, with every version of each mutated function included.
 fn combine(mutants: &[(&str, Bodies)], files: &Files) -> BTreeMap<String, Program> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
     for (mutant, (_, bodies)) in (1..).zip(mutants) {

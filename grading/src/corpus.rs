@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const MUTANTS: &str = "grading/mutants";
 /// Directory of the correct variants.
 pub const VARIANTS: &str = "grading/variants";
-/// The package used for mutants and variants that do not specify one. It is the only package that supports exploration,
-/// and it also plays the demos.
+/// The default package for mutants and variants. It is the only package that supports exploration, and it also runs the
+/// demos.
 pub const DEFAULT_PACKAGE: &str = "raft";
 
 /// A bug planted in the reference.
@@ -27,23 +27,23 @@ pub struct Mutant {
     /// Its number and name, such as `01-votes-twice`.
     #[serde(skip)]
     pub id: String,
-    /// The package whose scenarios run it.
+    /// The package whose scenarios test it.
     #[serde(default = "default_package")]
     pub package: String,
     /// A one-sentence description of the bug.
     pub sentence: String,
-    /// The passage of the paper that the bug violates, for example `§5.2`.
+    /// The section of the paper that the bug violates, for example `§5.2`.
     pub paper: String,
-    /// The rules and scenarios expected to find it; at least one of them must. Empty only if it is `equivalent`.
+    /// The rules and scenarios expected to catch it; at least one of them must. Empty only if it is `equivalent`.
     #[serde(default)]
     pub expect: Vec<String>,
     /// For an equivalent mutant: why no run can distinguish it from the reference. Every scenario must then pass.
     pub equivalent: Option<String>,
-    /// Whether it edits a file that students do not write.
+    /// Whether it edits a kit file rather than a student file.
     #[serde(skip)]
     pub kit: bool,
-    /// The bounds within which exploration must find it. If it is `equivalent`, exploration must see no difference
-    /// within them.
+    /// The bounds within which exploration must catch it. If it is `equivalent`, exploration must find no difference
+    /// within those bounds.
     pub explore: Option<String>,
     /// Its edits.
     #[serde(rename = "edit", default)]
@@ -57,14 +57,14 @@ pub struct Variant {
     /// Its name, such as `small-chunks`.
     #[serde(skip)]
     pub id: String,
-    /// The package whose scenarios run it.
+    /// The package whose scenarios test it.
     #[serde(default = "default_package")]
     pub package: String,
     /// A one-sentence description of the difference.
     pub sentence: String,
     /// Why it is correct, with the passage of the paper that permits it.
     pub allows: String,
-    /// If set, the reason why the labs that build on raft cannot run it.
+    /// If set, explains why the labs built on top of raft cannot use this variant.
     pub only_raft: Option<String>,
     /// Its edits.
     #[serde(rename = "edit", default)]
@@ -131,7 +131,7 @@ fn invalid_file_error(folder: &str, id: &str, what: &str) -> CliError {
     CliError::usage(format!("{folder}/{id}.toml: {what}"))
 }
 
-/// Reads every TOML file of a folder, by id.
+/// Reads every TOML file in a folder, keyed by id.
 fn read<T: DeserializeOwned>(files: &Files, folder: &str) -> Result<BTreeMap<String, T>, CliError> {
     let id =
         |path: &str| Some(path.strip_prefix(folder)?.strip_prefix('/')?.strip_suffix(".toml")?.to_owned());
@@ -164,10 +164,9 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> Result<(), String> {
     check_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
     mutant.expect.iter().try_for_each(|name| check_expected(name, &scenarios[&mutant.package]))?;
     let wrong = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
-        (None, [], _) => "`expect` is missing; name the rule or scenario that must find the mutant",
+        (None, [], _) => "`expect` is missing; name the rule or scenario that must catch the mutant",
         (Some(_), [_, ..], _) => {
-            "`expect` conflicts with `equivalent`: nothing can find an equivalent mutant; remove one of \
-             them"
+            "`expect` conflicts with `equivalent`, because an equivalent mutant cannot be caught; remove one of them"
         }
         (Some(_), _, None) => {
             "`equivalent` requires `explore`: specify the bounds within which the \
@@ -209,7 +208,9 @@ fn check_expected(expected: &str, scenarios: &[String]) -> Result<(), String> {
 /// Returns the files that these edits change.
 fn edited_files(edits: &[Edit], sources: &Sources<'_>) -> Result<Vec<String>, String> {
     if edits.is_empty() {
-        return Err("at least one [[edit]] is required; without it, the code is the reference".to_owned());
+        return Err(
+            "at least one [[edit]] is required; otherwise the code is identical to the reference".to_owned()
+        );
     }
     Ok(sources.apply(edits)?.into_keys().collect())
 }

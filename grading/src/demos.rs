@@ -70,7 +70,7 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     Ok(update_status::finish(&changed, arguments.check, "cargo kit demos"))
 }
 
-/// Plays the script with these suites' program, and returns the trace.
+/// Runs the script with the program from these suites, and returns the trace.
 fn recording(suites: &[Suite], script: &Path, trace: &Path) -> Result<Vec<u8>, CliError> {
     for suite in suites {
         if suite.binary.presets()?.is_empty() {

@@ -1,10 +1,10 @@
-//! Edits of source files: a code fragment within a function, and its replacement.
+//! Source edits. Each edit replaces a code fragment within a function.
 //!
-//! Choice: an edit names its function and the smallest fragment that occurs there once; fragments are compared by
-//! tokens. Reason: refactoring then breaks an edit only if it changes that fragment, not by moving the function to
-//! another file or by changing surrounding code, comments or layout. An edit that no longer applies is an error, so
-//! none goes stale unnoticed. Rejected: patches with context, which can apply in the wrong place; switches in the core,
-//! which students would see.
+//! Choice: an edit names its function and the smallest fragment that is unique within it; fragments are compared token
+//! by token. Reason: a refactoring then breaks an edit only if it changes that fragment, not if it moves the function
+//! to another file or changes the surrounding code, comments or layout. An edit that no longer applies is an error, so
+//! stale edits cannot go unnoticed. Rejected: patches with context, which can apply in the wrong place; switches in the
+//! core, which students would see.
 
 use labs::error::CliError;
 use labs::files::Files;
@@ -31,7 +31,7 @@ pub struct Edit {
     pub new: String,
 }
 
-/// Returns the complete edited files by path. Edits are applied in order.
+/// Returns the full text of each edited file, keyed by path. Edits are applied in order.
 ///
 /// # Errors
 /// Returns an error for the first edit that does not apply; the message starts with its number.
@@ -39,7 +39,8 @@ pub fn apply(edits: &[Edit], files: &Files) -> Result<BTreeMap<String, String>, 
     Sources::parse(files)?.apply(edits)
 }
 
-/// Builds the scenarios of a package with these edits. The programs exist until the next build with the same `name`.
+/// Builds a package's scenarios with these edits applied. The programs remain valid until the next build with the same
+/// `name`.
 pub fn build(
     tree: &mut Tree<'_>,
     edits: &[Edit],
@@ -105,7 +106,7 @@ impl<'a> Sources<'a> {
             return Err("`old` is empty; set it to the code to be replaced".to_owned());
         }
         if fragment == instead {
-            return Err("`new` equals `old`; change it".to_owned());
+            return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
         }
         let (mut homes, mut places) = (BTreeSet::new(), Vec::new());
         for (path, (text, all)) in &self.0 {
@@ -186,7 +187,7 @@ fn collect(items: &[Item], found: &mut Items) {
     }
 }
 
-/// A piece of code as tokens, without comments.
+/// A tokenized piece of code, without comments.
 ///
 /// A comma before a closing bracket is not a separate token, because rustfmt adds and removes it.
 struct Fragment {
@@ -195,7 +196,7 @@ struct Fragment {
     comma: bool,
 }
 
-/// A name, a literal, a character of an operator, or a bracket.
+/// An identifier, a literal, an operator character or a bracket.
 struct Token {
     text: String,
     bytes: Range<usize>,

@@ -1,4 +1,4 @@
-//! `cargo kit explore`: checks whether exploration alone finds the mutants that declare bounds for it.
+//! `cargo kit explore`: checks whether exploration alone catches the mutants that declare exploration bounds.
 //!
 //! For an equivalent mutant, exploration must observe the same behaviour as for the reference. The comparison is valid
 //! only if both searches covered every state.
@@ -61,7 +61,7 @@ fn verdict(seen: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, Stri
             (true, format!("found in a history of {} actions. {broken}.", seen.reached.depth))
         }
         (None, None, Some(why)) => (false, format!("not found, but the search was incomplete: {why}.")),
-        (None, None, None) => (false, "not found, although every state was explored.".to_owned()),
+        (None, None, None) => (false, "not found, even though every state was explored.".to_owned()),
         (Some(_), Some(broken), _) => (false, format!("declared equivalent, but it is not. {broken}.")),
         (Some(_), None, Some(why)) => {
             (false, format!("declared equivalent, but the search was incomplete: {why}."))

@@ -41,7 +41,7 @@ pub struct Header {
     /// The command that ran them.
     #[serde(default)]
     pub command: String,
-    /// The commit of the workspace ([`labs::git::Git::commit`]), if git could determine it.
+    /// The workspace's commit ([`labs::git::Git::commit`]), if git could determine it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// Maximum number of seeds for each seeded scenario.
@@ -58,25 +58,25 @@ pub struct Header {
 pub struct MutantLine {
     /// Its id.
     pub id: String,
-    /// The package whose scenarios ran it.
+    /// The package whose scenarios tested it.
     pub package: String,
     /// The verdict.
     pub verdict: MutantVerdict,
     /// Number of seeds tried until a scenario failed: the smallest failing seed plus one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seeds: Option<u64>,
-    /// The rules and scenarios expected to find it; at least one of them must.
+    /// The rules and scenarios expected to catch it; at least one of them must.
     pub expect: Vec<String>,
-    /// Whether an expected rule or scenario found it; for an equivalent mutant, whether it survived.
+    /// Whether an expected rule or scenario caught it; for an equivalent mutant, whether it survived.
     pub as_expected: bool,
     /// Whether it is declared equivalent to the reference.
     pub equivalent: bool,
     /// The findings in scenario order; a scenario that passed has none.
     pub findings: Vec<Finding>,
-    /// What was skipped because the mutant had already been killed as expected.
+    /// The runs that were skipped because the mutant had already been killed as expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spared: Option<SkippedRuns>,
-    /// The compiler's output, if it does not compile.
+    /// The compiler's output, if compilation failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compiler: Option<String>,
     /// Wall-clock build time in milliseconds.
@@ -95,7 +95,7 @@ pub struct SkippedRuns {
 }
 
 impl MutantLine {
-    /// Returns whether the result is as desired: killed as expected, or equivalent and not killed.
+    /// Returns whether this is the desired result: killed as expected, or equivalent and not killed.
     pub fn is_ok(&self) -> bool {
         let wanted = if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
         self.verdict == wanted && self.as_expected
@@ -123,7 +123,7 @@ pub enum MutantVerdict {
     Survived,
     /// No scenario failed, but some gave no verdict. The mutant counts as neither killed nor survived.
     NotJudged,
-    /// It does not compile; the corpus needs a fix.
+    /// The mutant does not compile, so the corpus needs fixing.
     NotBuilt,
 }
 
@@ -132,17 +132,17 @@ pub enum MutantVerdict {
 pub struct VariantLine {
     /// Its id.
     pub id: String,
-    /// The package whose scenarios ran it.
+    /// The package whose scenarios tested it.
     pub package: String,
     /// Number of seeds for each seeded scenario.
     pub seeds: u64,
     /// The verdict.
     pub verdict: VariantVerdict,
-    /// Number of runs with a verdict.
+    /// Number of runs that produced a verdict.
     pub runs: u64,
     /// The findings in scenario order; a scenario that passed has none.
     pub findings: Vec<Finding>,
-    /// The compiler's output, if it does not compile.
+    /// The compiler's output, if compilation failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compiler: Option<String>,
     /// Wall-clock build time in milliseconds.
@@ -157,11 +157,11 @@ pub struct VariantLine {
 pub enum VariantVerdict {
     /// Every scenario passed with every seed.
     Passed,
-    /// At least one scenario failed, although the variant is correct.
+    /// At least one scenario failed, even though the variant is correct.
     Failed,
     /// No scenario failed, but some gave no verdict.
     NotJudged,
-    /// It does not compile; the corpus needs a fix.
+    /// The variant does not compile, so the corpus needs fixing.
     NotBuilt,
 }
 
@@ -170,7 +170,7 @@ pub enum VariantVerdict {
 pub struct Finding {
     /// The scenario.
     pub scenario: String,
-    /// Number of seeds tried until it failed.
+    /// Number of seeds tried, up to and including the failing one.
     pub seeds: u64,
     /// The observation.
     #[serde(flatten)]
@@ -194,8 +194,8 @@ pub enum Observation {
 }
 
 impl Finding {
-    /// Returns whether this finding kills a mutant. A panic in the kit, a trace that cannot be written and a run
-    /// without a verdict do not.
+    /// Returns whether this finding kills a mutant. Kit panics, trace write failures and runs without a verdict do not
+    /// count as kills.
     pub fn kills(&self) -> bool {
         match &self.seen {
             Observation::Failed(cause) => {

@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 /// Maximum width of the text.
 const WIDTH: usize = 80;
-/// Width of the column with a mutant's number and name.
+/// Width of the column that holds a mutant's number and name.
 const LABEL_WIDTH: usize = 19;
 
 /// Returns the complete text, one package after the other.
@@ -28,7 +28,7 @@ fn render_package(head: &Header, mutants: &[Mutant], lines: &[MutantLine]) -> St
     out.push_str(&unexpected_results(mutants, lines));
     let wall: u64 = lines.iter().map(|line| line.build_ms + line.run_ms).sum();
     let build: u64 = lines.iter().map(|line| line.build_ms).sum();
-    let time = format!("{} s of work, {} s of it building.", wall / 1000, build / 1000);
+    let time = format!("{} s of work, including {} s of build time.", wall / 1000, build / 1000);
     let text = format!("{} {time}", totals(head, lines));
     let _ = write!(out, "\n{}\n", textwrap::fill(&text, WIDTH));
     out
@@ -47,13 +47,13 @@ fn legend(lines: &[MutantLine]) -> String {
         (None, _) => return LEGEND.to_owned(),
     };
     let text = format!(
-        "Runs are skipped once a mutant has been killed as expected: · then means a pass with {seeds}, and \
-         - that the scenario did not run. Use --full to run everything."
+        "Runs are skipped once a mutant has been killed as expected. In that case, · means the scenario passed with \
+         {seeds}, and - means it did not run. Use --full to run everything."
     );
     format!("{LEGEND}\n{}", textwrap::fill(&text, WIDTH))
 }
 
-/// Returns the matrix, split into blocks of complete parts if it is too wide.
+/// Returns the matrix, split into blocks at part boundaries if it is too wide.
 pub fn matrix(head: &Header, lines: &[MutantLine]) -> String {
     let parts = head.scenarios.chunk_by(|one, next| split(one).0 == split(next).0);
     let mut blocks: Vec<Vec<&[String]>> = Vec::new();
@@ -64,7 +64,7 @@ pub fn matrix(head: &Header, lines: &[MutantLine]) -> String {
             used = LABEL_WIDTH;
         }
         used += 1 + part.len();
-        blocks.last_mut().expect("the lines above start a block if there is none").push(part);
+        blocks.last_mut().expect("a block was created above if none existed").push(part);
     }
     let blocks: Vec<String> = blocks.iter().map(|parts| block(parts, lines)).collect();
     blocks.join("\n")
@@ -109,7 +109,7 @@ fn cell(line: &MutantLine, scenario: &str) -> char {
     }
 }
 
-/// Returns a line for each mutant: how many seeds it took, what found it, and what should have.
+/// Returns a line for each mutant: how many seeds it took, what caught it, and what was expected to.
 fn table(lines: &[MutantLine]) -> String {
     let mut out = format!("{:<26} {:>5}  {:>5}  found by (scenarios)\n", "mutant", "seeds", "wall");
     for line in lines {
@@ -147,13 +147,15 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
     for (mutant, line) in mutants.iter().zip(lines).filter(|(_, line)| !line.is_ok()) {
         let expected = line.expect.join(" or ");
         let what = match line.verdict {
-            MutantVerdict::Survived => format!("No scenario finds it. {expected} should."),
+            MutantVerdict::Survived => format!("No scenario catches it, but {expected} should."),
             MutantVerdict::Killed if line.equivalent => {
                 "It is declared equivalent to the reference, but it is not.".to_owned()
             }
-            MutantVerdict::Killed => format!("It is killed, but not by {expected}, which should find it."),
+            MutantVerdict::Killed => {
+                format!("It was killed, but not by {expected}, which should have caught it.")
+            }
             MutantVerdict::NotJudged => "No scenario failed, but some gave no verdict.".to_owned(),
-            MutantVerdict::NotBuilt => "It does not compile. Correct its edits.".to_owned(),
+            MutantVerdict::NotBuilt => "It does not compile. Fix its edits.".to_owned(),
         };
         let text = format!("{}: {} ({}) {what}", line.id, mutant.sentence, mutant.paper);
         let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));

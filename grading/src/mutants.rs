@@ -1,4 +1,4 @@
-//! `cargo kit mutants`: which scenarios find each mutant.
+//! `cargo kit mutants`: shows which scenarios catch each mutant.
 
 use crate::attempt::{self, Attempt, Limits};
 use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
@@ -72,7 +72,7 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
     Ok(if refused.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Returns whether one of the expected rules or scenarios found the mutant.
+/// Returns whether one of the expected rules or scenarios caught the mutant.
 fn as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
     mutant.expect.iter().any(|expected| findings.iter().any(|finding| finding.matches(expected)))
 }

@@ -1,6 +1,6 @@
 //! `cargo kit page`: adds new results to `grading/results`, and writes the page that summarizes them.
 //!
-//! The page depends only on the results: nothing is built or run for it, and it may be older than the code.
+//! The page depends only on the stored results. Generating it builds and runs nothing, so it can lag behind the code.
 
 use crate::bench::Course;
 use crate::cli::PageArguments;
@@ -17,7 +17,7 @@ use std::process::ExitCode;
 
 /// Path of the page, relative to the workspace root.
 const PAGE: &str = "grading/POWER.md";
-/// Width of its paragraphs.
+/// The page's paragraph width.
 const WIDTH: usize = 130;
 
 /// Runs the command.
@@ -87,7 +87,7 @@ fn check(page: &str, place: &Path) -> Result<ExitCode, CliError> {
 const INTRODUCTION: &str = "\
 # What the graded tests catch
 
-A course can trust its tests if they do two things. *They find bugs:* each classic bug is planted in the reference solution,
+A course can trust its tests if they do two things. *They catch bugs:* each classic bug is planted in the reference solution,
 one at a time, and the scenarios run as they do for students. *They accept correct code:* solutions that differ from the
 reference run as well, and so does the reference itself, with thousands of seeds.
 
@@ -100,14 +100,14 @@ const COMMANDS: &str = "
 
 | to see | run |
 |---|---|
-| which scenarios find a bug | `cargo kit mutants --only 15` |
+| which scenarios catch a bug | `cargo kit mutants --only 15` |
 | the report that a student would read | `cargo kit reports --only 15`; more reports are in `grading/reports` |
 | a correct alternative pass | `cargo kit variants --only small-chunks --seeds 10` |
 | the reference pass | `cargo labs soak lab2a --seeds 100` |
-| which tests find each small change to some functions | `cargo kit generated --only lab2a` |
+| which tests catch each small mutation of selected functions | `cargo kit generated --only lab2a` |
 | all planted bugs, and this page with new results | `cargo kit mutants --full --format json > target/mutants.jsonl`, then `cargo kit page --matrix target/mutants.jsonl` |
 
-`grading/mutants` has a file for each bug, and `grading/variants` one for each correct alternative, with the place in the paper
+`grading/mutants` has a file for each bug, and `grading/variants` one for each correct alternative, citing the section of the paper
 that forbids or permits it. `cargo tracecheck explain E3` explains a rule and shows a run that breaks it.
 ";
 
@@ -118,8 +118,7 @@ pub fn render(all: &ResultsByPackage, generated: &Summary) -> String {
         first.chain(all.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
     let mut page = INTRODUCTION.to_owned();
     page.push_str(
-        "| scenarios of | bugs found | alternatives accepted | failed runs of the reference \
-        |\n|---|---:|---:|---:|\n",
+        "| package | bugs caught | alternatives accepted | failed reference runs |\n|---|---:|---:|---:|\n",
     );
     for (package, results) in &packages {
         let (found, mistakes) = count_found(results);
@@ -182,7 +181,7 @@ fn part(scenario: &str) -> &str {
     scenario.split('_').next().unwrap_or_default()
 }
 
-/// Returns how many bugs were found, and how many there are.
+/// Returns the number of bugs caught and the total number of bugs.
 fn count_found(results: &Results) -> (usize, usize) {
     let mutants = flatten_batches(&results.mutants);
     let real = mutants.iter().filter(|one| one.equivalent.is_none());
@@ -198,8 +197,8 @@ fn bugs_section(results: &Results) -> String {
     mutants.sort_by_key(|one| one.id.split('-').next().and_then(|number| number.parse::<u32>().ok()));
     let at_once = mutants.iter().filter(|one| one.seeds == Some(1)).count();
     let mut out = format!(
-        "### What is found\n\n{found} of {all} planted bugs, {at_once} of them with the first seed. {}\n\n| \
-         an example of each kind | bugs | noticed by |\n|---|---:|---|\n",
+        "### Bugs caught\n\n{found} of {all} planted bugs, {at_once} of them with the first seed. {}\n\n| an \
+         example of each kind | bugs | caught by |\n|---|---:|---|\n",
         commits(&results.mutants)
     );
     let mut kinds: BTreeMap<(usize, String), Vec<&MutantResult>> = BTreeMap::new();
@@ -215,8 +214,8 @@ fn bugs_section(results: &Results) -> String {
     out
 }
 
-/// Returns whatever detects a bug in the most scenarios, along with its sort position: the judge's rules come first, in
-/// catalogue order.
+/// Returns the detector that catches a bug in the most scenarios, along with its sort position. The judge's rules come
+/// first, in catalogue order.
 fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
     let (who, _) = mutant.named.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
     let rules = tracecheck::rules();
@@ -238,7 +237,7 @@ fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
     Some((rules.len(), who))
 }
 
-/// Returns the bugs that were not found, or not as expected, and why.
+/// Returns the bugs that were missed or were caught in an unexpected way, with the reasons.
 fn survivors(results: &Results) -> String {
     let mut out = "### What survives\n\n".to_owned();
     let before = out.len();
@@ -250,10 +249,10 @@ fn survivors(results: &Results) -> String {
             ),
             (MutantVerdict::Killed, Some(_)) => "**It is declared equivalent, but it is not.**".to_owned(),
             (MutantVerdict::Killed, None) if !mutant.unexpected => continue,
-            (MutantVerdict::Killed, None) => "**It is found, but not by the rule or scenario that its file \
-                names.**"
-                .to_owned(),
-            (MutantVerdict::Survived, None) => "**No scenario finds it.**".to_owned(),
+            (MutantVerdict::Killed, None) => {
+                "**It is caught, but not by the expected rule or scenario.**".to_owned()
+            }
+            (MutantVerdict::Survived, None) => "**No scenario catches it.**".to_owned(),
             (MutantVerdict::NotJudged, _) => "**Some scenarios gave no verdict.**".to_owned(),
             (MutantVerdict::NotBuilt, _) => "**It does not compile.**".to_owned(),
         };
@@ -265,7 +264,7 @@ fn survivors(results: &Results) -> String {
     out
 }
 
-/// Returns which correct solutions pass.
+/// Returns the section that lists the correct solutions that pass.
 fn variants_section(results: &Results) -> String {
     let (passed, failed): (Vec<&VariantResult>, Vec<_>) =
         flatten_batches(&results.variants).into_iter().partition(|one| one.verdict == VariantVerdict::Passed);
@@ -273,7 +272,8 @@ fn variants_section(results: &Results) -> String {
     passed.iter().for_each(|one| *seeds.entry(one.seeds).or_default() += 1);
     let seeds = seeds.iter().rev().map(|(seeds, count)| format!("{count} with {} seeds", HumanCount(*seeds)));
     let mut out = format!(
-        "### What is accepted\n\n{} correct solutions that differ from the reference pass every scenario: {}. {}\n\n",
+        "### Alternatives accepted\n\n{} correct solutions that differ from the reference pass every scenario: {}. \
+         {}\n\n",
         passed.len(),
         seeds.collect::<Vec<_>>().join(", "),
         commits(&results.variants)
@@ -282,8 +282,8 @@ fn variants_section(results: &Results) -> String {
         let failed = variant.failed.join(", ");
         let _ = writeln!(out, "- **`{}` does not pass** ({failed}): {}", variant.id, variant.difference);
     }
-    // Variants of raft that other scenarios ran with `--under` are only counted here. The section about raft lists
-    // their names.
+    // Raft variants that were run against another package's scenarios with `--under` are counted here but not named.
+    // The raft section lists their names.
     let (below, own): (Vec<_>, Vec<_>) =
         results.variants.iter().partition(|batch| batch.origin.command.contains(" --under "));
     let own = own.iter().flat_map(|batch| &batch.results).filter(|one| one.verdict == VariantVerdict::Passed);
@@ -302,7 +302,7 @@ fn soak_section(results: &Results) -> String {
     let sum = |of: fn(&results::SoakResult) -> u64| scenarios.iter().map(|one| of(one)).sum::<u64>();
     let days = sum(|one| one.totals.virtual_ns / 1_000_000) as f64 / 86_400_000.0;
     let mut out = format!(
-        "### How often the reference ran\n\n{} runs of {} scenarios, of which {} failed: {days:.1} days of virtual time. {}\n",
+        "### Reference runs\n\n{} runs of {} scenarios, of which {} failed: {days:.1} days of virtual time. {}\n",
         HumanCount(sum(|one| one.totals.runs)),
         scenarios.len(),
         sum(|one| one.totals.failed),

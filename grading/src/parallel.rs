@@ -7,8 +7,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 
-/// Calls `work` with every item on `jobs` threads, and `done` with the results in the order of the items. `work` also
-/// receives the number of its thread, starting at 0.
+/// Calls `work` on every item using `jobs` threads, and `done` on the results in item order. `work` also receives its
+/// zero-based thread index.
 ///
 /// # Errors
 /// Returns the first error from `work`. Items in progress are finished, but no new ones are started.

@@ -1,8 +1,8 @@
 //! `cargo kit shrink`: measures how small the mutants' failing runs become, and checks that the reference passes the
 //! shrunk runs.
 //!
-//! `cargo labs shrink` removes faults, losses and clients from a failing run. If the reference then fails as well,
-//! removing them broke the scenario itself, and the shrunk run proves nothing about the bug.
+//! `cargo labs shrink` removes faults, message losses and clients from a failing run. If the reference then fails as
+//! well, shrinking has broken the scenario itself, and the shrunk run proves nothing about the bug.
 
 use crate::bench::{self, BenchConfig, Course, TestBench};
 use crate::cli::ShrinkArguments;
@@ -180,7 +180,7 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
     out
 }
 
-/// Returns how much smaller the runs became, and how many prove nothing.
+/// Summarizes how much the runs shrank, and how many are invalid because the reference fails them too.
 fn medians(results: &[ShrinkResult]) -> String {
     let median = |of: &dyn Fn(&ShrunkLine, u64) -> u64| {
         let values = results.iter().filter_map(|result| Some(of(result.shrunk.as_ref()?, result.ms)));
@@ -196,8 +196,8 @@ fn medians(results: &[ShrinkResult]) -> String {
     ];
     let sizes = sizes.map(|(what, before, after)| format!("{what} {before} → {after}")).join(", ");
     format!(
-        "\n{} of {} mutants shrunk. Medians: {sizes}; {} runs, {:.1} s.\nWith {} of the plans, the \
-         reference fails in the same way.\n",
+        "\n{} of {} mutants shrunk. Medians: {sizes}; {} runs, {:.1} s.\nThe reference fails in the same way on {} \
+         of the plans.\n",
         results.iter().filter(|result| result.shrunk.is_some()).count(),
         results.len(),
         median(&|run, _| run.runs),

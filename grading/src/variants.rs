@@ -84,7 +84,7 @@ fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<V
     Ok(variants)
 }
 
-/// Returns whether `--scenario` selects this scenario by a prefix of its name, or was not given.
+/// Returns whether `--scenario` matches a prefix of this scenario's name. Always true if the option was not given.
 fn is_wanted(name: &str, asked: &[String]) -> bool {
     asked.is_empty() || asked.iter().any(|begin| name.starts_with(begin.as_str()))
 }
@@ -103,7 +103,7 @@ fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Var
         below.map(|variant| Variant { package: package.to_owned(), ..variant }).collect();
     match variants.is_empty() {
         true => Err(CliError::usage(
-            "--under runs the variants of raft without `only_raft`, but --only selects none of them",
+            "--under runs only raft variants that do not set `only_raft`, but --only selects none of those",
         )),
         false => Ok(variants),
     }

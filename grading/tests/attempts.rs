@@ -1,5 +1,5 @@
-//! Tests [`attempt`] on a program that crashes, hangs and fails. This binary has two roles: it is the test and, when
-//! the grader's runner starts it, that program.
+//! Tests [`attempt`] on a program that crashes, hangs and fails. This binary plays two roles: it is the test itself
+//! and, when started by the grader's runner, the program under test.
 
 use grading::attempt::{self, Attempt, Limits};
 use grading::json_lines::{Finding, Observation, SkippedRuns};

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Maximum number of lines in a file. A longer file tends to cover several topics.
 const MAX_FILE_LINES: usize = 450;
-/// Maximum number of lines of code in the files with `unsafe`, so that they can be reviewed completely.
+/// Maximum number of lines of code in files that use `unsafe`, so that they can be audited in full.
 const MAX_UNSAFE_LINES: usize = 300;
 
 fn root() -> PathBuf {
@@ -241,8 +241,8 @@ fn production_servers_do_not_contain_the_simulation() {
     );
 }
 
-/// With different features, a dependency and everything that depends on it would be built once for `cargo test -p raft`
-/// and again for `cargo labs`. If this test fails, add the feature to the workspace's list of dependencies.
+/// If the features differed, a dependency and all its dependents would be built once for `cargo test -p raft` and again
+/// for `cargo labs`. If this test fails, add the feature to the workspace's dependency list.
 #[test]
 fn all_commands_share_dependency_builds() {
     let all = cargo_tree("normal,build,dev", &[]);
@@ -292,7 +292,7 @@ fn documents_refer_to_existing_files_and_aliases() {
         exists",
     );
     let mut complaints = Vec::new();
-    // The page on extending the course creates what it refers to; `cargo kit book --follow` checks it.
+    // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
     for (name, text) in
         read_files(".md").into_iter().filter(|(name, _)| !name.ends_with("instructors/extend.md"))
     {

@@ -1,9 +1,8 @@
-//! Labs 1 and 3A: the clerk sends an operation until a server answers it.
+//! Labs 1 and 3A: the clerk retries an operation until a server responds.
 //!
-//! It decides which server receives the next attempt, and remembers which servers have reported that they have no
-//! quorum.
+//! It picks the server for each attempt, and remembers which servers have reported having no quorum.
 //!
-//! Invariant: every attempt of an operation sends the same request with the same ID.
+//! Invariant: every attempt at an operation sends the same request with the same ID.
 
 use crate::patience::{KvError, Patience};
 use crate::protocol::{KvOutcome, Refusal, Request, Response, Server};
@@ -21,7 +20,7 @@ pub(crate) struct Clerk {
     patience: Patience,
     /// The server for the next attempt, as an index into `servers`.
     at: usize,
-    /// The servers that reported that they have no quorum and are not known to be ready again.
+    /// The servers that reported having no quorum and are not yet known to have recovered.
     unavailable: Rc<RefCell<BTreeSet<Server>>>,
     stopped: Rc<Cell<bool>>,
 }
@@ -47,7 +46,7 @@ impl Clerk {
     }
 
     /// Sends the request until a server has executed it or the operation times out.
-    // region lab1: send the same request until a server answers, pausing between attempts; after the timeout, report whether it may have been taken (rules K6, K7)
+    // region lab1: send the same request until a server responds, pausing between attempts; on timeout, report whether a server may have accepted it (`taken`) (rules K6, K7)
     pub(crate) async fn operate(&mut self, request: Request) -> Result<KvOutcome, KvError> {
         let within = self.patience.operation;
         let end = self.host.now() + within;
@@ -83,7 +82,7 @@ impl Clerk {
     }
 
     /// Chooses the server for the next attempt.
-    // region lab3a: mark a server without a quorum as unavailable, record it and watch the server; continue with the next available server, or with the next one if none is (§8)
+    // region lab3a: if a server has no quorum, mark it as unavailable, record that, and watch it; move on to the next available server, or simply to the next server if none is available (§8)
     fn turn_to_another(&mut self, refused: Option<Refusal>) {
         let server = self.servers[self.at].server();
         if refused == Some(Refusal::NoQuorum) && self.unavailable.borrow_mut().insert(server) {

@@ -1,7 +1,7 @@
 //! The client API for programs.
 //!
-//! The client numbers the operations and records the start and end of each, so the judge does not depend on the
-//! student's clerk for this. The clerk does everything in between.
+//! The client numbers the operations and records when each one starts and ends, so the judge does not have to rely on
+//! the student's clerk for that. The clerk does everything in between.
 
 use crate::clerk::Clerk;
 use crate::protocol::{KvCall, KvEnd, KvOutcome, Op, Request, Server};
@@ -23,7 +23,7 @@ pub struct KvClient {
 
 impl KvClient {
     /// Starts a client with a connection to each server. The `client_id` must never have been used by another client.
-    /// The clerk chooses which server to try first, and which one after a failure.
+    /// The clerk chooses which server to try first and where to fail over.
     pub fn start(
         host: Rc<dyn Host>,
         client_id: u32,
@@ -49,7 +49,7 @@ impl KvClient {
         KvClient { host, clerk, client_id, last_op, ready: false }
     }
 
-    /// Returns the value of a key; empty if the key does not exist.
+    /// Returns the value of a key, or an empty string if the key does not exist.
     ///
     /// # Errors
     /// Returns a [`KvError`] if the operation fails or times out.
@@ -77,7 +77,7 @@ impl KvClient {
         self.write(KvCall::Append { key: key.to_owned(), value: value.to_owned() }).await
     }
 
-    /// Deletes a key. Its value is then empty.
+    /// Deletes a key. Subsequent reads return an empty value.
     ///
     /// # Errors
     /// Returns a [`KvError`] if the operation fails or times out.

@@ -3,10 +3,10 @@
 use crate::protocol::TooLarge;
 use std::time::Duration;
 
-/// Timeouts and intervals of a client. In a simulation, they are in virtual time.
+/// A client's timeouts and intervals. In a simulation, they are in virtual time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// Timeout for one attempt. It must be longer than a server needs to detect that it has no quorum.
+    /// Timeout for one attempt. It must be longer than it takes a server to detect that it has no quorum.
     pub attempt: Duration,
     /// Timeout for an operation, including all attempts.
     pub operation: Duration,

@@ -5,9 +5,8 @@
 //! **The protocol belongs to the client crate**, and servers depend on it, so that a client does not link Raft.
 //! Rejected: defining the protocol in `kvserver`.
 //!
-//! **A refusal states whether the operation may have been taken** ([`Response::Refused`]), so the client can
-//! distinguish "not applied" from "outcome unknown". Rejected: reporting an unknown outcome for every operation that
-//! failed.
+//! **A refusal states whether the operation may have been accepted** ([`Response::Refused`]), so the client can
+//! distinguish "not applied" from "outcome unknown". Rejected: reporting an unknown outcome for every failed operation.
 
 use labrpc::End;
 use serde::{Deserialize, Serialize};
@@ -40,7 +39,7 @@ pub const MAX_OPERATION_BYTES: usize = 1 << 20;
 /// A request exceeds the size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the operation has {bytes} bytes of keys and values, but the limit is {MAX_OPERATION_BYTES}. Split the value"
+    "the operation's keys and values total {bytes} bytes, but the limit is {MAX_OPERATION_BYTES}. Split the value"
 )]
 pub struct TooLarge {
     /// The size of the request.
@@ -66,13 +65,13 @@ impl Request {
 /// A server's response to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
-    /// The operation was executed, now or by an earlier attempt.
+    /// The operation was executed, by either this attempt or an earlier one.
     Done(KvOutcome),
     /// The operation is not known to have been executed.
     Refused {
         /// The reason.
         why: Refusal,
-        /// Whether the operation may have been proposed. It may then still take effect.
+        /// Whether the operation may have been proposed. If so, it may still take effect.
         taken: bool,
     },
 }
@@ -104,12 +103,12 @@ impl Status {
     }
 }
 
-/// The RPCs that servers of the key/value service provide.
+/// The RPCs provided by key/value servers.
 #[tarpc::service]
 pub trait KvRpc {
     /// Handles a client's request. Clients may use any server.
     async fn request(request: Request) -> Response;
-    /// Handles a client's request that another server forwarded, because it considers this server the coordinator. It
+    /// Handles a client request forwarded by another server that believes this server is the coordinator. The request
     /// is never forwarded again.
     async fn forward(request: Request) -> Response;
     /// Announces that a server has just started.

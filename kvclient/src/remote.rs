@@ -3,9 +3,9 @@
 //!
 //! A call ends at its deadline. A response that arrives later is dropped.
 //!
-//! Decision: the kit records messages here, below the code that students write, as it also records the start, end and
-//! execution of each operation. The judge compares the student's own records with these. Rejected: trusting the
-//! student's records; deriving all of them, which would leave nothing to learn in lab 1.
+//! Decision: the kit records messages here, below the student's code, just as it records the start, end and execution
+//! of each operation. The judge compares the student's records against the kit's. Rejected: trusting the student's
+//! records; deriving all of them, which would leave nothing to learn in lab 1.
 
 use crate::protocol::{KvEnd, KvRpc, KvRpcRequest, KvRpcResponse, Op, Request, Response, Server, Status};
 use futures::future::{Either, select};
@@ -39,7 +39,7 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Creates the connection from the node of `host` to server `to`.
+    /// Creates a connection from `host`'s node to server `to`.
     pub fn new(host: Rc<dyn Host>, to: Server, end: KvEnd) -> Remote {
         Remote { to, end, host }
     }
@@ -83,7 +83,7 @@ impl Remote {
         Some(response)
     }
 
-    /// Announces to the server that `me` has just started. Returns whether it responded.
+    /// Notifies the server that `me` has just started. Returns whether the server responded.
     pub async fn announce(&self, me: Server, at: Duration) -> bool {
         let rpc = KvRpcRequest::ServerJoin { server: me };
         self.call(self.host.recorder().last(), rpc, at).await.is_some()
@@ -112,7 +112,7 @@ impl Remote {
 pub trait Handlers: Clone {
     /// Handles a client's request.
     async fn request(&self, request: Request) -> Response;
-    /// Handles a client's request that another server forwarded.
+    /// Handles a client request forwarded by another server.
     async fn forward(&self, from: Server, request: Request) -> Response;
     /// Handles the announcement that another server has just started.
     fn server_join(&self, server: Server);
@@ -128,7 +128,7 @@ pub struct KvService<H> {
 }
 
 impl<H: Handlers> KvService<H> {
-    /// Serves these handlers on the node of `host`.
+    /// Serves these handlers on `host`'s node.
     pub fn new(host: Rc<dyn Host>, handlers: H) -> Self {
         KvService { host, handlers }
     }
@@ -145,7 +145,7 @@ impl<H: Handlers> KvService<H> {
     }
 }
 
-/// Rejects a request that is too large for the messages between servers. Student code never receives it.
+/// Rejects a request that is too large to fit in a server-to-server message. Student code never receives it.
 async fn check_size(request: &Request) {
     if let Err(why) = request.check_size() {
         refuse(ErrorKind::InvalidInput, why.to_string()).await

@@ -5,7 +5,7 @@
 //! Run it with `cargo bench -p kvserver`. For comparison, MadRaft reports that its 19 key/value scenarios take 38 s for
 //! 100 seeds on two cores (73 CPU-s), without linearizability checks.
 
-#![allow(dead_code, unused_imports, reason = "the benchmark uses only parts of the labs' test program")]
+#![allow(dead_code, unused_imports, reason = "the benchmark uses only part of the lab test harness")]
 
 #[path = "../tests/labs/main.rs"]
 mod labs;

@@ -1,9 +1,9 @@
 //! Lab 3A: how the coordinator handles a request. It commits writes through the log, and confirms its leadership before
-//! it reads.
+//! serving reads.
 //!
-//! Invariant: every result it returns was executed from the committed log, or was read from the state machine after a
-//! quorum confirmed that this server is still the leader. If it has lost leadership, it reports that the outcome is
-//! unknown.
+//! Invariant: every result that the coordinator returns either comes from executing the committed log, or was read from
+//! the state machine after a quorum confirmed that this server is still the leader. If it has lost leadership, it
+//! reports that the outcome is unknown.
 
 use crate::start::{KvServer, unless};
 use kvclient::protocol::{Refusal, Request, Response};
@@ -12,9 +12,9 @@ use labrpc::encode;
 use std::time::Duration;
 
 impl KvServer {
-    /// Executes a request as the coordinator. Returns by `end`, with an unknown outcome if the request is still in
-    /// progress.
-    // region lab3a: read for a get, propose anything else, and give up at `end`, in which case the outcome of a write is unknown (§8)
+    /// Executes a request as the coordinator. Returns no later than `end`, with an unknown outcome if the request is
+    /// still in progress.
+    // region lab3a: serve a get as a read and propose anything else; give up at `end`, in which case the outcome of a write is unknown (§8)
     pub(crate) async fn coordinate(&self, request: &Request, end: Duration) -> Response {
         let done = async {
             if request.call.is_get() { self.read(request).await } else { self.write(request).await }
@@ -23,7 +23,7 @@ impl KvServer {
         until(&*self.host, end, done).await.unwrap_or(unknown)
     }
 
-    /// Executes a read, without a log entry.
+    /// Executes a read without appending a log entry.
     // region lab3a: have Raft confirm that you are still the leader, then read the applied state (rule K4, thesis §6.4)
     async fn read(&self, request: &Request) -> Response {
         match self.raft().read().await {

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub struct Machine {
     /// The value of every key. Keys with an empty value are not stored.
     pub(crate) keys: BTreeMap<String, String>,
-    /// The last executed write of each client.
+    /// Each client's last executed write.
     sessions: BTreeMap<u32, Session>,
 }
 
@@ -34,8 +34,8 @@ struct Session {
 }
 
 impl Machine {
-    /// Executes an operation. If it was executed before, returns the outcome of the first execution.
-    // region lab1: for a write, compare its ID with the session: return the stored outcome for the last write, ignore an older one, perform and remember a newer one; for a get, read the key (rule K5)
+    /// Executes an operation. If it has already been executed, returns the original outcome.
+    // region lab1: for a write, compare its ID with the session's: return the stored outcome if it is the last write, ignore it if it is older, and perform and remember it if it is newer; for a get, read the key (rule K5)
     pub fn execute(&mut self, op: Op, call: &KvCall) -> KvOutcome {
         if call.is_get() {
             return self.read(call.key());

@@ -1,5 +1,5 @@
 //! The Raft server underneath the service. Snapshots pass through here on their way to Raft, so that the judge can
-//! check their content against their index.
+//! check each snapshot's contents against its index.
 //!
 //! Decision: the kit decodes the state from the snapshot's bytes. Rejected: recording the machine's current state,
 //! which may be newer than a snapshot that was encoded earlier; checking at the next restart, which may never happen.
@@ -13,7 +13,7 @@ use raft::core::Index;
 use std::ops::Deref;
 use std::rc::Rc;
 
-/// The Raft server of a key/value server.
+/// A key/value server's underlying Raft server.
 pub struct Replica {
     pub(crate) raft: Raft,
     pub(crate) host: Rc<dyn Host>,

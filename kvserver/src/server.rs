@@ -1,8 +1,8 @@
 //! Lab 3A: how a server handles a request, whether or not it is the coordinator.
 //!
 //! Invariants
-//! - A client's request waits here until a coordinator has answered it, however often the coordinator changes in the
-//!   meantime. It waits no longer than `limits.no_quorum`, and at most `limits.waiting` requests wait at a time.
+//! - A client's request waits here until a coordinator responds, no matter how often the coordinator changes in the
+//!   meantime. It waits no longer than `limits.no_quorum`, and at most `limits.waiting` requests are pending at a time.
 //! - A request from another server is never forwarded again.
 
 use crate::start::{KvServer, unless};
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 impl KvServer {
     /// Handles a request from a client.
-    // region lab3a: record that it arrived; refuse it if too many requests are waiting, otherwise serve it; record the response (rule K3)
+    // region lab3a: record that the request arrived; refuse it if too many requests are waiting, otherwise serve it; record the response (rule K3)
     pub(crate) async fn on_request(&self, request: Request) -> Response {
         self.received(&request);
         if self.waiting.get() >= self.limits.waiting {
@@ -25,8 +25,8 @@ impl KvServer {
         self.answers(&request, response)
     }
 
-    /// Has the coordinator execute a request, and tries again if the coordinator changes.
-    // region lab3a: until the timeout: coordinate the request if you are the coordinator, otherwise forward it to the coordinator you know; if that fails, wait for a change and try again (§8, thesis §6.2)
+    /// Gets the coordinator to execute a request, retrying if the coordinator changes.
+    // region lab3a: until the timeout expires, coordinate the request if you are the coordinator, or else forward it to the known coordinator; if that fails, wait for a change and retry (§8, thesis §6.2)
     async fn serve(&self, request: &Request) -> Response {
         let end = self.host.now() + self.limits.no_quorum;
         let mut taken = false;
@@ -48,7 +48,7 @@ impl KvServer {
         }
     }
 
-    /// Forwards a request to the coordinator. Waits for the response while that server remains the coordinator.
+    /// Forwards a request to the coordinator. Waits for the response as long as that server remains the coordinator.
     // region lab3a: record that you are forwarding the request, forward it, and give up once the coordinator changes or becomes unknown (rule K3)
     async fn pass_on(&self, request: &Request, coordinator: Server, end: Duration) -> Response {
         let lost = Response::Refused { why: Refusal::NoQuorum, taken: true };
@@ -63,7 +63,7 @@ impl KvServer {
     }
 
     /// Handles a request that another server forwarded.
-    // region lab3a: record that it arrived; coordinate it, or refuse it if you are not the coordinator, but never forward it; record the response (rule K3)
+    // region lab3a: record that the request arrived; coordinate it, or refuse it if you are not the coordinator, but never forward it; record the response (rule K3)
     pub(crate) async fn on_forward(&self, from: Server, request: Request) -> Response {
         self.forward_received(&request, from);
         let response = if self.coordinator() == Some(self.me) {
@@ -81,7 +81,7 @@ impl KvServer {
     }
 
     /// Announces to the other servers that this one has just started.
-    // region lab3a: announce yourself to every other server until each has received the announcement, or until you know a coordinator (required by lab3a_15, not by the paper)
+    // region lab3a: announce yourself to every other server until each has received the announcement, or until you know who the coordinator is (required by lab3a_15, not by the paper)
     pub(crate) async fn announce(&self) {
         let mut deaf: Vec<Server> = self.peers.keys().copied().collect();
         while !deaf.is_empty() && self.coordinator().is_none() {

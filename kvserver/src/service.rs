@@ -1,10 +1,10 @@
-//! Executes the commands that Raft delivers on the state machine, records them, and answers the waiting requests.
+//! Applies the commands delivered by Raft to the state machine, records them, and responds to the pending requests.
 //!
-//! Invariant: the machine's state is the result of the log up to `applied`.
+//! Invariant: the machine's state is the result of applying the log up to `applied`.
 //!
-//! Decision: a request waits for its operation's ID, not for a log index, and starts waiting before it is proposed, so
-//! any entry that executes the operation here answers the request. Rejected: waiting for the index that the proposal
-//! returns, because the entry may already have been executed by then.
+//! Decision: a request waits on its operation's ID, not on a log index, and starts waiting before it is proposed, so
+//! any entry that executes the operation on this server completes the request. Rejected: waiting on the index that the
+//! proposal returns, because the entry may already have been executed by then.
 
 use crate::machine::Machine;
 use kvclient::protocol::{KvOutcome, Op, Request};
@@ -21,7 +21,7 @@ pub(crate) fn digest(request: &Request) -> u64 {
     xxh3_64(&encode(request))
 }
 
-/// Hooks that the service calls to restore the state machine and to execute requests. Servers of a real cluster use
+/// Hooks that the service calls to restore the state machine and to execute requests. Servers in a real cluster use
 /// them to store snapshots elsewhere and to collect metrics.
 pub trait MachineHooks {
     /// Restores the machine from a snapshot.
@@ -55,7 +55,7 @@ pub(crate) struct Service {
     hooks: Box<dyn MachineHooks>,
 }
 
-/// The lowest value of the threshold for removing abandoned requests.
+/// The minimum threshold for removing abandoned requests.
 const MIN_CLEANUP: usize = 64;
 
 impl Service {
@@ -69,7 +69,7 @@ impl Service {
         match delivery {
             Delivery::Command { index, term, command } => {
                 self.term = term;
-                // These servers propose nothing but requests, so decoding does not fail.
+                // These servers only ever propose requests, so decoding cannot fail.
                 let Ok(request) = decode::<Request>(&command) else { return false };
                 self.execute(index, &command, request, recorder);
                 true

@@ -28,10 +28,10 @@ impl KvServer {
         let Some(most) = self.limits.log_bytes else { return };
         let Some(raft) = self.raft.get() else { return };
         // The log may grow to the size of the last snapshot. This keeps the bytes written proportional to what clients
-        // write, and a server that is being sent the last snapshot receives all of it before it is replaced.
+        // write, and lets a transfer of the last snapshot finish before that snapshot is replaced.
         let most = most.max(raft.snapshot_bytes());
-        // The last snapshot is durable. The log may still be long, because entries that had not been executed remain in
-        // it.
+        // The last snapshot is durable. The log may still be long, because it keeps the entries that had not been
+        // executed yet.
         let done = raft.snapshot_index() >= self.snapshot_at.get();
         if done && raft.live_bytes() > most {
             let service = self.service.borrow();

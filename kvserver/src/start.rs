@@ -47,7 +47,7 @@ pub struct Shared {
     /// Set when the server starts. Raft may deliver entries before that.
     pub(crate) raft: OnceCell<Replica>,
     pub(crate) service: SharedCell<Service>,
-    /// The number of client requests waiting here; at most `limits.waiting`.
+    /// The number of pending client requests on this server; at most `limits.waiting`.
     pub(crate) waiting: Cell<usize>,
     /// The index of the last snapshot that was passed to Raft; 0 before the first.
     pub(crate) snapshot_at: Cell<Index>,
@@ -62,7 +62,7 @@ impl Deref for KvServer {
 }
 
 impl KvServer {
-    /// Starts server `me` on `host` from the state on its disk, and announces it to the others.
+    /// Starts server `me` on `host` from its on-disk state, and announces it to the others.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
@@ -131,7 +131,7 @@ impl KvServer {
         Ok(server)
     }
 
-    /// Calls `look` with the machine and the index and term of the last executed entry.
+    /// Calls `look` with the machine, plus the index and term of the last executed entry.
     pub fn with_machine<T>(&self, look: impl FnOnce(&Machine, (Index, Term)) -> T) -> T {
         let service = self.service.borrow();
         look(&service.machine, (service.applied, service.term))
@@ -156,7 +156,7 @@ impl KvServer {
         self.answers(request, Response::Refused { why, taken: false })
     }
 
-    /// Returns the size in bytes of a snapshot taken now.
+    /// Returns the size in bytes that a snapshot would have if taken now.
     pub fn snapshot_bytes(&self) -> usize {
         self.service.borrow().machine.snapshot().len()
     }

@@ -5,8 +5,8 @@ use std::io;
 
 /// A node's disk. Records are opaque, and numbered 1, 2, 3 … across all incarnations.
 ///
-/// A crash preserves some prefix of the records that no completed sync covers. The last record in that prefix may be
-/// incomplete, in which case neither it nor any later record is read back.
+/// A crash preserves some prefix of the unsynced records. The last record in that prefix may be incomplete, in which
+/// case neither it nor any later record is read back.
 pub trait Disk {
     /// Appends a record and returns its number. The record is not durable yet.
     fn write(&self, record: &[u8]) -> u64;

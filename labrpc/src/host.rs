@@ -14,15 +14,15 @@ pub trait Host {
     /// Completes when [`now`](Host::now) has reached `at`.
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()>;
 
-    /// Runs `task` concurrently on the same thread, until it or the incarnation ends.
+    /// Runs `task` concurrently on the same thread, until it completes or the incarnation ends.
     fn spawn(&self, task: LocalBoxFuture<'static, ()>);
 
-    /// Returns a random integer from the range, including both ends. In a simulation, it depends only on the seed.
+    /// Returns a random integer from the inclusive range. In a simulation, it depends only on the seed.
     fn draw(&self, range: RangeInclusive<u64>) -> u64;
 
     /// Returns this incarnation's recorder.
     fn recorder(&self) -> &Recorder;
 
-    /// Returns the node's disk, which survives its incarnations.
+    /// Returns the node's disk, which persists across incarnations.
     fn disk(&self) -> Rc<dyn Disk>;
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Timeout for a response, long enough for a busy machine.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A running program. It is killed when this is dropped.
+/// A running program. The program is killed on drop.
 #[derive(Debug)]
 pub struct Process(Child);
 
@@ -35,7 +35,7 @@ impl Process {
         self.0.id()
     }
 
-    /// Closes the standard input, which stops a server that was started with `--until-stdin-closes`.
+    /// Closes standard input, which stops a server that was started with `--until-stdin-closes`.
     pub fn close_stdin(&mut self) {
         drop(self.0.stdin.take());
     }
@@ -68,7 +68,7 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Ports that operating systems do not use for outgoing connections, so they stay free until a server uses them.
+/// Ports outside the operating systems' ephemeral ranges, so they stay free until a server binds them.
 const PORTS: Range<u16> = 10_000..32_768;
 /// A counter for the ports tried by this process, starting at a random value. No port is returned twice.
 static PORTS_TRIED: LazyLock<AtomicU64> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());

@@ -7,8 +7,8 @@
 //! - All tasks of a node share one thread.
 //! - If a task panics, the incarnation ends as in a crash: all other tasks are dropped, and nothing more is recorded.
 //!   Then [`RealHost::ended`] completes, and the caller should terminate the process.
-//! - Each record is written before the next one is created, if its [`JsonLines`](crate::JsonLines) uses an unbuffered
-//!   file. If the process is killed, at most the last line is incomplete.
+//! - Each record is written before the next one is created, provided that its [`JsonLines`](crate::JsonLines) uses an
+//!   unbuffered file. If the process is killed, at most the last line is incomplete.
 //!
 //! This module is never used in a simulation, because it reads the real clock.
 
@@ -43,13 +43,13 @@ pub fn run<T>(main: impl Future<Output = T>) -> io::Result<T> {
     Ok(LocalSet::new().block_on(&runtime, main))
 }
 
-/// Options of a host.
+/// Options for a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostOptions {
     /// The time since the run started. The host's clock starts at this value, so that the traces of several processes
     /// show similar times. This is only for readability; the order of events is determined by the records' causes.
     pub elapsed: Duration,
-    /// The seed of [`Host::draw`]; random by default.
+    /// The seed for [`Host::draw`]; random by default.
     pub seed: Option<u64>,
 }
 
@@ -159,7 +159,7 @@ impl RealHost {
         end(&self.ended, EndReason::Stopped);
     }
 
-    /// Completes when the incarnation has ended. Returns the panic's message if a task panicked, or `None` after
+    /// Completes when the incarnation has ended. Returns the panic message if a task panicked, or `None` after
     /// [`end`](RealHost::end).
     pub async fn ended(&self) -> Option<String> {
         let mut ended = self.ended.subscribe();

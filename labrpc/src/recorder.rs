@@ -33,7 +33,7 @@ impl Recorder {
         Recorder { sink, node, inc, seq: Rc::default(), open: Rc::new(Cell::new(true)) }
     }
 
-    /// Records `event` with the state after it and, for received messages, its cause. Returns its stamp.
+    /// Records `event` along with the resulting state and, for received messages, its cause. Returns its stamp.
     pub fn record(&self, event: Event, state: Option<State>, cause: Option<Stamp>) -> Stamp {
         if !self.open.get() {
             return self.stamp();

@@ -13,16 +13,16 @@ use tarpc::context::Context;
 use tarpc::server::Serve;
 use tracecheck_schema::{Node, Stamp};
 
-/// Answers serialized calls from a simulated network.
+/// Handles serialized calls from a simulated network.
 pub trait Handler {
-    /// Answers one request. The future is dropped if the server's incarnation ends.
+    /// Handles one request. The future is dropped if the server's incarnation ends.
     fn handle(
         &self,
         request: Packet<Vec<u8>>,
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>>;
 }
 
-/// The request that the current task is answering.
+/// The request that the current task is handling.
 #[derive(Clone, Copy, Debug)]
 pub struct Incoming {
     /// The sender.
@@ -37,7 +37,7 @@ tokio::task_local! {
     static REFUSAL: Cell<Option<ServerError>>;
 }
 
-/// Returns the request that the current task is answering, if any.
+/// Returns the request that the current task is handling, if any.
 pub fn incoming() -> Option<Incoming> {
     INCOMING.try_with(|incoming| *incoming).ok()
 }
@@ -90,7 +90,7 @@ where
         ServiceHandler { peer: Some(peer), ..self.clone() }
     }
 
-    /// Answers a request that is already decoded.
+    /// Handles an already decoded request.
     pub(crate) async fn answer(&self, request: Packet<S::Req>) -> Result<Packet<S::Resp>, ServerError> {
         if request.from.server().is_some() && self.peer.is_some_and(|peer| peer != request.from) {
             let why = format!("this connection does not belong to {}", request.from);

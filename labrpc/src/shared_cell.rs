@@ -1,4 +1,4 @@
-//! A cell that knows which line borrowed it.
+//! A cell that remembers which source line borrowed it.
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::panic::Location;

@@ -1,16 +1,16 @@
 //! Calls over TCP: the real implementation behind [`End`](crate::End). It carries tarpc services over its own framing,
-//! because tarpc's server spawns tasks for each call, which takes longer than answering the call.
+//! because tarpc's server spawns tasks for each call, which takes longer than handling the call itself.
 //!
-//! The caller has a [`Connection`], the server a [`Listener`] and [`serve`]. Each message is a frame: its length in 4
-//! bytes, big-endian, then the message in postcard's format.
+//! The caller uses a [`Connection`]; the server uses a [`Listener`] and [`serve`]. Each message is a frame: a 4-byte
+//! big-endian length, followed by the postcard-encoded message.
 //!
 //! Invariants
-//! - A call ends within its timeout, which includes the time to connect and any time spent queued because too many
+//! - A call finishes within its timeout, which includes the time to connect and any time spent queued because too many
 //!   calls are in flight.
 //! - A request is sent at most once. After [`RpcError::Send`](tarpc::client::RpcError::Send), it was not sent; after
 //!   any other error, it may have been executed.
 //! - A handler runs until it completes or its server stops; it is never cancelled because its caller disconnected.
-//! - Whatever a peer sends, it can only break its own connection.
+//! - No matter what a peer sends, it can only break its own connection.
 //!
 //! This module works only inside a `LocalSet` or a `LocalRuntime`, because `spawn_local` panics elsewhere.
 
@@ -43,8 +43,8 @@ pub struct Options {
     /// Maximum number of calls in flight, at least 1. Additional calls are queued, and the wait counts towards their
     /// timeout. 1000 by default.
     pub max_in_flight: usize,
-    /// Maximum size of a message in bytes, in either direction; at most 2³² - 1. A larger request fails at the caller.
-    /// 16 MiB by default, as for a [`Listener`].
+    /// Maximum size of a message in bytes, in either direction; at most 2³² - 1. A larger request fails on the caller's
+    /// side. Defaults to 16 MiB, the same as for a [`Listener`].
     pub max_frame_bytes: usize,
 }
 
@@ -77,7 +77,7 @@ pub trait Connector {
     fn pass(&self, socket: TcpStream) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>>;
 }
 
-/// A socket without handshake or encryption.
+/// A plain socket, with no handshake or encryption.
 struct PlainConnector;
 
 impl Connector for PlainConnector {

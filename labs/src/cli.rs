@@ -22,13 +22,13 @@ pub struct Cli {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show which functions are written, which tests passed, and what to do next.
+    /// Show which functions are implemented, which tests passed, and what to do next.
     Progress(ProgressArguments),
     /// Get a hint for a function, a test or a rule, or for your next task if no name is given.
     #[command(after_help = "Examples:\n  cargo labs hint\n  cargo labs hint execute --level 2\n  \
                       cargo labs hint lab2a_02\n  cargo labs hint E3")]
     Hint(HintArguments),
-    /// Rerun the tests of a part on every save, and show what changed.
+    /// Rerun a part's tests on every save, and show what changed.
     #[command(after_help = "Examples:\n  cargo labs watch\n  cargo labs watch lab2a_05")]
     Watch(WatchArguments),
     /// Run tests over many seeds and print a table of the results.
@@ -41,7 +41,7 @@ pub enum Command {
     #[command(after_help = "Examples:\n  cargo labs replay lab2a_01_first_leader 7\n  \
                       cargo labs replay target/raftlab/shrunk/lab2a_01_first_leader-7.toml")]
     Replay(ReplayArguments),
-    /// Run tests over many seeds, group the failures by cause, and shrink one run of each group.
+    /// Run tests over many seeds, group the failures by cause, and shrink one run from each group.
     #[command(after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \
             continue.\n\nExamples:\n  cargo labs stress lab2a_13_many_cuts --seeds 1000\n  cargo labs \
             stress lab2c\n\nExit code: 0 if all runs passed, 1 if some did not, 2 if the command could not \
@@ -55,11 +55,11 @@ pub enum Command {
             continue.\n\nExamples:\n  cargo labs soak\n  cargo labs soak lab2a --seeds 1000\n  cargo labs \
             soak --from 10000 --seeds 10000")]
     Soak(SoakArguments),
-    /// Explore every order of events within given bounds, and check Raft's properties in every state.
+    /// Explore every ordering of events within the given bounds, and check Raft's properties in every state.
     #[command(
-        after_help = "Give the bounds as a name (see --list), as numbers, or as a name followed by numbers \
-            that override it.\n\nExamples:\n  cargo labs explore\n  cargo labs explore --bounds figure8\n  \
-            cargo labs explore --bounds \"servers=2 timeouts=2 log=1 proposals=2 failures=1\""
+        after_help = "Specify the bounds as a preset name (see --list), as numbers, or as a preset name followed by \
+            overrides.\n\nExamples:\n  cargo labs explore\n  cargo labs explore --bounds figure8\n  cargo labs \
+            explore --bounds \"servers=2 timeouts=2 log=1 proposals=2 failures=1\""
     )]
     Explore(ExploreArguments),
     /// Play a script of messages, timeouts and crashes, for example a counterexample from `explore`.
@@ -72,7 +72,7 @@ pub enum Command {
     /// Answer questions about your own code: what does it do next, and what if one line were different?
     #[command(disable_help_flag = true, after_help = "Run `cargo labs quiz --help` for its options.")]
     Quiz(ForwardedArguments),
-    /// Find a small bug that was planted in a copy of your own code.
+    /// Find a small bug planted in a copy of your own code.
     #[command(disable_help_flag = true, after_help = "Run `cargo labs hunt --help` for its options.")]
     Hunt(ForwardedArguments),
     /// Run a cluster of real servers under faults, and check that it loses no data.
@@ -97,7 +97,7 @@ pub enum Command {
 /// Arguments of `progress`.
 #[derive(Debug, Args)]
 pub struct ProgressArguments {
-    /// First run the tests for every part that you have started.
+    /// First run the tests for every part you have started.
     #[arg(long)]
     pub run: bool,
 }
@@ -116,7 +116,7 @@ pub struct HintArguments {
 /// Arguments of `watch`.
 #[derive(Debug, Args)]
 pub struct WatchArguments {
-    /// Names of tests, or prefixes such as lab2a or lab2a_05 [default: the part that you are working on].
+    /// Test names, or prefixes such as lab2a or lab2a_05 [default: the part you are working on].
     #[arg(value_name = "TEST")]
     pub tests: Vec<String>,
 }
@@ -124,10 +124,10 @@ pub struct WatchArguments {
 /// Arguments of `run`.
 #[derive(Debug, Args)]
 pub struct RunArguments {
-    /// Names of tests, or prefixes such as lab2a or lab2a_01 [default: all tests].
+    /// Test names, or prefixes such as lab2a or lab2a_01 [default: all tests].
     #[arg(value_name = "LAB")]
     pub labs: Vec<String>,
-    /// Run each test with the seeds 0 to N−1 [default: 10].
+    /// Run each test with seeds 0 to N−1 [default: 10].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seed_count, conflicts_with = "seed")]
     pub seeds: Option<NonZeroU64>,
     /// Run only this seed.
@@ -136,21 +136,21 @@ pub struct RunArguments {
     /// Number of parallel runs [default: the number of processors].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
-    /// Write the trace of every run to this directory, not only the traces of failing runs.
+    /// Write traces for all runs, not just failing ones, to this directory.
     #[arg(long, value_name = "DIR")]
     pub trace_dir: Option<PathBuf>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Human)]
     pub format: Format,
-    /// Do not demonstrate a planted violation after a run in which everything passed.
+    /// Skip the planted-violation demo that follows a fully passing run.
     #[arg(long)]
     pub no_plant: bool,
-    /// Run each server of lab 2 in its own process, as the grader does. Requires Linux.
+    /// Run each lab 2 server in its own process, as the grader does. Requires Linux.
     #[arg(long)]
     pub apart: bool,
 }
 
-/// Arguments that `soak` and `stress` share.
+/// Arguments shared by `soak` and `stress`.
 #[derive(Debug, Args)]
 pub struct ManySeedsArguments {
     /// First seed.
@@ -177,13 +177,13 @@ pub struct ManySeedsArguments {
 /// Arguments of `soak`.
 #[derive(Debug, Args)]
 pub struct SoakArguments {
-    /// Names of tests, or prefixes such as lab2a or lab2a_01 [default: all tests].
+    /// Test names, or prefixes such as lab2a or lab2a_01 [default: all tests].
     #[arg(value_name = "LAB")]
     pub labs: Vec<String>,
     /// Number of seeds for each test. Scripts run once, because they do not depend on the seed.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seed_count, default_value = "10000")]
     pub seeds: NonZeroU64,
-    /// The arguments that `soak` and `stress` share.
+    /// Arguments shared by `soak` and `stress`.
     #[command(flatten)]
     pub common: ManySeedsArguments,
     /// Build optimized test programs first, keeping the checks that `cargo test` enables. Takes minutes; worthwhile for
@@ -195,16 +195,16 @@ pub struct SoakArguments {
 /// Arguments of `stress`.
 #[derive(Debug, Args)]
 pub struct StressArguments {
-    /// Names of tests, or prefixes such as lab2a or lab2a_01.
+    /// Test names, or prefixes such as lab2a or lab2a_01.
     #[arg(value_name = "TEST", required = true)]
     pub tests: Vec<String>,
     /// Number of seeds for each test. Scripts run once, because they do not depend on the seed.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seed_count, default_value = "200")]
     pub seeds: NonZeroU64,
-    /// The arguments that `soak` and `stress` share.
+    /// Arguments shared by `soak` and `stress`.
     #[command(flatten)]
     pub common: ManySeedsArguments,
-    /// Do not shrink any failing run.
+    /// Do not shrink failing runs.
     #[arg(long)]
     pub no_shrink: bool,
 }
@@ -221,7 +221,7 @@ pub enum Format {
 /// Arguments of `replay`.
 #[derive(Debug, Args)]
 pub struct ReplayArguments {
-    /// Name or unique prefix of a test, or the path of a shrunk run's file.
+    /// Test name or unique prefix, or the path to a shrunk-run file.
     #[arg(value_name = "TEST|FILE")]
     pub test: String,
     /// Seed of the run. Omit it for a shrunk run, whose file contains the seed.
@@ -230,11 +230,10 @@ pub struct ReplayArguments {
     /// Write the trace to this file.
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// Build with the release profile. The run is the same.
+    /// Build with the release profile. This does not change the run.
     #[arg(long)]
     pub release: bool,
-    /// Run each server of lab 2 in its own process, as the grader does, so that servers share no memory. Requires
-    /// Linux.
+    /// Run each lab 2 server in its own process, as the grader does, so that servers share no memory. Requires Linux.
     #[arg(long)]
     pub apart: bool,
     /// Use this test program instead of building one.
@@ -248,7 +247,7 @@ pub struct ShrinkArguments {
     /// Name or unique prefix of the test.
     #[arg(value_name = "TEST")]
     pub test: String,
-    /// A seed with which the test fails.
+    /// A seed that makes the test fail.
     #[arg(allow_negative_numbers = true, value_parser = parse_seed)]
     pub seed: u64,
     /// Maximum number of runs to try [default: 600].
@@ -274,7 +273,7 @@ pub struct ExploreArguments {
     /// List the presets and exit.
     #[arg(long)]
     pub list: bool,
-    /// Also print a hash of the externally visible behaviour. Equal hashes mean that no difference can be observed.
+    /// Also print a hash of the externally visible behaviour. Matching hashes mean there is no observable difference.
     #[arg(long)]
     pub digest: bool,
     /// Directory for counterexamples [default: target/raftlab/explore].
@@ -288,11 +287,10 @@ pub struct ExploreArguments {
 /// Arguments of `step`.
 #[derive(Debug, Args)]
 pub struct StepArguments {
-    /// Where to start: the end of a test's run or of a trace, a script, or a demo [default: servers that have just
-    /// started].
+    /// Where to start: the end of a test run or trace, a script, or a demo [default: freshly started servers].
     #[arg(value_name = "TEST|FILE|DEMO")]
     pub what: Option<String>,
-    /// Seed of the test's run [default: 0].
+    /// Seed for the test run [default: 0].
     pub seed: Option<u64>,
     /// Number of servers, unless a script sets it.
     #[arg(long, value_name = "COUNT", default_value = "3", value_parser = clap::value_parser!(u8).range(2..=5))]
@@ -309,7 +307,7 @@ pub struct StepArguments {
     /// Use this test program instead of building one.
     #[arg(long, value_name = "FILE", hide = true)]
     pub binary: Option<PathBuf>,
-    /// File with the questions to ask, written by `cargo labs quiz`.
+    /// File containing the questions to ask, as written by `cargo labs quiz`.
     #[arg(long, value_name = "FILE", hide = true)]
     pub questions: Option<PathBuf>,
 }
@@ -317,7 +315,7 @@ pub struct StepArguments {
 /// Arguments of `play`.
 #[derive(Debug, Args)]
 pub struct PlayArguments {
-    /// The script. Its language is described in raft/tests/labs/script/mod.rs.
+    /// The script to play. The script language is described in raft/tests/labs/script/mod.rs.
     #[arg(value_name = "FILE")]
     pub script: PathBuf,
     /// Write the trace to this file, even if every step succeeds.

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 pub struct CliError {
     /// 1 if something failed, 2 if the command was used incorrectly.
     pub code: u8,
-    /// What is wrong and what to do, without a prefix.
+    /// What is wrong and what to do about it, without a prefix.
     pub sentence: String,
 }
 
@@ -37,8 +37,8 @@ impl fmt::Display for CliError {
 
 impl std::error::Error for CliError {}
 
-/// Exits silently when the output is closed, for example by `| head`. The exit code is not 0, because the output that
-/// was not printed may have reported a failure.
+/// Exits silently when the output is closed, for example by `| head`. The exit code is non-zero because the unprinted
+/// output might have reported a failure.
 pub fn exit_quietly_when_output_closes() {
     const CLOSED_OUTPUT: i32 = 141;
     let report = std::panic::take_hook();

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// Presets that take minutes. They run only when requested by name.
 const SLOW_PRESETS: [&str; 1] = ["figure8"];
 
-/// The prefix of presets in which something is broken deliberately. They run only when requested by name.
+/// The name prefix of deliberately broken presets. They run only when requested by name.
 const UNSAFE_PREFIX: &str = "unsafe-";
 
 /// The exit code for an incomplete exploration, which is neither a pass nor a failure.
@@ -62,7 +62,7 @@ pub(crate) fn build_explorer() -> Result<(Binary, Vec<PresetLine>), CliError> {
 }
 
 impl Binary {
-    /// Returns the presets; none if the program does not support exploration.
+    /// Returns the presets, or an empty list if the program does not support exploration.
     pub fn presets(&self) -> Result<Vec<PresetLine>, CliError> {
         let mut presets = Vec::new();
         let status = self.messages(self.command("bounds"), |message| {

@@ -1,15 +1,15 @@
 //! Reads and writes whole sets of workspace files.
 //!
-//! Never touches build output or the history of a repository.
+//! Never touches build artifacts or repository history.
 
 use crate::git::Git;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// File contents, by path relative to the workspace root, with `/` as the separator.
+/// File contents, keyed by path relative to the workspace root, with `/` as the separator.
 pub type Files = BTreeMap<String, Vec<u8>>;
 
-/// The folder that contains copies of the course, in which other versions are built.
+/// The folder that holds copies of the course, used to build modified versions.
 pub const COPIES_DIR: &str = ".copies";
 
 /// Returns every file of the workspace at `root`: in a checkout, the files that git would commit; otherwise, everything
@@ -32,7 +32,7 @@ pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> Result<File
     for path in paths {
         match std::fs::read(root.join(&path)) {
             Ok(bytes) => drop(files.insert(path, bytes)),
-            // Git still lists files whose deletion is not committed.
+            // Git still lists deleted files until the deletion is staged.
             Err(why) if why.kind() == std::io::ErrorKind::NotFound => {}
             Err(why) => return Err(format!("cannot read {path}: {why}")),
         }

@@ -1,14 +1,14 @@
-//! Fingerprints of sources: [`code`] covers everything that affects a run, and is part of soak reports; [`kit`] covers
-//! only the kit, and is part of the files of shrunk runs.
+//! Source fingerprints: [`code`] covers everything that affects a run and is included in soak reports; [`kit`] covers
+//! only the kit and is included in shrunk-run files.
 //!
-//! Changes to comments, documentation and layout do not change a fingerprint, nor do `#` comments in scripts and lists.
-//! Any other change does. Cargo.lock is excluded, because most of it does not affect a run.
+//! Changes to comments, documentation and formatting do not affect a fingerprint, and neither do `#` comments in
+//! scripts and lists. Any other change does. Cargo.lock is excluded because most of it does not affect a run.
 
 use crate::files::Files;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The folders with the code that affects runs and verdicts.
+/// The folders containing code that affects runs and verdicts.
 const CODE_DIRS: [&str; 12] = [
     "kvclient/src/",
     "kvserver/src/",
@@ -52,10 +52,10 @@ fn is_in(path: &str, folders: &[&str]) -> bool {
     folders.iter().any(|folder| path.starts_with(folder))
 }
 
-/// The other folders that a package's scenarios test.
+/// The additional folders covered by a package's scenarios.
 const DEPENDENCIES: [(&str, &[&str]); 1] = [("kvserver", &["kvclient/src/", "raft/src/"])];
 
-/// Returns the folders that this package's scenarios test.
+/// Returns the folders covered by this package's scenarios.
 pub fn tested_dirs(package: &str) -> Vec<String> {
     let beneath = DEPENDENCIES.iter().filter(|(name, _)| *name == package).flat_map(|(_, folders)| *folders);
     std::iter::once(format!("{package}/src/")).chain(beneath.map(|folder| (*folder).to_owned())).collect()

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The author of commits if no git user is configured.
+/// The commit author to use if no git user is configured.
 const AUTHOR_NAME: &str = "raftlab";
 const AUTHOR_EMAIL: &str = "raftlab@localhost";
 
@@ -23,7 +23,7 @@ impl Git {
         Git { directory: directory.to_owned(), environment: Vec::new() }
     }
 
-    /// Sets the kit as the author of commits.
+    /// Sets the kit as the commit author.
     #[must_use]
     pub fn as_kit(mut self) -> Git {
         for role in ["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"] {
@@ -55,7 +55,7 @@ impl Git {
     /// Runs git. Returns its output without the trailing newlines.
     ///
     /// # Errors
-    /// Returns git's own error message, or the reason why git could not be started.
+    /// On failure, returns git's own error message, or the reason git could not be started.
     pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
         self.run_with_paths(arguments, &[])
     }

@@ -11,10 +11,10 @@ use serde::de::DeserializeOwned;
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// The folder with the hints, relative to the workspace root.
+/// The hints folder, relative to the workspace root.
 pub const FOLDER: &str = "labs/hints";
 
-/// The hints of one part.
+/// The hints for one part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PartHints {
@@ -56,7 +56,7 @@ struct RuleHints {
     rule: Vec<RuleHint>,
 }
 
-/// Reads the hints of a part in the workspace at `root`.
+/// Reads a part's hints from the workspace at `root`.
 ///
 /// # Errors
 /// Returns an error if the file exists but cannot be read.

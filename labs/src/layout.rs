@@ -1,5 +1,4 @@
-//! Text layout for terminals with 80 columns. Commands in backticks are never split across lines, so that they can be
-//! copied.
+//! Text layout for 80-column terminals. Commands in backticks are never split across lines, so that they can be copied.
 
 use textwrap::{Options, WordSplitter};
 
@@ -7,7 +6,7 @@ use textwrap::{Options, WordSplitter};
 pub(crate) const WIDTH: usize = 80;
 /// A non-breaking space.
 const NO_BREAK_SPACE: char = '\u{a0}';
-/// The column in which the text of a row starts.
+/// The column where a row's text starts.
 const ROW_INDENT: usize = 14;
 
 /// Wraps the text, without a trailing newline. The first line is prefixed with `first`, the others with `below`.
@@ -27,8 +26,8 @@ fn wrap(text: &str, options: Options<'_>) -> String {
     textwrap::fill(&unbroken.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
 }
 
-/// Adds a row with a label and a wrapped text. Consecutive rows with the same label print it only once. The width
-/// leaves space for a comment prefix.
+/// Adds a row with a label and wrapped text. Consecutive rows with the same label print it only once. The width leaves
+/// room for a comment prefix.
 pub(crate) fn row(out: &mut String, label: &str, text: &str) {
     let first = |label: &str| format!("  {label:<width$}", width = ROW_INDENT - 2);
     let last_label = out.lines().rev().find(|line| line.len() > 2 && !line.starts_with("   "));

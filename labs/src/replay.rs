@@ -20,12 +20,12 @@ pub fn main(arguments: &ReplayArguments) -> Result<ExitCode, CliError> {
     match (is_file, arguments.seed) {
         (true, None) => replay_file(arguments, file, trace.as_deref()),
         (true, Some(seed)) => Err(CliError::usage(format!(
-            "{} is the file of a shrunk run, which contains its own seed: omit the argument {seed}",
+            "{} is a shrunk-run file, which contains its own seed: omit the argument {seed}",
             arguments.test
         ))),
         (false, Some(seed)) => replay_seed(arguments, seed, trace),
         (false, None) => Err(CliError::usage(format!(
-            "missing seed: give one, for example `cargo labs replay {} 7`, or give the file of a shrunk run",
+            "missing seed: specify one, for example `cargo labs replay {} 7`, or pass a shrunk-run file",
             arguments.test
         ))),
     }
@@ -72,20 +72,20 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
     let is_same = result.key.as_ref() == Some(cause);
     if !is_same && test_cannot_finish(&result) {
         print_note(&format!(
-            "The original failure no longer occurs: {failure}. The shrunk run cannot show more, because the \
-             test cannot finish without the parts that were removed. Check whether the complete run \
-             passes: cargo labs replay {test} {seed}"
+            "The original failure no longer occurs: {failure}. The shrunk run is otherwise inconclusive, because \
+             the test cannot finish without the parts that were removed. Check whether the full run passes: cargo \
+             labs replay {test} {seed}"
         ));
         return Ok(ExitCode::from(1));
     }
     let code = print_result(suite, &result);
     if result.verdict == RunVerdict::Pass {
         print_note(&format!(
-            "The original failure no longer occurs: {failure}. Check that the complete run passes as well: \
-             cargo labs replay {test} {seed}"
+            "The original failure no longer occurs: {failure}. Check that the full run also passes: cargo labs \
+             replay {test} {seed}"
         ));
     } else if !is_same {
-        print_note(&format!("This failure differs from the one that was shrunk, which was: {failure}."));
+        print_note(&format!("This failure differs from the original one, which was: {failure}."));
     }
     Ok(code)
 }
@@ -107,7 +107,7 @@ fn print_note(sentence: &str) {
     println!("\n{}", paragraph(sentence, "", ""));
 }
 
-/// Returns the suites that may contain this test, built as requested, and the fingerprint of the kit.
+/// Returns the suites that may contain this test, built as requested, and the kit's fingerprint.
 fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Option<String>), CliError> {
     if arguments.release {
         let workspace = Workspace::current()?;
@@ -130,7 +130,7 @@ fn print_result(suite: &Suite, result: &RunLine) -> ExitCode {
 /// Describes a run that passed.
 fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
     let is_script = listed.is_some_and(|listed| !listed.seeded);
-    let script = if is_script { "(a script, which runs the same with every seed)" } else { "" };
+    let script = if is_script { "(a script, so the seed has no effect)" } else { "" };
     let mut out = format!("{}, seed {}, passed{script}\n\n", result.scenario, result.seed);
     if let Some(listed) = listed {
         row(&mut out, "tried", &format!("{} ({}).", listed.sentence.trim_end_matches('.'), listed.source));

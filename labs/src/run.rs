@@ -146,8 +146,7 @@ pub(crate) fn suite_at(path: &Path) -> Result<Vec<Suite>, CliError> {
     let place = path.display();
     if !path.is_file() {
         return Err(CliError::usage(format!(
-            "there is no test program at {place}: --binary expects one that \
-            has been built"
+            "no test program at {place}: --binary expects the path to a compiled test program"
         )));
     }
     let directory = std::env::current_dir().unwrap_or_else(|_| PathBuf::from("."));
@@ -204,7 +203,7 @@ pub(crate) fn find_scenario<'a>(suites: &'a [Suite], asked: &str) -> Result<(&'a
         [(_, first), (_, second), rest @ ..] => {
             let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
             Err(CliError::usage(format!(
-                "`{asked}` is ambiguous: {first}, {second}{more}. Give a longer prefix or the full name"
+                "`{asked}` is ambiguous: {first}, {second}{more}. Use a longer prefix or the full name"
             )))
         }
     }
@@ -248,7 +247,7 @@ pub fn wrap_report(report: &str) -> String {
     if report.contains('\n') { report.to_owned() } else { paragraph(report, "", "") }
 }
 
-/// Renders the table, the report of the first failing seed of each scenario, and the totals.
+/// Renders the table, the report for each scenario's first failing seed, and the totals.
 pub fn render_results(rows: &[Row]) -> String {
     let mut out = table::render(rows);
     // A stub is reported in one line. It often blocks many scenarios, so the line is printed only once.
@@ -295,7 +294,7 @@ fn show_planted(chosen: &[Selection<'_>]) -> Result<(), CliError> {
          temporary copy of the trace of {scenario} (seed {seed}), {planted}. This breaks rule {rule}, and \
          a failure looks like this:"
     );
-    let outro = "This was only the demonstration: your code passed.";
+    let outro = "That was only a demonstration: your code passed.";
     println!("\n{}\n\n{}\n\n{outro}", paragraph(&intro, "", ""), report.trim_end());
     Ok(())
 }

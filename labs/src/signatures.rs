@@ -100,7 +100,7 @@ fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, o
     offered.insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" ") });
 }
 
-/// Returns the arguments of a function without their names and without a trailing comma.
+/// Returns a function's argument types, without names or a trailing comma.
 fn types_of(arguments: &Group) -> String {
     let (mut types, mut argument) = (Vec::new(), Vec::new());
     for token in arguments.stream() {

@@ -1,12 +1,12 @@
-//! `cargo labs starter` and `cargo labs check-starter`, which the `starter` package implements. Only the instructors'
-//! repository contains that package, so students neither download nor build it.
+//! `cargo labs starter` and `cargo labs check-starter`, implemented by the `starter` package. That package exists only
+//! in the instructors' repository, so students neither download nor build it.
 
 use crate::cli::ForwardedArguments;
 use crate::error::CliError;
 use crate::targets::{Workspace, cargo_spawn_error};
 use std::process::ExitCode;
 
-/// Runs this command of the `starter` package.
+/// Runs the given subcommand from the `starter` package.
 pub fn main(command: &str, forwarded: &ForwardedArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     if !workspace.root.join("labs/starter/Cargo.toml").is_file() {

@@ -10,7 +10,7 @@ use std::path::{Component, Path};
 pub const PATH: &str = "labs/student-files.toml";
 /// The directory of the Raft core. In the open style, students own only [`OWN_CORE`] there.
 pub const CORE_DIR: &str = "raft/src/core/";
-/// The file that contains a core of the student's own design. Submitting it selects the open style.
+/// The file that holds a student-designed core. Submitting it selects the open style.
 pub const OWN_CORE: &str = "raft/src/core/own_core.rs";
 
 /// The list of student files.
@@ -37,7 +37,7 @@ pub struct Part {
 }
 
 impl StudentFiles {
-    /// Reads the list of the workspace at `root`.
+    /// Reads the list from the workspace at `root`.
     pub fn load(root: &Path) -> Result<StudentFiles, String> {
         let path = root.join(PATH);
         let text = tracecheck::text::read(&path).map_err(|why| format!("cannot read {PATH}: {why}"))?;
@@ -80,7 +80,7 @@ impl StudentFiles {
         }
     }
 
-    /// Returns every part of the course, including those that are not handed out yet.
+    /// Returns every part of the course, including those that have not been handed out yet.
     pub fn all(&self) -> impl Iterator<Item = &Part> {
         self.parts.iter().chain(&self.later)
     }

@@ -20,7 +20,7 @@ pub fn unknown_demo(asked: &str, names: &[String]) -> String {
 
 fn with_suggestions(what: String, asked: &str, names: &[String]) -> String {
     let labs = labs(names);
-    // If the lab itself does not exist, a list of labs helps more than tests of another lab.
+    // If the lab itself does not exist, listing the labs is more helpful than suggesting tests from another lab.
     let lab = asked.split('_').next().unwrap_or(asked).to_lowercase();
     let no_such_lab = lab.starts_with("lab") && !labs.contains(&lab);
     let near = if no_such_lab { vec![] } else { nearest(asked, names) };
@@ -46,7 +46,7 @@ pub(crate) fn list(items: &[String], word: &str) -> String {
     }
 }
 
-/// Returns up to three similar names, the most similar first.
+/// Returns up to three similar names, best match first.
 pub fn nearest(asked: &str, names: &[String]) -> Vec<String> {
     let asked = asked.to_lowercase();
     if asked.is_empty() {

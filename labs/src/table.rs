@@ -38,7 +38,7 @@ impl Row {
     }
 }
 
-/// Renders the table. The numbers are means over a scenario's runs.
+/// Renders the table. The numbers are averages over a scenario's runs.
 pub fn render(rows: &[Row]) -> String {
     let head = ["scenario", "seeds", "virtual", "RPCs", "rules exercised"].map(str::to_owned);
     let cells = rows.iter().map(|row| {

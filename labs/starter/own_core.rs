@@ -14,12 +14,12 @@ use super::{Config, Effect, Input, Log, Membership, Saved, Server, State};
 pub struct Core {}
 
 impl Core {
-    /// Creates a server that starts or restarts, and returns its first effects. `saved` is the content of its disk.
-    // region lab2a: create the server's state, and return the effects with which it starts
+    /// Creates a server on startup or restart, and returns its first effects. `saved` holds the contents of its disk.
+    // region lab2a: create the server's state, and return its initial effects
     pub fn restore(me: Server, config: Config, saved: Saved) -> (Core, Vec<Effect>) {}
 
-    /// Handles one input and appends its effects to `out`. Their order matters: a message waits for every write before
-    /// it.
+    /// Handles one input and appends its effects to `out`. Order matters: a message is not sent until all earlier
+    /// writes have completed.
     // region lab2a: handle an input: update the state, and return the resulting effects
     pub fn step(&mut self, input: Input, out: &mut Vec<Effect>) {}
 

@@ -1,4 +1,4 @@
-//! `cores --raftlab cores SOCKET`: runs the core of each server, and each exploration, in its own process. It behaves
+//! `cores --raftlab cores SOCKET`: runs each server's core, and each exploration, in a separate process. It behaves
 //! like `raft`'s test program with the same arguments, but builds in a fraction of the time. It is built once per
 //! submission.
 

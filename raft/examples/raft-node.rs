@@ -67,7 +67,7 @@ fn main() -> anyhow::Result<()> {
     // If the file already exists, it holds the trace of another cluster with the same name.
     let file = File::create_new(&trace);
     let file = file.with_context(|| format!("cannot create the trace {}", trace.display()))?;
-    let lines = JsonLines::new(file, &header(&args)).context("cannot write the header of the trace")?;
+    let lines = JsonLines::new(file, &header(&args)).context("cannot write the trace header")?;
     let result = lines.listen(|| real::run(serve(args, disk)))?;
     lines.finish().with_context(|| format!("the trace {} is incomplete", trace.display()))?;
     result
@@ -152,7 +152,7 @@ async fn execute_command(raft: &Raft, command: &str) -> String {
     let leader = |leader: Option<Server>| leader.map_or("-".to_owned(), |leader| leader.to_string());
     match command.split_once(' ').unwrap_or((command, "")) {
         ("propose", text) if text.len() > MAX_COMMAND_BYTES => {
-            format!("the command has {} bytes; the maximum is {MAX_COMMAND_BYTES}", text.len())
+            format!("the command is {} bytes long; the maximum is {MAX_COMMAND_BYTES}", text.len())
         }
         ("propose", text) => match raft.propose(text.as_bytes().to_vec()).await {
             Ok((index, term)) => format!("ok {index} {term}"),

@@ -22,8 +22,8 @@
 //! (or `prevote`, `heartbeat`, `entries`) delivers one message, `repeat …` delivers it twice, and `drop s1->s2 all`
 //! drops all messages.
 //!
-//! Every script also runs a second time with no step left out. In that run, steps that are impossible are skipped, and
-//! no rule may be broken. A script has at most 100 lines.
+//! Every script also runs a second time with no safety step omitted. In that run, impossible steps are skipped, and no
+//! rule may be violated. Scripts are limited to 100 lines.
 
 /// Breaks `unsafe-no-joint`, in which the cluster switches from the old voters to the new ones without a joint
 /// configuration.
@@ -47,7 +47,7 @@ pub fn no_joint() -> String {
 /// membership before it has committed an entry of its own term.
 ///
 /// There are seven servers. The first six are voters.
-// region lab4b: return a script in which two leaders change the members, each with its own majority (thesis §4.1)
+// region lab4b: return a script in which two leaders change the membership, each with its own majority (thesis §4.1)
 pub fn no_noop_barrier() -> String {
     "
     elect s1 with s2 s3 s4

@@ -31,8 +31,8 @@ pub(crate) fn confirmed(req: &Req, rep: &Rep) -> Index {
 
 /// Calls a peer and puts the reply, or the failure, into the inbox.
 ///
-/// A replication message that gets no reply before its timeout is reported as failed, so that the leader resends it. If
-/// the reply arrives later, it is still used.
+/// A replication message that times out is reported as failed, so that the leader resends it. If the reply arrives
+/// later, it is still used.
 pub(crate) async fn call(host: Rc<dyn Host>, shared: Rc<Shared>, peer: Peer, stamp: Option<Stamp>, req: Req) {
     let Peer { server: from, end, inflight } = peer;
     let (replicates, bytes) = (req.replicates(), req.bytes());

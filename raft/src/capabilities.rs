@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::panic::{catch_unwind, set_hook, take_hook};
 use std::sync::OnceLock;
 
-/// Upper bound on the inputs that a trial processes; far more than it needs.
+/// Upper bound on the number of inputs that a trial processes; far more than it needs.
 const MAX_INPUTS: usize = 10_000;
 
 /// Returns whether the core supports membership changes, that is, whether [`Config::members`] may be set.
 ///
-/// The first call runs a trial with the panic hook disabled, so make it before the program starts other threads.
+/// The first call runs a trial with the panic hook disabled, so call this before the program starts other threads.
 pub fn can_change_members() -> bool {
     static IS_SUPPORTED: OnceLock<bool> = OnceLock::new();
     *IS_SUPPORTED.get_or_init(|| tries(Trial::changes_members))

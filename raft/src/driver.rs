@@ -72,7 +72,7 @@ pub(crate) struct Start {
     /// The configuration to use until the log contains one.
     pub(crate) first: Membership,
     pub(crate) store: Box<dyn Store>,
-    /// The state that the core has restored from the disk.
+    /// The state that the core restored from disk.
     pub(crate) saved: Saved,
     pub(crate) core: StartedCore,
 }

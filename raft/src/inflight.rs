@@ -11,7 +11,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-/// The minimum timeout of a message, whatever its size.
+/// The minimum timeout for a message of any size.
 const MIN_TIMEOUT: Duration = Duration::from_millis(100);
 /// With fewer bytes in flight than this, the transmission time is negligible.
 const NEGLIGIBLE_BYTES: u64 = 16 * 1024;
@@ -42,7 +42,7 @@ impl Default for Inflight {
 }
 
 impl Inflight {
-    /// Records a message that is being sent, and returns it with its timeout.
+    /// Records an outgoing message, and returns it along with its timeout.
     pub(crate) fn sent(&self, bytes: usize) -> (InFlightMessage, Duration) {
         let bytes = bytes as u64;
         let ahead = self.in_flight.get() + bytes;

@@ -17,7 +17,7 @@
 #[allow(unused_imports, reason = "anything that students print is recorded in the trace")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
 extern crate labrpc;
-// Solutions for earlier kits may import from the crates that these types came from.
+// Solutions written for earlier kits might still import these types from their original crates.
 #[allow(unused_extern_crates, reason = "a former name")]
 extern crate raftlab_types as raft_words;
 

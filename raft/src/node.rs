@@ -16,7 +16,7 @@ use std::future::Future;
 use std::rc::Rc;
 use tokio::sync::oneshot;
 
-/// The maximum length of a command: half of the default maximum message size of a connection.
+/// The maximum command length: half of a connection's default message size limit.
 pub const MAX_COMMAND_BYTES: usize = 8 << 20;
 
 /// A handle for a running Raft server. Clones refer to the same server.
@@ -178,13 +178,12 @@ impl Raft {
         self.shared.heard.borrow().clone()
     }
 
-    /// Returns the size in bytes of the log, term and vote on the disk, which a restart reads in addition to the
-    /// snapshot.
+    /// Returns the on-disk size in bytes of the log, term and vote, which a restart reads in addition to the snapshot.
     pub fn live_bytes(&self) -> u64 {
         self.shared.live_bytes.get()
     }
 
-    /// Returns the last index that the durable snapshot covers, or 0 without a snapshot. The log on the disk starts
+    /// Returns the last index that the durable snapshot covers, or 0 if there is no snapshot. The on-disk log starts
     /// after it.
     pub fn snapshot_index(&self) -> Index {
         self.shared.snapshot_index.get()
@@ -237,13 +236,13 @@ impl Raft {
         Ok(answer.await.map_err(|_| ProposeError::Gone)??)
     }
 
-    /// Returns the configuration in force on this server. It may not be committed yet.
+    /// Returns the configuration in force on this server. It might not be committed yet.
     pub fn members(&self) -> Membership {
         self.shared.members.borrow().clone()
     }
 
-    /// Changes the cluster's members. New servers catch up first; then they become voters through a joint configuration
-    /// (§6). Completes when the new configuration is committed.
+    /// Changes the cluster's membership. New servers catch up first; then they become voters through a joint
+    /// configuration (§6). Completes when the new configuration is committed.
     ///
     /// All servers must be able to reach the new ones beforehand; see [`set_peer`](Raft::meet).
     ///

@@ -1,8 +1,8 @@
 //! Derives trace events from the steps of a core. No other code in this crate determines the content of a trace.
 //!
-//! The events of a step are derived from its input, the state before it, its effects and the state after it. The core
-//! itself records nothing, so a student can neither omit nor forge an event. The driver records a message as `Send`
-//! when it is sent, which may be several steps later.
+//! A step's events are derived from its input, its effects, and the state before and after it. The core itself records
+//! nothing, so a student can neither omit nor forge an event. The driver records a message as `Send` when it is sent,
+//! which may be several steps later.
 //!
 //! Never: clones or compares a log.
 //!
@@ -47,7 +47,7 @@ pub struct Observer {
 pub struct Step<'a> {
     /// The input.
     pub input: &'a Input,
-    /// If the input is a message, the stamp of the sender's record of sending it.
+    /// If the input is a message, the stamp of its `Send` record.
     pub cause: Option<Stamp>,
     /// The state before the step.
     pub before: State,
@@ -76,7 +76,7 @@ impl Observer {
         Observer { me, joined: false, heard: BTreeSet::new(), given_up: BTreeSet::new(), members: None }
     }
 
-    /// Sets the configuration with which the server starts.
+    /// Sets the server's initial configuration.
     pub fn with_members(self, members: &Membership) -> Self {
         Observer { members: Some(members.clone()), ..self }
     }
@@ -86,7 +86,7 @@ impl Observer {
         self.joined
     }
 
-    /// Records the start of the server: the state that it loaded from disk, and the snapshot that it restored.
+    /// Records the server's startup: the state it loaded from disk and the snapshot it restored.
     pub fn started(&self, state: State, saved: &Saved, effects: &[Effect], recorder: &Recorder) {
         let server_id = self.me;
         recorder.record(Event::ServerStart { server_id }, Some(state.into()), None);
@@ -114,7 +114,7 @@ impl Observer {
         recorder.record(Event::ServerJoining { server_id }, Some(state.into()), None);
     }
 
-    /// Records all events of one step.
+    /// Records all events for one step.
     pub fn observe(&mut self, step: Step<'_>, recorder: &Recorder) {
         let last = recorder.last();
         let mut record = |event| {
@@ -310,7 +310,7 @@ impl Observer {
         }
     }
 
-    /// Records a change of the configuration in force.
+    /// Records a change to the configuration in force.
     fn reconfigured(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         if self.members.as_ref() == Some(step.membership) {
             return;
@@ -335,7 +335,7 @@ impl Observer {
     fn committed(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         // A faulty core may report any commit index, so clamp it to the end of the log.
         let last = step.after.commit_index.min(step.log.last_index());
-        // A leader that is no longer a member commits that change and steps down in the same step.
+        // A leader that has been removed commits its own removal and steps down in the same step.
         let Step { before, after, .. } = step;
         let led = [before, after].iter().any(|state| (state.role, state.term) == (Role::Leader, after.term));
         for index in step.before.commit_index.saturating_add(1)..=last {

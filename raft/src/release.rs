@@ -1,6 +1,6 @@
 //! Holds messages back until the writes before them are durable.
 //!
-//! Used by the driver, both in the simulation and over TCP, and by the state-space exploration of the labs.
+//! Used by the driver, both in the simulation and over TCP, and by the labs' state-space exploration.
 //!
 //! Invariants
 //! - An effect is released only when every write that was issued before it is durable.
@@ -17,7 +17,7 @@ pub struct Release {
     written: u64,
     /// The number of the last write that is known to be durable.
     durable: u64,
-    /// The waiting effects, each with the number of the write that it waits for.
+    /// The held effects, each paired with the number of the write it is waiting for.
     held: VecDeque<(u64, Effect)>,
 }
 

@@ -1,4 +1,4 @@
-//! The RPC interface between servers, as a tarpc service, and its conversion from and to the core's messages.
+//! The RPC interface between servers, as a tarpc service, and conversions to and from the core's messages.
 
 use crate::core::{
     AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, TimeoutArgs, TimeoutReply, VoteArgs,
@@ -20,8 +20,7 @@ pub trait RaftRpc {
     async fn install_snapshot(args: InstallArgs) -> InstallReply;
     /// Invoked by a leader to transfer its leadership (thesis §3.10).
     async fn timeout_now(args: TimeoutArgs) -> TimeoutReply;
-    /// Invoked by the target of a leadership transfer: a RequestVote that voters handle even though the leader is
-    /// alive.
+    /// Invoked by the target of a leadership transfer: a RequestVote that voters handle even if the leader is alive.
     async fn request_vote_now(args: VoteArgs) -> VoteReply;
 }
 

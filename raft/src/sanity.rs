@@ -2,12 +2,12 @@
 //! or a reply to an unknown request.
 //!
 //! Decision: the server panics with an explanation for the student before such effects are recorded. Otherwise they
-//! would hang or flood the kit without breaking a rule. Rejected: relying on memory limits or on an unreachable branch
+//! would hang or flood the kit without violating a rule. Rejected: relying on memory limits or on an unreachable branch
 //! in the kit.
 
 use crate::core::{Call, Effect, Rep, Req, Server};
 
-/// A step with more effects than this is considered an endless loop. Deliveries do not count, because a restarted
+/// A step with more effects than this is treated as an infinite loop. Deliveries do not count, because a restarted
 /// server may deliver its entire log in one step.
 const MAX_EFFECTS: usize = 10_000;
 
@@ -25,7 +25,7 @@ pub fn check<'a>(
     let deliveries = effects.iter().filter(|effect| matches!(effect, Effect::Apply { .. })).count();
     if effects.len() - deliveries > MAX_EFFECTS {
         return Err(format!(
-            "one step has {} effects, which suggests an endless loop",
+            "a single step produced {} effects, which suggests an infinite loop",
             effects.len() - deliveries
         ));
     }

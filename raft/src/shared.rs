@@ -1,5 +1,4 @@
-//! The state that the handles of a running server share with its driver: the inbox and the server's last reported
-//! state.
+//! The state that a running server's handles share with its driver: the inbox and the server's last reported state.
 //!
 //! Handles write to the inbox and read the rest. The driver empties the inbox and writes the rest.
 
@@ -42,7 +41,7 @@ pub struct PeerInfo {
     pub at: Duration,
     /// The last log index that the other server acknowledged while this server was the leader.
     pub matched: Index,
-    /// The round-trip time of the last acknowledged message with entries or snapshot data.
+    /// The round-trip time of the last acknowledged message that carried entries or snapshot data.
     pub round_trip: Duration,
 }
 
@@ -54,7 +53,7 @@ pub(crate) struct Shared {
     pub(crate) state: Cell<State>,
     /// The configuration in force.
     pub(crate) members: RefCell<Membership>,
-    /// The size in bytes of the log, term and vote on the disk.
+    /// The on-disk size in bytes of the log, term and vote.
     pub(crate) live_bytes: Cell<u64>,
     /// The last index that the durable snapshot covers; 0 without a snapshot.
     pub(crate) snapshot_index: Cell<Index>,

@@ -1,4 +1,4 @@
-//! Persistent storage of a server. [`Store`] is the interface that the driver uses; [`Storage`] implements it with a
+//! A server's persistent storage. [`Store`] is the interface that the driver uses; [`Storage`] implements it with a
 //! journal.
 //!
 //! Each write is one record in the journal. When the log is compacted, a new record contains the complete state, and
@@ -24,7 +24,7 @@ pub enum StorageError {
          restore this one from a backup"
     )]
     Foreign {
-        /// The number of the record.
+        /// The record number.
         number: u64,
         /// The cause.
         why: String,
@@ -59,7 +59,7 @@ enum Record {
     Everything(Saved),
 }
 
-/// A server's storage on a disk.
+/// A server's on-disk storage.
 pub struct Storage {
     disk: Rc<dyn Disk>,
     /// The state after all writes so far, durable or not.
@@ -93,7 +93,7 @@ impl Storage {
         self.disk.sync()
     }
 
-    /// Returns the number of bytes on the disk, excluding the snapshot's data.
+    /// Returns the number of bytes on disk, excluding the snapshot's data.
     pub fn live_bytes(&self) -> u64 {
         self.disk.size().saturating_sub(snapshot_bytes(&self.image))
     }

@@ -1,7 +1,7 @@
 //! Benchmarks the linearizability checker: `cargo bench -p tracecheck --bench linear [-- zones searches open]`.
 //!
-//! Each time is the CPU time of the check alone, taking the best of three runs. Memory is the peak usage of the process
-//! during the check, including the history.
+//! Each timing is the CPU time of the check alone, best of three runs. Memory is the peak usage of the process during
+//! the check, including the history.
 
 #[path = "../tests/linear/maker.rs"]
 mod maker;
@@ -24,7 +24,7 @@ const GET_PUT: Plan = Plan {
 /// A budget for the verdict alone, without minimizing the set of operations that shows a violation.
 const VERDICT_ONLY: Budget = Budget { steps: 10_000_000, depth_first: Some(500), explaining: 0 };
 
-/// Returns the CPU time of this thread, which does not include other processes.
+/// Returns this thread's CPU time, which excludes time spent in other processes.
 #[cfg(unix)]
 fn now(_: Instant) -> Duration {
     let id = nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID;
@@ -37,7 +37,7 @@ fn now(began: Instant) -> Duration {
     began.elapsed()
 }
 
-/// Returns the best of three times, and the verdict.
+/// Returns the best of three timings, and the verdict.
 fn time(history: &History) -> (Duration, Verdict) {
     reset_peak_memory();
     let once = || {
@@ -60,7 +60,7 @@ fn reset_peak_memory() {
     let _ = std::fs::write("/proc/self/clear_refs", "5");
 }
 
-/// Returns the peak memory usage of this process since the last reset, in MB, or 0 if the system does not report it.
+/// Returns this process's peak memory usage since the last reset, in MB, or 0 if the system does not report it.
 fn peak_memory_mb() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -110,7 +110,7 @@ fn bench_searches() {
     }
 }
 
-/// Histories of a hundred operations on one key, some with unknown outcomes.
+/// Benchmarks histories of 100 operations on one key, some with unknown outcomes.
 fn bench_open_operations() {
     const COUNT: u64 = 500;
     for (name, values) in [("unique values", 0), ("5 values", 5)] {

@@ -1,8 +1,8 @@
 //! Measures the speed of the judge: `cargo run --release -p tracecheck --example speed [RECORDS [FILE]]`.
 //!
-//! Creates a run of five servers with real disks and the given number of records (one million by default), in which
+//! Generates a five-server run with real disks and the given number of records (one million by default), in which
 //! leaders are elected repeatedly and commit one command per round. Judges the run in memory, writes it to a file, and
-//! parses and judges that file like `tracecheck check`. The file is temporary unless FILE is given.
+//! parses and judges that file as `tracecheck check` does. The file is temporary unless FILE is given.
 
 #[allow(dead_code, unused_imports, reason = "the rest is used only by the tests")]
 #[path = "../tests/script/mod.rs"]
@@ -32,7 +32,7 @@ fn judge(header: &Header, records: &[Record]) -> Verdicts {
     judge.finish(End::Complete)
 }
 
-/// Returns the best of several times.
+/// Returns the best of several timings.
 fn best_time(mut run: impl FnMut() -> Verdicts) -> Duration {
     let time = || {
         let began = Instant::now();

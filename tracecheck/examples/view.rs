@@ -1,8 +1,8 @@
 //! Measures how fast a browser renders trace pages: `cargo run -p tracecheck --example view -- PAGE.html…`
 //!
-//! Each page is scrolled from start to end and then zoomed out until it is completely visible, with a row for every
-//! record. A browser renders at most 60 frames per second, or one every 16.7 ms. To generate input, run the `speed`
-//! example: `speed 100000 run.jsonl` writes a run with 100,000 records.
+//! Each page is scrolled from top to bottom and then zoomed out until all of it is visible, with one row per record. A
+//! browser renders at most 60 frames per second, or one every 16.7 ms. To generate input, run the `speed` example:
+//! `speed 100000 run.jsonl` writes a run with 100,000 records.
 
 #[allow(dead_code, reason = "the rest is used only by the tests")]
 #[path = "../tests/view/browser.rs"]

@@ -1,7 +1,7 @@
 //! Formats a run as text: the time, followed by a column for each server.
 //!
-//! Lines have the requested width, except that a column is at least eight characters wide. Colour is never the only
-//! cue: a row with a note starts with `>`.
+//! Lines have the requested width, except that each column is at least eight characters wide. Colour is never the only
+//! cue: annotated rows start with `>`.
 
 use crate::cells;
 use crate::phrase::phrase_within;
@@ -43,7 +43,7 @@ pub(crate) enum Placement {
 
 pub(crate) fn placement(record: &Record) -> Placement {
     match (&record.event, record.at.node) {
-        // A fault is shown in the column of the server that it affects; for a link, this is the sender.
+        // A fault is shown in the affected server's column; a link fault is shown in the sender's column.
         (Event::Crash { server_id } | Event::Pause { server_id } | Event::Resume { server_id }, _) => {
             Placement::Column((*server_id).into())
         }
@@ -88,7 +88,7 @@ fn nodes_of(records: &[&Record]) -> Vec<Node> {
 pub struct Table<'a> {
     options: &'a ColumnOptions,
     nodes: Vec<Node>,
-    /// The width of a column, without the space after it.
+    /// The column width, excluding the trailing space.
     cell: usize,
     /// Whether events from clients that have no column are shown as full-width rows.
     clients: bool,
@@ -101,8 +101,8 @@ impl<'a> Table<'a> {
         Table { options, cell: room.saturating_sub(1).clamp(MIN_COLUMN_WIDTH, 60), nodes, clients: false }
     }
 
-    /// Shows events from clients that have no column as full-width rows, because there may be too many clients to give
-    /// each a column.
+    /// Shows events from clients without a column as full-width rows, because there may be too many clients to give
+    /// each one a column.
     pub fn with_clients_across(mut self) -> Table<'a> {
         self.clients = true;
         self
@@ -118,7 +118,7 @@ impl<'a> Table<'a> {
         push_line(out, &line);
     }
 
-    /// Appends the row of a record, or nothing if its node has no column.
+    /// Appends a record's row, or nothing if its node has no column.
     pub fn row(&self, record: &Record, out: &mut String) {
         let note = self.options.notes.get(&record.at);
         let marker = if note.is_some() { '>' } else { ' ' };
@@ -208,7 +208,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
         while !word.is_empty() {
             let (mut part, mut rest) = cells::split(word, width);
             if part.is_empty() {
-                // A character that is wider than the line.
+                // The next character is wider than the line.
                 (part, rest) = word.split_at(word.chars().next().map_or(0, char::len_utf8));
             }
             room = width.saturating_sub(cells::width(part));

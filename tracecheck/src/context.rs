@@ -47,7 +47,7 @@ pub(crate) struct Vote {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RunEnd {
     pub(crate) at: Stamp,
-    /// The number of records that it reports.
+    /// The record count that it reports.
     pub(crate) records: u64,
     pub(crate) completed: bool,
 }
@@ -56,10 +56,10 @@ pub(crate) struct RunEnd {
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
     pub(crate) order: Order,
-    /// The position of the current record in the order.
+    /// The current record's position in the causal order.
     pub(crate) now: Admission,
     pub(crate) members: Members,
-    /// Whether a write counts only once it is on the disk.
+    /// Whether a write counts only once it is on disk.
     pub(crate) real_disks: bool,
     /// Whether a cause can appear after its effect, as it can in a file. If so, missing causes are only detected at the
     /// end of the run.
@@ -71,9 +71,9 @@ pub(crate) struct Context {
     pub(crate) run_end: Option<RunEnd>,
     pub(crate) commits: Commits,
     pub(crate) clients: Clients,
-    /// All servers of the run, including those that start later.
+    /// All servers in the run, including those that start later.
     pub(crate) all_servers: Vec<Server>,
-    /// The servers that are simulated by the test.
+    /// The servers simulated by the test.
     scripted: ServerSet,
     servers: PerServer<ServerView>,
     replicas: PerServer<Replica>,
@@ -82,7 +82,7 @@ pub(crate) struct Context {
     /// server's own records, but the n-th crash always ends the n-th incarnation.
     crashes: PerServer<u32>,
     vote_requests: BTreeMap<(Term, Server), Vec<VoteRequest>>,
-    /// Votes by term and candidate.
+    /// Votes, keyed by term and candidate.
     votes: BTreeMap<(Term, Server), Vec<Vote>>,
     /// A description of the missing records, for each node with gaps.
     gaps: BTreeMap<Node, String>,
@@ -143,7 +143,7 @@ impl Context {
     }
 
     fn note_missing_records(&mut self, at: Stamp) {
-        // A killed process loses its last records, never records in the middle.
+        // A killed process can lose only its last records, never ones in the middle.
         let Context { now, gaps, tails, lost_tails, .. } = self;
         let ends = if *lost_tails { tails } else { &mut *gaps };
         if let Some(missing) = now.missing {
@@ -152,7 +152,7 @@ impl Context {
         match now.oddity {
             Some(StampError::MissingIncarnation { .. }) => {
                 ends.entry(at.node)
-                    .or_insert_with(|| format!("entire incarnations of {} before {at}", at.node));
+                    .or_insert_with(|| format!("one or more incarnations of {} before {at}", at.node));
             }
             Some(StampError::Gap { after }) => {
                 let lost = pluralize(at.seq - after - 1, "record");
@@ -264,7 +264,7 @@ impl Context {
         }
     }
 
-    /// Whether the rules apply to this server. They do not apply to servers that are simulated by the test.
+    /// Whether the rules apply to this server. They do not apply to servers simulated by the test.
     pub(crate) fn is_judged(&self, server: Server) -> bool {
         !self.scripted.contains(server)
     }
@@ -283,7 +283,7 @@ impl Context {
         self.servers.get(server)
     }
 
-    /// Returns the current step of the server.
+    /// Returns the server's current step.
     pub(crate) fn step(&self, server: Server) -> Step {
         self.servers.get(server).map(|view| view.step).unwrap_or_default()
     }
@@ -292,7 +292,7 @@ impl Context {
         self.replicas.get(server)
     }
 
-    /// Returns the log of a server as written, whether or not it is on the disk.
+    /// Returns a server's log as written, whether or not it is on disk.
     pub(crate) fn log(&self, server: Server) -> Option<&Log> {
         self.replicas.get(server).map(|replica| &replica.written.log)
     }
@@ -325,13 +325,13 @@ impl Context {
         })
     }
 
-    /// Returns the first VoteRequest of a candidate in a term.
+    /// Returns a candidate's first VoteRequest in a term.
     pub(crate) fn first_request(&self, term: Term, candidate: Server) -> Option<VoteRequest> {
         self.vote_requests.get(&(term, candidate))?.first().copied()
     }
 
-    /// Returns the VoteRequest that `voter` is answering: the candidate's last one before the message was sent. A
-    /// candidate that is simulated by the test may show different logs to different servers.
+    /// Returns the VoteRequest that `voter` is answering: the last one the candidate recorded before sending the
+    /// message. A candidate simulated by the test may present different logs to different servers.
     pub(crate) fn answered_request(
         &self,
         voter: Server,
@@ -354,13 +354,13 @@ impl Context {
         self.gaps.get(&node).or_else(|| self.tails.get(&node)).map(String::as_str)
     }
 
-    /// Describes the missing records of any node.
+    /// Describes the records missing from any node.
     pub(crate) fn missing(&self) -> Option<&str> {
         self.gap().or_else(|| self.tails.values().next().map(String::as_str))
     }
 
-    /// Describes missing records that a killed process cannot account for. If there are any, nothing in the trace can
-    /// be trusted.
+    /// Describes missing records that cannot be explained by a killed process. If there are any, nothing in the trace
+    /// can be trusted.
     pub(crate) fn gap(&self) -> Option<&str> {
         self.gaps.values().next().map(String::as_str)
     }

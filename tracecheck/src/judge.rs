@@ -124,7 +124,8 @@ impl Judge {
     }
 }
 
-/// Fail takes precedence over unknown, and unknown over pass. A truncated trace can only prove violations.
+/// Fail takes precedence over unknown, and unknown over pass. A truncated trace can prove a violation, but never a
+/// pass.
 fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     let tally = &active.tally;
     let met = || match tally.met {
@@ -138,7 +139,7 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     } else if let Some(why) = &tally.unknown {
         Verdict::Unknown(why.clone())
     } else if let Some(missing) = cx.gap().filter(|_| !active.rule.sees_repeats()) {
-        Verdict::Unknown(format!("the trace is incomplete ({missing}); {} in the rest of it", met()))
+        Verdict::Unknown(format!("the trace is incomplete ({missing}); {} in the remaining records", met()))
     } else if tally.met == 0 {
         Verdict::Vacuous
     } else {
@@ -148,7 +149,7 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
 
 fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
     let wants = |active: &ActiveRule, action: &Action| match active.info.wants {
-        // The output of a student's code never affects a verdict.
+        // Output printed by student code never affects a verdict.
         _ if *action == Action::Printed => false,
         Wants::Everything => true,
         Wants::Only(actions) => actions.contains(action),
@@ -157,6 +158,6 @@ fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
         let rules = active.iter().enumerate().filter(|(_, active)| wants(active, action));
         rules.map(|(place, _)| u8::try_from(place).expect("there are fewer than 256 rules")).collect()
     };
-    // `Action::ALL` is in the order of the discriminants, which `observe` uses as indexes.
+    // `Action::ALL` is in discriminant order, and `observe` uses the discriminants as indexes.
     Action::ALL.iter().map(row).collect()
 }

@@ -4,7 +4,7 @@
 //! `src/rules`, with one module per topic. They receive each record together with the `Context`, which holds the
 //! history so far.
 //!
-//! - The same records always produce the same verdicts and the same sentences.
+//! - The same records always produce the same verdicts and the same messages.
 //! - Anything that cannot be judged is [`Verdict::Unknown`], never a pass. No input makes the judge panic.
 //! - Events are ordered by their causes, never by time.
 //! - The judge shares no code with the Raft implementation, the network or the service that it judges.

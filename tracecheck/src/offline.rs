@@ -81,7 +81,7 @@ fn scenario_violation(why: &Failed, at: Stamp) -> Violation {
     let witnesses = why.witnesses.iter().map(|(at, note)| Witness { at: *at, note: note.clone() });
     let mut witnesses: Vec<Witness> = witnesses.collect();
     if witnesses.is_empty() {
-        witnesses.push(Witness { at, note: "the events before this may show the cause".to_owned() });
+        witnesses.push(Witness { at, note: "the preceding events may show the cause".to_owned() });
     }
     Violation {
         rule: &SCENARIO,
@@ -98,7 +98,7 @@ fn observe(judge: &mut Judge, found: &mut Vec<LocatedViolation>, line: u64, reco
     }
 }
 
-/// Judges a complete trace in memory, in the form of JSON lines.
+/// Judges a complete in-memory trace in JSON Lines format.
 ///
 /// # Errors
 ///

@@ -18,7 +18,7 @@ pub use crate::deprecated::Oddity;
 pub enum StampError {
     /// Records are missing after sequence number `after`, or at the start of the incarnation if `after` is 0.
     Gap {
-        /// The last number before the gap.
+        /// The last sequence number before the gap.
         after: u64,
     },
     /// Incarnations are missing after incarnation `after`, or at the start if `after` is 0.
@@ -26,7 +26,7 @@ pub enum StampError {
         /// The last incarnation before the gap.
         after: u32,
     },
-    /// The stamp is a duplicate, or lower than a previous one.
+    /// The stamp is a duplicate, or is lower than an earlier stamp.
     Repeated,
 }
 
@@ -37,7 +37,7 @@ pub struct Admission {
     pub position: u64,
     /// Whether it is the first record of its incarnation.
     pub opens: bool,
-    /// The error in its stamp, if there is one.
+    /// The error in its stamp, if any.
     pub oddity: Option<StampError>,
     /// Its cause, if the cause has not been admitted yet.
     pub missing: Option<Stamp>,
@@ -91,7 +91,7 @@ impl Slots {
 #[derive(Clone, Copy, Debug)]
 struct Incarnation {
     number: u32,
-    /// The number of positions in the chain before it.
+    /// The number of positions in the chain before this incarnation.
     base: u64,
     /// The highest sequence number seen in this incarnation.
     last: u64,
@@ -107,7 +107,7 @@ struct Chain {
     gaps: Vec<(u32, u64, u64)>,
     /// The current clock, by slot. The node's own entry is always the position and is not stored.
     now: Vec<u64>,
-    /// For each change of the clock: the position, and the start of the new clock in `clocks`.
+    /// For each clock change: the position, and the offset of the new clock in `clocks`.
     changes: Vec<(u64, usize)>,
     clocks: Vec<u64>,
 }
@@ -124,7 +124,7 @@ impl Chain {
         }
     }
 
-    /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if there is one.
+    /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if any.
     fn add(&mut self, at: Stamp) -> (bool, Option<StampError>) {
         let running = self.incarnations.last().copied();
         let after = running.map_or(0, |incarnation| incarnation.number);
@@ -215,8 +215,8 @@ impl Order {
         Order::default()
     }
 
-    /// Adds the next record. The records of a node must arrive in order, and causes before their effects. A cause that
-    /// has not arrived is reported as missing and does not affect the order.
+    /// Adds the next record. Each node's records must arrive in order, and causes must arrive before their effects. A
+    /// cause that has not arrived is reported as missing and does not affect the order.
     pub fn admit(&mut self, at: Stamp, cause: Option<Stamp>) -> Admission {
         let missing = cause.filter(|cause| !self.contains(*cause));
         let to = match self.slots.get(at.node) {

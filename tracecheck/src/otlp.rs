@@ -21,9 +21,9 @@ pub struct Spans {
     spans: Vec<Span>,
     /// The latest span of an operation on a node, as an index into `spans`.
     newest: BTreeMap<(Op, Node), usize>,
-    /// Entries that are being written to a server's disk: their digest, and the start of the write.
+    /// Entries being written to a server's disk: the digest and the write's start time.
     writing: BTreeMap<(Server, Index), (u64, u64)>,
-    /// Entries that are on a disk, by digest: the server, and the start and end of the write.
+    /// Entries on disk, keyed by digest: the server, and the write's start and end times.
     stored: BTreeMap<u64, Vec<(Server, u64, u64)>>,
     /// The server that committed each operation, by the digest of its entry.
     committed: BTreeMap<u64, Server>,
@@ -104,7 +104,7 @@ impl Spans {
         }
     }
 
-    /// Returns all spans as one OTLP message, and their number.
+    /// Returns all spans as one OTLP message, along with the span count.
     pub fn finish(mut self) -> (String, usize) {
         for (operation, disks) in std::mem::take(&mut self.stored) {
             // If no server executed an entry, its operation is unknown.

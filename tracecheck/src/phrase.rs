@@ -75,7 +75,7 @@ fn service_phrase(event: &Event, room: usize) -> Option<String> {
             let head = format!("executes {index}, {op}: ");
             let (call, outcome) = (escape_control(&call.to_string()), escape_control(&outcome.to_string()));
             let [of_call, of_outcome] = [&call, &outcome].map(|text| text.chars().count());
-            // Each of the two gets half of the space, plus whatever the other does not use.
+            // Each part gets half of the space, plus whatever the other part does not use.
             let room = room.saturating_sub(head.chars().count() + 2);
             let call = ellipsize(&call, (room / 2).max(room.saturating_sub(of_outcome)));
             let outcome = ellipsize(&outcome, (room - room / 2).max(room.saturating_sub(of_call)));

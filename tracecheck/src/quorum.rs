@@ -45,7 +45,7 @@ impl ServerSet {
 pub(crate) struct Configuration {
     /// The voters.
     pub(crate) voters: ServerSet,
-    /// The voters of the old configuration while the configuration is joint; empty otherwise.
+    /// The old voters while the configuration is joint; empty otherwise.
     pub(crate) outgoing: ServerSet,
     /// The servers that receive all entries but do not vote.
     pub(crate) learners: ServerSet,
@@ -94,7 +94,7 @@ impl Configuration {
         Configuration { voters, outgoing, learners }
     }
 
-    /// Whether the configuration is joint, so that both old and new voters decide.
+    /// Whether the configuration is joint, so that decisions need majorities of both the old and the new voters.
     pub(crate) fn is_joint(&self) -> bool {
         self.outgoing != ServerSet::default()
     }

@@ -1,4 +1,4 @@
-//! Reads a trace line by line, with only one line in memory.
+//! Reads a trace line by line, keeping only one line in memory.
 //!
 //! Any input yields either a record or an error message that gives the line number and says what to do.
 
@@ -17,7 +17,7 @@ pub const MAX_LINE_BYTES: usize = 16 << 20;
 #[derive(Debug, thiserror::Error)]
 #[error("{}{problem}", if *.line == 0 { String::new() } else { format!("line {line} ") })]
 pub struct ReadError {
-    /// The line number, starting at 1; 0 if the problem does not concern a line.
+    /// The line number, starting at 1; 0 if the problem is not specific to a line.
     pub line: u64,
     /// The problem.
     pub problem: Problem,
@@ -35,8 +35,7 @@ impl ReadError {
 pub enum Problem {
     /// The input is empty.
     #[error(
-        "the file is empty, but a trace starts with a header line. The run may have stopped before it \
-         recorded anything"
+        "the file is empty; expected a trace header. The run may have stopped before it recorded anything"
     )]
     Empty,
     /// The last line is incomplete.
@@ -49,11 +48,13 @@ pub enum Problem {
     #[error("is longer than 16 MiB, the limit for a record; check that this is the right file")]
     TooLong,
     /// The line is not JSON.
-    #[error("is not valid JSON ({0}), but a trace consists of JSON lines; check that this is the right file")]
+    #[error(
+        "is not valid JSON ({0}); traces use the JSON Lines format, so check that this is the right file"
+    )]
     NotJson(String),
     /// The line is JSON, but not a header.
     #[error(
-        "is not a trace header ({0}), although the first line must be one; check whether lines were removed"
+        "is not a trace header ({0}), but every trace must start with one; check whether lines were removed"
     )]
     NotAHeader(String),
     /// The line is JSON, but not a record.
@@ -71,7 +72,7 @@ pub enum Problem {
     )]
     OtherVersion(u32),
     /// The file contains two runs.
-    #[error("is a second header, but a file must contain only one run; split the file there")]
+    #[error("is a second header, but a file must contain only one run; split the file at this line")]
     SecondHeader,
     /// An I/O error occurred.
     #[error("cannot be read: {0}")]

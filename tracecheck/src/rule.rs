@@ -11,7 +11,7 @@ use tracecheck_schema::{Action, Record, Stamp};
 pub struct RuleInfo {
     /// Its ID, such as `E3`. IDs are unique and never reused.
     pub id: &'static str,
-    /// The first lab to which it applies.
+    /// The first lab that the rule applies to.
     pub lab: &'static str,
     /// The rule in one sentence.
     pub sentence: &'static str,
@@ -127,8 +127,8 @@ impl Tally {
     }
 }
 
-/// The rules that protect acknowledged data. Violating any other rule only wastes time or messages, or makes the trace
-/// harder to read.
+/// The rules that protect acknowledged data. Violations of the other rules only waste time or messages, or make the
+/// trace harder to read.
 const DATA_SAFETY_RULES: [&str; 26] = [
     "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10", "L11",
     "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7",
@@ -165,7 +165,7 @@ impl Failure {
         Failure { loses_data: Some(loses_data), ..self }
     }
 
-    /// Adds a record that shows the violation. The record that completes it comes last.
+    /// Adds a witness record. The record that completes the violation comes last.
     pub(crate) fn shown_by(mut self, at: Stamp, note: impl Into<String>) -> Failure {
         self.witnesses.push(Witness { at, note: note.into() });
         self

@@ -2,7 +2,7 @@
 //!
 //! In a file, an effect can precede its cause, because several processes write to the file and flush their buffers at
 //! different times. Each node's records are in order. If a cause is missing, the effect and all later records from its
-//! node are held back until the cause arrives. Only these records are buffered. Records whose causes never arrive are
+//! node are held back until the cause arrives. No other records are buffered. Records whose causes never arrive are
 //! released at the end.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -37,7 +37,7 @@ impl<T> Sequencer<T> {
         Sequencer::default()
     }
 
-    /// Adds the next record of the file. Calls `release` for every record whose cause has now arrived.
+    /// Adds the next record from the file. Calls `release` for every record whose cause has now arrived.
     pub fn push(&mut self, tag: T, record: Record, mut release: impl FnMut(T, Record)) {
         let at = record.at;
         let blocked = self.blocked_by(&record);
@@ -60,8 +60,7 @@ impl<T> Sequencer<T> {
         }
     }
 
-    /// Releases the records that are still held back because their causes are missing or depend on each other in a
-    /// cycle.
+    /// Releases the records that are still held back because their causes are missing or form a cycle.
     pub fn finish(&mut self, mut release: impl FnMut(T, Record)) {
         while let Some(node) = self.first_held() {
             let mut ready = vec![node];
@@ -113,7 +112,7 @@ impl<T> Sequencer<T> {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        // The cause itself may be missing from the file, but no record up to this one can still arrive.
+        // The cause itself may be missing from the file, but no earlier record can arrive after this point.
         let upto: Vec<Stamp> =
             self.waiting.range(Stamp { seq: 0, ..at }..=at).map(|(cause, _)| *cause).collect();
         upto.iter().filter_map(|cause| self.waiting.remove(cause)).flatten().collect()
@@ -141,7 +140,7 @@ impl<T> Sequencer<T> {
         }
     }
 
-    /// Releases the records that are waiting for missing records from older incarnations. Those can no longer arrive
+    /// Releases the records that are waiting for missing records from older incarnations, which can no longer arrive
     /// once a new incarnation has begun.
     fn release_orphaned(&mut self, opened: Stamp, release: &mut impl FnMut(T, Record)) {
         let node = opened.node;

@@ -17,7 +17,7 @@ pub const PARSER: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)";
 #[derive(Default)]
 pub struct Shiviz {
     order: Order,
-    /// The number of records of each node.
+    /// The record count for each node.
     counts: BTreeMap<Node, u64>,
     /// Each record's renumbered stamp, which has no gaps or incarnations.
     renumbered: BTreeMap<Stamp, Stamp>,
@@ -29,7 +29,7 @@ impl Shiviz {
         format!("{PARSER}\n\n")
     }
 
-    /// Returns the lines of the next record.
+    /// Returns the output lines for the next record.
     pub fn record(&mut self, record: &Record) -> String {
         let node = record.at.node;
         let count = self.counts.entry(node).or_default();
@@ -43,7 +43,7 @@ impl Shiviz {
             let comma = if number == 0 { "" } else { ", " };
             let _ = write!(text, "{comma}\"{node}\":{count}");
         }
-        // An event must be a single line, whatever a client wrote.
+        // An event must fit on a single line, no matter what a client wrote.
         let _ = writeln!(text, "}}\n{}", phrase(record).replace(['\n', '\r'], " "));
         text
     }

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use tracecheck_schema::{Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term};
 
-/// The statistics of one run.
+/// Statistics for one run.
 #[derive(Clone, Debug)]
 pub struct Stats {
-    /// The header of the trace.
+    /// The trace header.
     pub header: Header,
     /// The number of records.
     pub records: u64,
@@ -24,7 +24,7 @@ pub struct Stats {
     pub highest_term: Term,
     /// The number of candidacies.
     pub attempts: u64,
-    /// The leaders, in the order in which they were elected.
+    /// The leaders, in election order.
     pub leaders: Vec<Reign>,
     /// The number of indexes that were committed.
     pub commits: u64,
@@ -36,15 +36,15 @@ pub struct Stats {
     pub messages: BTreeMap<Kind, Traffic>,
     /// Client operations, by outcome.
     pub operations: Operations,
-    /// Messages of the key/value service by kind. The trace does not show which of them were lost.
+    /// Key/value service messages by kind. The trace does not show which of them were lost.
     pub kv_messages: BTreeMap<KvKind, Traffic>,
-    /// The number of lost messages whose kind is not in the trace.
+    /// The number of lost messages whose kind is not recorded in the trace.
     pub lost_unknown: u64,
     last_commit: u64,
     commit_gap: (u64, u64),
 }
 
-/// The period in which a server was the leader of a term.
+/// The period during which a server was the leader of a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reign {
     /// The leader.
@@ -53,7 +53,7 @@ pub struct Reign {
     pub term: Term,
     /// The start, in nanoseconds since the start of the run.
     pub from_ns: u64,
-    /// The end, or `None` if it was still the leader at the end of the run.
+    /// The end, or `None` if the server was still the leader when the run ended.
     pub until_ns: Option<u64>,
 }
 

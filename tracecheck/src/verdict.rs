@@ -10,9 +10,9 @@ use std::fmt;
 pub struct Violation {
     /// The rule.
     pub rule: &'static RuleInfo,
-    /// A sentence that describes what happened, with the actual servers and terms.
+    /// A sentence describing what happened, naming the specific servers and terms.
     pub sentence: String,
-    /// The records that show the violation, in reading order. The last one completes it.
+    /// The records that show the violation, in reading order. The last record completes the violation.
     pub witnesses: Vec<Witness>,
     /// What should have happened.
     pub expected: Option<String>,

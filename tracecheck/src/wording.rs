@@ -73,7 +73,7 @@ pub(crate) fn escape_control(text: &str) -> String {
 
 /// Formats two outcomes for comparison. Long values are reduced to the part around the first difference.
 pub(crate) fn contrast(one: &KvOutcome, other: &KvOutcome) -> (String, String) {
-    /// The number of characters shown before the first difference, and the number shown starting at it.
+    /// The number of characters shown before the first difference, and the number shown from that point on.
     const DIFF_CONTEXT_CHARS: (usize, usize) = (12, 48);
     let (KvOutcome::Value { value: first }, KvOutcome::Value { value: second }) = (one, other) else {
         return (one.to_string(), other.to_string());

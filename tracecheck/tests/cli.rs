@@ -35,7 +35,7 @@ fn exit_codes_match_the_verdicts() {
     assert_eq!(codes(&[&pass, &unknown]), 3);
     assert_eq!(codes(&[&unknown, "missing.jsonl", &pass]), 2);
     assert_eq!(codes(&["missing.jsonl", &fail, &unknown]), 1);
-    // Some shells do not expand patterns.
+    // Some shells do not expand globs.
     assert_eq!(codes(&[&pass.replace("pass", "*ss")]), 0);
     assert_eq!(codes(&[&pass.replace("pass", "*")]), 1);
     assert_eq!(codes(&[&pass.replace("pass", "*none")]), 2);
@@ -96,7 +96,7 @@ fn unreadable_files_produce_a_one_line_error() {
     let header = text.lines().next().expect("a header");
     let long = format!("{header}\n{}\n", "x".repeat(17 << 20));
     let files: Vec<(&str, Vec<u8>, &str)> = vec![
-        ("empty", vec![], "the file is empty, but a trace starts with a header line"),
+        ("empty", vec![], "the file is empty; expected a trace header"),
         ("words", b"hello\nworld\n".to_vec(), "line 1 is not valid JSON"),
         ("binary", vec![0x1f, 0x8b, 8, 0xff, 0xfe, b'\n', 1], "line 1 is not valid UTF-8 or UTF-16"),
         ("old", text.replacen("\"schema\":1", "\"schema\":7", 1).into(), "line 1 has schema version 7, but"),

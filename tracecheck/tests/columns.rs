@@ -219,7 +219,7 @@ fn only_selected_columns_are_printed() {
     );
 }
 
-/// Colour only adds escape sequences: without them, the text is the same.
+/// Colour only adds escape sequences; the text is otherwise identical.
 #[test]
 fn colour_does_not_change_the_text() {
     let mut script = Script::started(5);

@@ -11,7 +11,7 @@ pub(crate) struct Cli {
     dir: TempDir,
 }
 
-/// The exit code and output of the program.
+/// The program's exit code and output.
 pub(crate) struct CliOutput {
     pub(crate) code: i32,
     pub(crate) out: String,
@@ -19,7 +19,7 @@ pub(crate) struct CliOutput {
 }
 
 impl CliOutput {
-    /// Returns the JSON value of each line.
+    /// Parses each line as JSON.
     pub(crate) fn json(&self) -> Vec<serde_json::Value> {
         self.out.lines().map(|line| serde_json::from_str(line).expect("each line is valid JSON")).collect()
     }

@@ -54,7 +54,7 @@ fn recorded_failures_are_reported_unless_a_rule_is_violated() {
     assert!(matches!(&told(&script)[..], [one] if one.starts_with("E6: ")));
 }
 
-/// A rule that failed keeps its first violation, and the other rules continue.
+/// A failed rule keeps its first violation, and the other rules keep running.
 #[test]
 fn each_rule_keeps_its_first_violation() {
     let mut script = Script::started(3);
@@ -100,7 +100,7 @@ fn gaps_make_every_rule_unknown() {
     }
 }
 
-/// However a trace's bytes are corrupted, the result is either verdicts or an error.
+/// No matter how a trace's bytes are corrupted, the result is either a set of verdicts or an error.
 #[test]
 fn arbitrary_input_does_not_panic() {
     let mut state = 7_u64;
@@ -137,7 +137,7 @@ fn arbitrary_input_does_not_panic() {
     }
 }
 
-/// A caller may pass records with any stamps to the judge.
+/// The judge accepts records with arbitrary stamps.
 #[test]
 fn arbitrary_stamps_do_not_panic() {
     let script = Script::started(3);

@@ -1,4 +1,4 @@
-//! Tests of the judge: each rule has traces that pass, fail and are unknown.
+//! Tests for the judge: each rule has traces that yield pass, fail and unknown verdicts.
 
 mod cases;
 mod cli;

@@ -32,7 +32,8 @@ fn merge(cli: &Cli, files: &[String], more: &[&str]) -> CliOutput {
     cli.run(&args)
 }
 
-/// s1 commits an entry with s2, is killed without a final record and restarts. Then s2 is the leader.
+/// s1 replicates an entry to s2 and commits it, is killed before writing a final record, and restarts. Then s2 becomes
+/// the leader.
 fn killed() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
     let mut script = Script::committed(&entries);
@@ -86,7 +87,7 @@ fn headers_must_agree() {
         let other = cli.file("other.jsonl", text(&header, []));
         let CliOutput { code, err, .. } = cli.run(&["check", "--merge", &first, &other]);
         assert_eq!((code, err.lines().count()), (2, 1), "{err}");
-        assert!(err.contains(&format!("other.jsonl: its {what} differs from that of")), "{err}");
+        assert!(err.contains(&format!("other.jsonl: the {what} does not match")), "{err}");
     }
     let CliOutput { code, err, .. } = cli.run(&["check", "--merge", &first, "nowhere.jsonl"]);
     assert_eq!(code, 2, "{err}");
@@ -106,7 +107,8 @@ fn files_of_killed_processes_may_be_incomplete() {
     let CliOutput { code, out, err } = merge(&cli, &files, &[]);
     assert_eq!(code, 0, "{out}");
     assert!(err.contains("is incomplete: its process was killed while writing it"), "{err}");
-    // Now the records of messages that s2 received are missing. Rules that depend on them are unknown, and none fails.
+    // Now the records of messages that s2 received are missing. Rules that depend on those records report unknown, and
+    // no rule fails.
     let lines: Vec<&str> = content.lines().collect();
     cli.file(
         "s1-1.jsonl",

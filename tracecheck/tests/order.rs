@@ -15,7 +15,7 @@ fn order_of(script: &Script) -> Order {
     order
 }
 
-/// s1 → s2 → s3, with a crash of s2 in between.
+/// s1 → s2 → s3, with s2 crashing in between.
 fn relay() -> (Script, [Stamp; 5]) {
     let mut script = Script::started(3);
     let first = script.send(1, Kind::AppendReply, 2, 0).last().at;
@@ -112,8 +112,8 @@ fn stamps_out_of_sequence_are_classified() {
 #[test]
 fn the_order_of_lines_does_not_matter() {
     for case in all() {
-        // A repeated line is only wrong because of its position. Concurrent client operations are ordered by when they
-        // were recorded, not by any message.
+        // A repeated line is wrong only because of its position. Concurrent client operations are ordered by when they
+        // were recorded, not by messages.
         if case.name == "a repeated line" || ["C1", "K6"].contains(&case.rule) {
             continue;
         }
@@ -123,14 +123,15 @@ fn the_order_of_lines_does_not_matter() {
             shuffled.records = interleave(&case.script.records, seed);
             let found = judge_text(&shuffled.text()).expect("the script is a valid trace").1;
             let (expected, found) = (expected.get(case.rule), found.get(case.rule));
-            // Which of two concurrent violations is found first may differ, but not whether there is one.
+            // The interleaving can affect which of two concurrent violations is found first, but not whether one is
+            // found.
             let word = |verdict: Option<&tracecheck::Verdict>| verdict.map(tracecheck::Verdict::word);
             assert_eq!(word(expected), word(found), "{}, {}: {found:?}", case.rule, case.name);
         }
     }
 }
 
-/// Returns a different interleaving in which each node keeps its own order.
+/// Returns a different interleaving that preserves each node's order.
 fn interleave(records: &[Record], seed: u64) -> Vec<Record> {
     let mut nodes: Vec<Node> = records.iter().map(|record| record.at.node).collect();
     nodes.sort_unstable();

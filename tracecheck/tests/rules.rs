@@ -1,4 +1,4 @@
-//! Every case of every rule, and requirements for the catalogue.
+//! Runs every case for every rule, and checks the catalogue's invariants.
 
 use crate::cases::{Case, Expect, all, violating_trace};
 use crate::script::Script;
@@ -18,7 +18,7 @@ fn judge(script: &Script, without: Option<&str>) -> Verdicts {
     judge.finish(end)
 }
 
-/// Returns the verdicts for the trace as a file, in which causes may follow their effects.
+/// Judges the trace as if read from a file, where causes may follow their effects.
 fn judge_file(script: &Script) -> Verdicts {
     judge_text(&script.text()).expect("the script is a valid trace").1
 }
@@ -60,7 +60,7 @@ fn every_case_has_the_expected_verdict() {
     assert!(wrong.is_empty(), "{} cases:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// The online and the offline judge agree wherever every cause arrives in time.
+/// The online and offline judges agree whenever every cause precedes its effects.
 #[test]
 fn online_and_offline_verdicts_agree() {
     for Case { rule, name, script, .. } in all() {
@@ -86,7 +86,7 @@ fn failing_traces_violate_only_their_own_rule() {
     }
 }
 
-/// A trace that a rule passes does not violate any other rule either.
+/// A trace that passes one rule does not violate any other rule.
 #[test]
 fn passing_traces_violate_no_rule() {
     let passes = |case: &Case| matches!(case.expect, Expect::Pass(_) | Expect::Vacuous);
@@ -99,8 +99,8 @@ fn passing_traces_violate_no_rule() {
 /// A violation is returned with the record that completes it.
 #[test]
 fn violations_are_returned_as_soon_as_they_are_complete() {
-    // These rules can only decide at the end: T1 counts all records, T2 waits for late causes, E8 for the end of the
-    // step, K2 for the client's stop, and K6 for the whole history.
+    // These rules can only be decided at the end: T1 counts all records, T2 waits for late causes, E8 for the end of
+    // the step, K2 for the client to stop, and K6 for the whole history.
     let at_the_end = ["T1", "T2", "E8", "K2", "K6"];
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let mut judge = Judge::with_rules(&script.header, &[rule]).expect("the rule exists");
@@ -203,7 +203,7 @@ fn every_rule_has_an_explanation() {
     }
 }
 
-/// A trace without RunEnd can only prove violations.
+/// A trace without RunEnd can prove a violation, but never a pass.
 #[test]
 fn truncated_traces_never_pass() {
     for Case { rule, name, mut script, .. } in all() {

@@ -4,8 +4,8 @@ use crate::command::{Cli, CliOutput};
 use crate::script::{FRESH, Script, done, op, put, s};
 use tracecheck::schema::{Event, Kind, KvOutcome, Node, State};
 
-/// s1 is the leader, commits two entries with s2, and crashes. Then s3 is the leader. One lost message has a known
-/// kind, another an unknown one.
+/// s1 is the leader, replicates two entries to s2, commits them and crashes. Then s3 becomes the leader. One lost
+/// message has a known kind, and another does not.
 fn run() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
     let lost = |kind| Event::Lost { kind, from: s(1), to: s(3), why: "by chance".to_owned() };

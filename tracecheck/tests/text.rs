@@ -7,7 +7,7 @@ use rand_pcg::Pcg64Mcg;
 use std::io::{BufReader, Read};
 use tracecheck::text::{Text, decode};
 
-/// Returns `text` in each encoding that common programs save it in.
+/// Returns `text` in each of the common encodings.
 pub(crate) fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| {
         format!("{mark}{text}").encode_utf16().flat_map(bytes).collect::<Vec<u8>>()
@@ -33,7 +33,7 @@ fn every_encoding_produces_the_same_text() {
         let text: String = (0..count).map(|_| letters[random.random_range(0..letters.len())]).collect();
         let text = format!("x{text}");
         for (name, bytes) in encodings(&text).into_iter().take(6) {
-            // The bytes may arrive in parts of any size.
+            // The bytes may arrive in chunks of any size.
             let mut input = Text::new(BufReader::with_capacity(random.random_range(1..9), &bytes[..]));
             let mut found = String::new();
             input.read_to_string(&mut found).expect("the text is valid");

@@ -19,7 +19,7 @@ const TOTAL: &str = "total";
 /// Returns an error if the student or part is unknown or the points are not a number.
 pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    // A group name refers to all of its members.
+    // A group name expands to all of its members.
     let ids: Vec<String> =
         show::rows(&store, &arguments.student)?.into_iter().map(|row| row.member.id).collect();
     let parts: BTreeSet<String> = Kit::discover()?.list.parts.into_iter().map(|part| part.lab).collect();
@@ -42,7 +42,7 @@ pub fn main(arguments: &AdjustArguments) -> Result<ExitCode, CliError> {
     summary::warn(&book);
     if let Some(one) = known {
         return Err(CliError::usage(format!(
-            "{} already has this adjustment, added {}. To add it a second time, give a different reason",
+            "{} already has this adjustment (added {}). To apply it again, give a different reason",
             one.id,
             one.date.as_deref().unwrap_or("before")
         )));

@@ -1,4 +1,4 @@
-//! `cargo grade archive` and `rehearse`: stores a class in a single file from which every grade can be reproduced.
+//! `cargo grade archive` and `rehearse`: archives a class as a single file that is enough to reproduce every grade.
 //!
 //! The file is an ordinary `.tar.gz`. `grades/` contains the unmodified grades folder, and `kit/` the course tree that
 //! was used for grading. The tree includes the solution, so the archive is for instructors only.
@@ -42,7 +42,7 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes an archive. The same files always produce the same bytes.
+/// Writes an archive. The output is deterministic.
 fn write(place: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
     let part = place.with_extension("part");
     let mut archive = tar::Builder::new(GzEncoder::new(File::create(&part)?, Compression::default()));

@@ -1,4 +1,4 @@
-//! Limits the points of a part whose code can lose acknowledged data.
+//! Caps the score for a part if the student's code can lose acknowledged data.
 //!
 //! - A part is capped, by default at half of its points, as soon as one of its tests reveals such a bug. A store that
 //!   loses acknowledged writes is unusable, yet a single test out of 25 may be the only one that triggers the bug.
@@ -8,7 +8,7 @@
 use crate::record::{Ceiling, PartResult, Status, Student, format_points};
 use std::collections::BTreeSet;
 
-/// The fraction of a part's points that a student can still earn by default.
+/// The default cap, as a fraction of a part's points.
 const DEFAULT_CEILING_FRACTION: f64 = 0.5;
 
 impl Student {
@@ -36,13 +36,13 @@ impl Student {
         parts.filter_map(|(name, part)| ceiling_message(name, part)).collect()
     }
 
-    /// Returns whether a ceiling limits the points of any part.
+    /// Returns whether any part's score is capped.
     pub fn is_limited(&self) -> bool {
         self.parts.values().any(|part| part.ceiling.is_some())
     }
 }
 
-/// Explains why the points of this part are limited.
+/// Explains why this part's score is capped.
 pub(crate) fn ceiling_message(name: &str, part: &PartResult) -> Option<String> {
     let Ceiling { points, test } = part.ceiling.as_ref()?;
     let most: f64 = part.results.iter().map(|one| one.worth).sum();

@@ -46,7 +46,7 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the starter with this student's files to `place`, configured so that programs run in the sandbox. Reuses
+/// Writes the starter code and this student's files to `place`, configured to run programs in the sandbox. Reuses
 /// existing build artifacts.
 pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, place: &Path) -> Result<(), CliError> {
     let mut own = Files::new();

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Names of a class's optional files: the class list and the course's grading rules.
+/// Names of a class's optional files: the class list and the rubric.
 const CLASS_LIST: &str = "class.csv";
 const RUBRIC: &str = "rubric.toml";
 
@@ -90,8 +90,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints who submitted what, and the rules that the rubric sets. By this point, every check that could abort a real
-/// run has passed.
+/// Prints who submitted what, and the rubric's rules. By this point, every check that could abort a real run has
+/// passed.
 fn dry_run(
     found: &mut ClassContents,
     list: Option<&Path>,
@@ -115,9 +115,8 @@ fn match_submissions(
     let zoneless = found.submissions.iter_mut().map(|one| one.set_zone(&zone)).filter(|one| *one).count();
     if zoneless > 0 && rubric.zone.is_none() && !rubric.deadlines.is_empty() && rubric.notes.is_empty() {
         note!(
-            "the platform's timestamps have no time zone, so they are read in the time zone of this \
-             machine. To set the course's time zone, add for example `zone = \"Europe/Berlin\"` to \
-             {RUBRIC}"
+            "the platform's timestamps have no time zone, so they are interpreted in this machine's local time. To \
+             set the course's time zone, add a line such as `zone = \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
     let list = list.map(|path| ClassList::load_with_teams(path, rubric.teams.as_deref()));
@@ -151,8 +150,7 @@ pub fn last_released_part(arguments: &RunArguments, graded: &[Student]) -> Resul
     }
     if let Some(part) = solved.as_ref().filter(|_| solved != arguments.solved) {
         note!(
-            "an earlier run recorded that the solution has been released up to {part}; continuing with --solved \
-             {part}"
+            "according to an earlier run, solutions have been released up to {part}; continuing with --solved {part}"
         );
     }
     Ok(solved)

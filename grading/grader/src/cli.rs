@@ -55,7 +55,7 @@ pub enum Command {
             1: at least one is lower, marked with !; 2: invalid arguments or input."
     )]
     Diff(DiffArguments),
-    /// Archive a class in one file, with everything needed to grade it again.
+    /// Archive a class as a single file with everything needed to regrade it.
     Archive(ArchiveArguments),
     /// Regrade a class with the current kit, and show whose grades would change. Existing grades are not modified.
     #[command(
@@ -65,8 +65,8 @@ pub enum Command {
     /// Generate questions about each student's own code for a short interview.
     #[command(
         after_help = "Examples:\n  cargo grade interview lab2b\n  cargo grade interview lab2b --student \
-            alice\n\nThis takes about 15 seconds per student, because the code is built with many small \
-            changes."
+            alice\n\nThis takes about 15 seconds per student, because it builds many slightly modified versions of \
+            the code."
     )]
     Interview(InterviewArguments),
     /// Create a debugging exam: each student's own code with one small bug to find and fix.
@@ -77,7 +77,7 @@ pub enum Command {
     Exam(ExamArguments),
     /// Publish the grades of a final run: write the reports, including the secret seeds.
     Publish(PublishArguments),
-    /// Check how well this machine isolates students' programs, and how to improve the isolation.
+    /// Check how well this machine isolates students' programs, and suggest improvements.
     Doctor,
     /// Grade submissions that try to cheat, and report any that succeed.
     Selftest(crate::selftest::SelftestArguments),
@@ -142,7 +142,7 @@ pub struct ExamArguments {
     /// Only this student. Repeatable.
     #[arg(long, value_name = "STUDENT")]
     pub student: Vec<String>,
-    /// Seed for the choice of bugs. The same seed selects the same bugs.
+    /// Random seed for selecting bugs. The same seed selects the same bugs.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     pub seed: u64,
     /// Time limit for each student, in minutes.
@@ -187,7 +187,7 @@ pub struct InterviewArguments {
     /// Number of questions per student.
     #[arg(long, value_name = "N", default_value = "3")]
     pub questions: NonZeroUsize,
-    /// Seed for the choice of questions. The same seed selects the same questions.
+    /// Random seed for selecting questions. The same seed selects the same questions.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     pub seed: u64,
     /// Output folder.
@@ -207,7 +207,7 @@ pub struct RerunArguments {
     /// Only this part, for example lab2b. Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
-    /// Sandbox for students' programs [default: the strongest one that works here; see `cargo grade doctor`].
+    /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
     #[command(flatten)]
@@ -234,17 +234,17 @@ pub struct RunArguments {
     /// The course's rules: points, seeds, deadlines [default: rubric.toml next to the submissions].
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
-    /// Sandbox for students' programs [default: the strongest one that works here; see `cargo grade doctor`].
+    /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
     /// The last part whose solution was released, for example lab2d. Tests that fail with a student's own Raft are
     /// retried with the released one.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
-    /// Use secret seeds, for the final grades. They are generated once and reused in later runs.
+    /// Use secret seeds for final grading. The seeds are generated once and reused in later runs.
     #[arg(long = "final")]
     pub is_final: bool,
-    /// Only list who submitted what, without grading.
+    /// List who submitted what without grading anything.
     #[arg(long)]
     pub dry_run: bool,
     /// Number of submissions to grade in parallel [default: one per processor].
@@ -270,7 +270,7 @@ pub struct SettleArguments {
     /// Only this part, for example lab2b. Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
-    /// Sandbox for students' programs [default: the strongest one that works here; see `cargo grade doctor`].
+    /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
     #[command(flatten)]
@@ -312,7 +312,7 @@ pub struct RehearseArguments {
     /// Only this part, for example lab2b. Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
-    /// Sandbox for students' programs [default: the strongest one that works here; see `cargo grade doctor`].
+    /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
     /// Number of submissions to grade in parallel [default: one per processor].

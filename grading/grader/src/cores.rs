@@ -1,4 +1,4 @@
-//! The program that runs each core of a student's Raft in its own process while a submission is graded.
+//! The helper program that runs each of a student's Raft cores in a separate process during grading.
 
 use crate::sandbox::{Job, Purpose};
 use crate::workshop::Workshop;

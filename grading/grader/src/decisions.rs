@@ -1,7 +1,7 @@
-//! Decisions by staff about submissions that were held for review.
+//! Staff decisions on submissions that were held for review.
 //!
-//! A decision applies only to the files that were reviewed. If a student submits different files, they need a new
-//! review.
+//! A decision applies only to the files that were reviewed. If a student submits different files, a new review is
+//! required.
 
 use crate::record::{PartResult, Status, Student};
 use crate::store::{Store, hash};
@@ -34,7 +34,7 @@ pub struct Decision {
     pub part: Option<String>,
     /// The hash of the files that were reviewed.
     pub files: String,
-    /// The notes about the files that were reviewed. They identify a submission that has no readable files.
+    /// The notes on the reviewed files, used to identify a submission that has no readable files.
     #[serde(default)]
     pub notes: Vec<String>,
     /// The decision.
@@ -83,7 +83,7 @@ impl Decisions {
         })
     }
 
-    /// Returns the held parts that are to be graded, because staff reviewed exactly these files and approved them.
+    /// Returns the held parts that can now be graded because staff approved these exact files.
     pub fn approved_parts<'a>(
         &self,
         submission: &str,

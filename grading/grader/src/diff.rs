@@ -20,7 +20,7 @@ const MIN_DIFFERENCE: f64 = 0.005;
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if one of the folders contains no grades.
+/// Returns an error if either folder contains no grades.
 pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
     let [old, new] = [&arguments.old, &arguments.new].map(|place| Gradebook::load(&Store::open(place)?));
     let (text, falls) = changes(&old?.rows, &new?.rows);
@@ -28,7 +28,7 @@ pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::from(u8::from(falls)))
 }
 
-/// Returns a description of every changed grade with its reasons, and whether any grade is lower.
+/// Describes every changed grade and the reasons for the change. Also returns whether any grade dropped.
 pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     fn by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
         rows.iter().map(|row| (&row.member.id, row)).collect()
@@ -91,7 +91,7 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
             continue;
         };
         let parts = || old.student.parts.keys().chain(new.student.parts.keys());
-        // A part also counts as changed if its ungraded points turned into a zero.
+        // A part also counts as changed if it was ungraded and now scores zero.
         let is_changed = |part: &str| {
             let [old, new] = [old, new].map(|row| row.points(part));
             differs(old.points, new.points) || differs(old.open, new.open)
@@ -117,7 +117,7 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     }
 }
 
-/// Describes what changed for one student, and returns whether a grade is lower.
+/// Describes what changed for one student, and returns whether a grade dropped.
 fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     let mut reasons = String::new();
     let [old, new] = [before, after].map(|row| row.member.submission.as_deref());
@@ -241,7 +241,7 @@ fn condition_changes(before: &PartResult, after: &PartResult) -> String {
         all.push("the seeds were different");
     }
     if before.terms.solved != after.terms.solved {
-        all.push("a different part of the solution had been released");
+        all.push("solutions had been released up to a different part");
     }
     if before.terms.sandbox != after.terms.sandbox {
         all.push("the sandbox was different");

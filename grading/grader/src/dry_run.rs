@@ -39,7 +39,7 @@ pub fn rules(rubric: &Rubric) -> Vec<String> {
     };
     let late = rubric.late.map(|rule| format!("late: {}", String::from(rule)));
     let days = rubric.late_days.map(|days| format!("late days per term: {days}"));
-    let teams = rubric.teams.as_ref().map(|teams| format!("prefix of team names: {teams}"));
+    let teams = rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}"));
     let seeds = rubric.seeds.map(|seeds| format!("seeds per test: {seeds}"));
     parts.into_iter().map(deadline).chain(late).chain(days).chain(teams).chain(seeds).collect()
 }

@@ -1,7 +1,7 @@
 //! The grades of all students: test results, late penalties and manual adjustments.
 //!
-//! A row is a student, not a submission. A group's submission counts for all its members, and students without a
-//! submission have a row, too. All grade files and tables are generated from these rows.
+//! Each row represents a student, not a submission. A group's submission counts for all its members, and students
+//! without a submission also get a row. All grade files and tables are generated from these rows.
 
 use crate::decisions::Decisions;
 use crate::intake::Submission;
@@ -24,7 +24,7 @@ pub(crate) const RUBRIC: &str = "rubric.json";
 /// A student in the class.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Member {
-    /// The ID that the course uses for them.
+    /// The student's ID in the course.
     pub id: String,
     /// Their name; empty if unknown.
     #[serde(default)]
@@ -32,18 +32,18 @@ pub struct Member {
     /// Their email address; empty if unknown.
     #[serde(default)]
     pub email: String,
-    /// Their section; empty for none.
+    /// The student's section; empty if none.
     #[serde(default)]
     pub section: String,
-    /// Their group; empty for none.
+    /// The student's group; empty if none.
     #[serde(default)]
     pub group: String,
-    /// Their other numbers and logins, for example their Canvas ID.
+    /// The student's other IDs and logins, such as a Canvas ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<String>,
-    /// The submission that counts for them; `None` if they submitted nothing.
+    /// The submission that counts toward the student's grade; `None` if they submitted nothing.
     pub submission: Option<String>,
-    /// The parts for which a different submission counts, each with that submission's ID. These parts were graded
+    /// Maps each part that was graded from a different submission to that submission's ID. These parts were graded
     /// before the student's group or submission name changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier: BTreeMap<String, String>,
@@ -60,20 +60,20 @@ pub struct Member {
 pub struct Row {
     /// The student.
     pub member: Member,
-    /// The results of their submission, with points according to the rubric.
+    /// The results of the student's submission, scored according to the rubric.
     pub student: Student,
     /// Manual adjustments.
     pub adjustments: Vec<Adjustment>,
-    /// The late penalty of each part.
+    /// The late penalty for each part.
     pub late: BTreeMap<String, f64>,
-    /// Their late days, if the course has a budget of late days.
+    /// The student's late days, if the course has a late-day budget.
     pub late_days: Option<LateDays>,
 }
 
 /// The grades of a class.
 #[derive(Clone, Debug, Default)]
 pub struct Gradebook {
-    /// All students, in the order of the class list, or by name without one.
+    /// All students, in class list order, or sorted by name if there is no class list.
     pub rows: Vec<Row>,
     /// The course's grading rules.
     pub rubric: Rubric,
@@ -82,7 +82,7 @@ pub struct Gradebook {
 }
 
 impl Gradebook {
-    /// Loads the gradebook of this grades folder.
+    /// Loads the gradebook from this grades folder.
     ///
     /// # Errors
     /// Returns an error if one of its files cannot be read.
@@ -102,8 +102,8 @@ impl Gradebook {
         }
         students.values_mut().for_each(|student| student.set_ceilings(rubric.data_loss));
         let mut members: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
-        // An unassigned submission whose ID belongs to a student with a different submission is an earlier submission
-        // by that student.
+        // If an unassigned submission has the ID of a student who now has a different submission, it is that student's
+        // earlier work.
         let listed = |id: &String| {
             let is_known = |member: &Member| {
                 member.submissions().any(|one| one == id) || (member.id == *id && member.submission.is_some())
@@ -241,7 +241,7 @@ fn is_part(parts: &[String], name: &str) -> bool {
     name == "total" || parts.is_empty() || parts.iter().any(|part| part == name || lab(part) == name)
 }
 
-/// Returns the parts that this run does not grade and for which a submission other than `now` counted.
+/// Returns the parts that this run does not grade and that were graded from a submission other than `now`.
 fn earlier_submissions(
     store: &Store,
     known: &Member,
@@ -267,7 +267,7 @@ fn earlier_submissions(
 }
 
 impl Member {
-    /// Converts the member to a [`Person`], to look people up by their names.
+    /// Converts the member to a [`Person`] for lookup by name.
     pub(crate) fn person(&self) -> Person {
         Person {
             id: self.id.clone(),
@@ -334,7 +334,7 @@ impl Row {
         (!all.is_empty()).then(|| format!("{}.", all.join("; ")))
     }
 
-    /// Returns notes about the submission and about everything else that changed the points, one sentence each.
+    /// Returns one-sentence notes about the submission and anything else that affected the score.
     pub fn remarks(&self) -> Vec<String> {
         let mut all: Vec<String> = self.student.parts.values().flat_map(|part| part.notes.clone()).collect();
         all.sort();
@@ -358,7 +358,7 @@ impl Row {
 }
 
 impl Points {
-    /// Returns whether nothing has been graded yet.
+    /// Returns whether the student has no graded results yet.
     pub fn is_ungraded(&self) -> bool {
         self.open > 0.0 && self.open >= self.most && self.points == 0.0
     }

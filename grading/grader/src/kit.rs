@@ -1,5 +1,5 @@
-//! The kit with which submissions are graded: the starter, into which a student's files are copied, and the reference
-//! solution, which must pass first.
+//! The kit used to grade submissions. It consists of the starter, into which a student's files are copied, and the
+//! reference solution, which must pass first.
 
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -16,8 +16,8 @@ const RAFT_DIR: &str = "raft/src/";
 /// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
 pub const OPTIONAL_PARTS: [&str; 3] = ["lab4a", "lab4b", "lab5"];
 
-/// The folder with the ready-made starter in a bundle (`cargo grade bundle`). A bundle has no solution from which to
-/// generate a starter.
+/// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has no solution to
+/// generate a starter from.
 pub const BUNDLED_STARTER_DIR: &str = "starter";
 
 /// The program that is built from a submission to grade lab 2.
@@ -36,7 +36,7 @@ pub struct Kit {
     pub list: StudentFiles,
     /// The solution's version of these files; empty in a bundle.
     pub reference: Files,
-    /// A hash of everything that influences a run, except for students' code.
+    /// A hash of everything that affects a run, except student code.
     pub version: String,
 }
 
@@ -52,7 +52,7 @@ impl Kit {
     /// Loads the kit of the course at `root`.
     ///
     /// # Errors
-    /// See [`Kit::current`].
+    /// See [`Kit::discover`].
     pub fn load(root: &Path) -> Result<Kit, CliError> {
         let bundled = root.join(BUNDLED_STARTER_DIR);
         let is_bundle = bundled.is_dir();
@@ -70,8 +70,8 @@ impl Kit {
         Ok(Kit { root: root.to_owned(), starter, cores, list, reference, version })
     }
 
-    /// Returns the kit to use for these files: this one, or its open-style version if the submission has a core of the
-    /// student's own design. The reference solution never replaces such a core.
+    /// Returns the kit to use for these files: this kit, or its open-style version if the submission has a
+    /// student-designed core. The reference solution never replaces such a core.
     ///
     /// # Errors
     /// Returns an error if the starter lacks a file that the open style replaces.
@@ -83,8 +83,8 @@ impl Kit {
         Ok(kit)
     }
 
-    /// Returns the files that the tests of this part need: its own, and those of the earlier parts on which its program
-    /// depends.
+    /// Returns the files needed by this part's tests: the part's own files and those of the earlier parts it depends
+    /// on.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {
         let upto = self.list.position(lab).map_or(0, |position| position + 1);
         let parts = &self.list.parts[..upto];
@@ -116,7 +116,7 @@ impl Kit {
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
     }
 
-    /// Describes the first item that the kit requires but that a student's file no longer provides.
+    /// Describes the first item required by the kit that is missing from a student's file.
     pub fn missing_item(&self, path: &str, text: &str) -> Option<String> {
         let stub = String::from_utf8_lossy(self.starter.get(path)?).into_owned();
         let (wanted, given) = (signatures::interface(&stub).ok()?, signatures::interface(text).ok()?);

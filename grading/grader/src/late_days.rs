@@ -1,7 +1,7 @@
 //! Calculates late penalties: the term's free late days are spent first, and then the course's late rule applies.
 //!
-//! - Free days are spent in the order of the deadlines, whole days at a time. Students need not request them, and
-//!   grading a later lab never changes an earlier grade.
+//! - Free days are spent in deadline order, in whole days. Students do not have to request them, and grading a later
+//!   lab never changes an earlier grade.
 //! - Parts with the same deadline are submitted together as one lab, so they share the late days they use.
 
 use crate::people::{Lateness, Rubric};
@@ -33,7 +33,7 @@ pub(crate) struct LateParts<'a> {
     pub(crate) due: &'a BTreeMap<String, Timestamp>,
 }
 
-/// Calculates a student's late days; `None` if the course has no budget of late days.
+/// Calculates a student's late days; `None` if the course has no late-day budget.
 pub(crate) fn balance(late: LateParts<'_>, rubric: &Rubric) -> Option<LateDays> {
     let all = rubric.late_days?;
     let mut account = LateDays { all, left: all, used: BTreeMap::new() };
@@ -60,7 +60,7 @@ fn days_rounded_up(seconds: i64) -> u64 {
     u64::try_from((seconds + SECONDS_PER_DAY - 1) / SECONDS_PER_DAY).unwrap_or(0)
 }
 
-/// Returns the late penalty of each part.
+/// Returns the late penalty for each part.
 pub(crate) fn penalties(late: LateParts<'_>, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
     let Some(rule) = rubric.late else { return BTreeMap::new() };
     let free = balance(late, rubric).unwrap_or_default().used;

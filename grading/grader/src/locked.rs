@@ -1,6 +1,6 @@
-//! `grade locked PROGRAM …`: runs a program of a student's checkout in the sandbox. The checkout's cargo configuration
-//! uses this command as its runner, so `cargo test` and `cargo labs` never run a student's code with the instructor's
-//! privileges.
+//! `grade locked PROGRAM …`: runs a program from a student's checkout in the sandbox. The checkout's cargo
+//! configuration uses this command as its runner, so `cargo test` and `cargo labs` never run a student's code with the
+//! instructor's privileges.
 
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use labs::error::CliError;
@@ -12,14 +12,14 @@ use std::time::Duration;
 
 /// The name of the command.
 pub const COMMAND: &str = "locked";
-/// The kit's own programs that cargo starts in a checkout. They contain no student code and start the other programs.
+/// The kit's own programs that cargo runs in a checkout. They contain no student code and launch the other programs.
 const TRUSTED_PROGRAMS: [&str; 2] = ["launch", "labs"];
 /// Prefixes of the environment variables that the lab programs read.
 const ENV_PREFIXES: [&str; 6] =
     ["RAFTLAB_", "CARGO_MANIFEST_DIR", "CARGO_TARGET_DIR", "RUST_BACKTRACE", "TERM", "NO_COLOR"];
 /// The environment variable that holds the command for starting students' programs.
 const LAUNCHER_VAR: &str = "RAFTLAB_LAUNCHER";
-/// The environment variable that holds the path of the program that judges lab 2.
+/// The environment variable that holds the path to the lab 2 judge.
 const JUDGE_VAR: &str = "RAFTLAB_JUDGE";
 /// Time limit for a program that runs through this command.
 const RUN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
@@ -31,8 +31,7 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
     let [program, arguments @ ..] = words else {
         return Err(CliError::usage(
-            "`grade locked` needs a program to run. It is used by the cargo \
-            configuration of a checkout",
+            "`grade locked` needs a program to run. It is meant to be invoked by a checkout's cargo configuration",
         ));
     };
     let program = Path::new(program);
@@ -107,7 +106,7 @@ pub fn variables(judge: &Path) -> Result<[(&'static str, String); 2], CliError> 
     Ok([(LAUNCHER_VAR, format!("{own}\n{COMMAND}")), (JUDGE_VAR, judge.to_string_lossy().into_owned())])
 }
 
-/// Returns the cargo configuration that runs every program of a checkout through this command.
+/// Returns the cargo configuration that runs all programs in a checkout through this command.
 ///
 /// # Errors
 /// Returns an error if the path of this executable cannot be determined.

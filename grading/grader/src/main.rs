@@ -11,7 +11,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    // The sandbox runs this executable again as its watcher and to set up isolation. These commands are internal.
+    // The sandbox re-executes this binary to act as its watcher and to set up isolation. These commands are internal.
     #[cfg(target_os = "linux")]
     if let Some(code) = sandbox::inside::serve(std::env::args_os().skip(1)) {
         return code;

@@ -1,4 +1,4 @@
-//! Compares the names of people and groups, and finds files regardless of letter case.
+//! Compares the names of people and groups, and looks up files case-insensitively.
 //!
 //! - Two names are equal if they differ only in letter case, Unicode normalization or surrounding spaces, or if the
 //!   platform itself converts one into the other when it names files (`people::file_names`).
@@ -22,7 +22,7 @@ pub(crate) fn fuzzy_key(text: &str) -> String {
     deunicode::deunicode(text).to_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
 }
 
-/// Finds a file in a folder regardless of letter case: `class.csv` may be stored as `CLASS.CSV`.
+/// Finds a file in a folder, ignoring case: `class.csv` may be stored as `CLASS.CSV`.
 ///
 /// # Errors
 /// Returns an error if several files match. The message asks the user to delete all but one.

@@ -1,11 +1,11 @@
-//! Pins a class to the tests and points with which its parts were first graded. A newer kit may test more than the
-//! students' starter promised.
+//! Pins a class to the tests and point values that were in effect when each part was first graded. A newer kit may test
+//! more than the students' starter promised.
 
 use crate::record::Student;
 use scenario::line::Listed;
 use std::collections::BTreeMap;
 
-/// The points of each test, for each part that was graded before.
+/// The point value of each test, for each previously graded part.
 #[derive(Debug, Default)]
 pub struct OriginalTests<'a>(BTreeMap<&'a str, BTreeMap<&'a str, f64>>);
 
@@ -17,8 +17,8 @@ impl<'a> OriginalTests<'a> {
             let tests: BTreeMap<&str, f64> =
                 result.results.iter().map(|one| (one.test.as_str(), one.worth)).collect();
             let first = began.0.entry(part).or_insert_with(|| tests.clone());
-            // Earlier kits could grade students of one class with different sets of tests. Tests are only ever added,
-            // so the shortest list is the original one.
+            // Earlier kits could grade students in the same class with different sets of tests. Tests are only ever
+            // added, so the shortest list is the original one.
             if tests.len() < first.len() {
                 *first = tests;
             }
@@ -33,7 +33,7 @@ impl<'a> OriginalTests<'a> {
         tests.retain_mut(|test| {
             let Some(first) = self.0.get(test.part.as_str()) else { return true };
             match first.get(test.name.as_str()) {
-                // The course's own points are whole numbers.
+                // The course's default point values are whole numbers.
                 Some(points) => test.points = *points as u32,
                 None => later.push(test.name.clone()),
             }

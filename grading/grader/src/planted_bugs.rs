@@ -1,5 +1,4 @@
-//! The planted bugs of the example class. They quote the solution, so a bundle contains an empty list instead of this
-//! file.
+//! The example class's planted bugs. They quote the solution, so bundles replace this file with an empty list.
 
 /// A submission that differs from the solution in one fragment: its name, the file, the original fragment, and the
 /// replacement.

@@ -1,5 +1,5 @@
-//! Artifacts that are built once per kit version and used for every submission: the program that judges lab 2, which
-//! contains no student code, and the list of tests.
+//! Artifacts that are built once per kit version and used for every submission: the lab 2 judge, which contains no
+//! student code, and the list of tests.
 
 use crate::kit::Kit;
 use crate::record::{GradingConditions, Test};
@@ -26,7 +26,7 @@ pub type PartConditions = (String, GradingConditions, CourseLimits);
 struct ReferenceRecord {
     /// The conditions under which it passed.
     all: Vec<PartConditions>,
-    /// The time that each test took.
+    /// The running time of each test.
     times: ReferenceTimes,
 }
 
@@ -35,14 +35,14 @@ struct ReferenceRecord {
 pub struct KitArtifacts {
     /// The file that records the conditions under which the reference passed.
     record_path: PathBuf,
-    /// The test program of lab 2, built from the starter. It never calls its own core.
+    /// The lab 2 test program, built from the starter. It never calls its own core.
     pub judge: Binary,
     /// All graded tests, in course order.
     pub listed: Vec<Listed>,
 }
 
 impl KitArtifacts {
-    /// Returns the path of the program that judges lab 2. It exists once this kit has been used for grading.
+    /// Returns the path to the lab 2 judge. The file exists once this kit has been used for grading.
     pub fn judge_path(kit: &Kit) -> PathBuf {
         kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE)
     }
@@ -127,7 +127,7 @@ impl KitArtifacts {
         terms.iter().all(|one| all.contains(one)).then_some(times)
     }
 
-    /// Records that the reference passed under these conditions, with its times.
+    /// Records that the reference passed under these conditions, along with its running times.
     pub fn record_reference(&self, terms: &[PartConditions], times: &ReferenceTimes) {
         let mut passed = self.load_record();
         let new: Vec<PartConditions> =

@@ -7,17 +7,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The version of this format. It only increases if a reader of the previous version would misinterpret the data.
+/// The format version. It is incremented only if a reader of the previous version would misinterpret the data.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// The conditions under which a part was graded. They are the same for the whole class, so grades are comparable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GradingConditions {
-    /// The version of the kit: a hash of everything that influences a run, except for students' code.
+    /// The kit version: a hash of everything that affects a run, except student code.
     pub kit: String,
     /// The sandbox for students' code: `full`, `contained` or `none`.
     pub sandbox: String,
-    /// The seeds of the runs.
+    /// The seeds used for the runs.
     pub seeds: Seeds,
     /// The last Raft part whose solution had been released. Tests that failed with the student's own Raft were retried
     /// with it.
@@ -25,7 +25,7 @@ pub struct GradingConditions {
     pub solved: Option<String>,
 }
 
-/// The seeds with which each test was run.
+/// The seeds used to run each test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seeds {
     /// The first seed.
@@ -37,7 +37,7 @@ pub struct Seeds {
     pub secret: bool,
 }
 
-/// A test of the course and its points.
+/// A course test and its point value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Test {
     /// The name, for example `lab2b_05_figure8`.
@@ -53,7 +53,7 @@ pub struct Test {
 /// The results of a student's submissions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Student {
-    /// The ID by which commands refer to the submission.
+    /// The ID that identifies the submission in commands.
     pub id: String,
     /// The graded parts, by name.
     pub parts: BTreeMap<String, PartResult>,
@@ -71,12 +71,12 @@ pub struct PartResult {
     pub notes: Vec<String>,
     /// One result per test, in course order.
     pub results: Vec<TestResult>,
-    /// The maximum number of points for this part, if a bug limits it.
+    /// The cap on this part's score, if a bug triggered one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ceiling: Option<Ceiling>,
 }
 
-/// The limit on the points of a part whose code can lose acknowledged data.
+/// The score cap for a part whose code can lose acknowledged data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Ceiling {
     /// The maximum number of points.
@@ -92,9 +92,9 @@ pub struct TestResult {
     pub test: String,
     /// The points for passing.
     pub worth: f64,
-    /// The outcome that counts.
+    /// The outcome used for the grade.
     pub status: Status,
-    /// The seed with which the test failed.
+    /// The failing seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     /// Why the test did not pass, in one sentence.
@@ -147,8 +147,8 @@ impl TestResult {
         }
     }
 
-    /// Returns the command with which a student can reproduce the failure. Raft tests run as they were graded, with one
-    /// process per server.
+    /// Returns the command that reproduces the failure on a student's machine. Raft tests run as they were graded, with
+    /// one process per server.
     pub fn replay_command(&self) -> Option<String> {
         let seed = self.seed.filter(|_| self.status == Status::Failed)?;
         let apart = if self.test.starts_with("lab2") { " --apart" } else { "" };
@@ -188,7 +188,7 @@ impl std::iter::Sum for Points {
 }
 
 impl PartResult {
-    /// Returns the points of this part according to its tests and its ceiling.
+    /// Returns this part's score, based on its test results and its ceiling.
     pub fn points(&self) -> Points {
         let points = self.results.iter().map(|result| Points {
             points: if result.status == Status::Passed { result.worth } else { 0.0 },
@@ -203,7 +203,8 @@ impl PartResult {
 }
 
 impl Student {
-    /// Returns the points of this lab or part according to its tests and ceilings. An empty name stands for the total.
+    /// Returns the score for this lab or part, based on its test results and ceilings. An empty name stands for the
+    /// total.
     pub fn points(&self, lab_or_part: &str) -> Points {
         let parts = self.parts.iter().filter(|(part, _)| part.starts_with(lab_or_part));
         parts.map(|(_, part)| part.points()).sum()

@@ -26,7 +26,7 @@ pub struct Regrade {
 }
 
 impl Regrade {
-    /// Collects what this grades folder has stored about the students' submissions.
+    /// Loads the students' stored submissions from this grades folder.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read.
@@ -59,7 +59,7 @@ impl Regrade {
         Ok(again)
     }
 
-    /// Regrades the submissions with the current kit and writes the results to `to`, within the limits of the rubric
+    /// Regrades the submissions with the current kit and writes the results to `to`, using the limits from the rubric
     /// stored there.
     ///
     /// # Errors

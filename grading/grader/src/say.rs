@@ -1,5 +1,5 @@
-//! Macros for all terminal output of the grader. The output contains students' names, messages and code, whose escape
-//! sequences could otherwise control the terminal, for example to overwrite the table of grades.
+//! Macros for all of the grader's terminal output. The output contains students' names, messages and code, whose escape
+//! sequences could otherwise control the terminal, for example to overwrite the grades table.
 //!
 //! Invariant: nothing else in the grader prints, except for the sandbox, whose output is read by programs. A test
 //! checks this.

@@ -28,7 +28,7 @@ pub struct SeedsByPart(BTreeMap<String, Seeds>);
 struct SecretSeeds {
     first: u64,
     count: u64,
-    /// Whether the grades, and with them the seeds, are published.
+    /// Whether the grades, and therefore the seeds, have been published.
     published: bool,
 }
 
@@ -41,7 +41,7 @@ impl SeedsByPart {
         SeedsByPart(parts.map(|part| (part, Seeds { first: 0, count, secret: false })).collect())
     }
 
-    /// Returns the secret seeds of this grades folder, and generates missing ones.
+    /// Returns this grades folder's secret seeds, generating any that are missing.
     ///
     /// # Errors
     /// Returns an error if they cannot be read or written.
@@ -75,7 +75,7 @@ impl SeedsByPart {
         SeedsByPart(all)
     }
 
-    /// Returns the seeds of this part.
+    /// Returns the seeds for this part.
     pub fn for_part(&self, part: &str) -> Seeds {
         self.0.get(part).copied().unwrap_or(Seeds { first: 0, count: 1, secret: false })
     }
@@ -104,8 +104,8 @@ fn read(store: &Store) -> Result<Secrets, CliError> {
     match std::fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|why| {
             CliError::usage(format!(
-                "{} is damaged and no longer contains the seeds of the final run ({why}). Restore it from a \
-                 backup, or delete it and grade the whole class again",
+                "{} is corrupt, so the seeds for the final run cannot be read ({why}). Restore it from a backup, or \
+                 delete it and regrade the whole class",
                 path.display()
             ))
         }),

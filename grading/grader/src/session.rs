@@ -1,4 +1,4 @@
-//! Grades many submissions in parallel, after the reference solution.
+//! Grades the reference solution, then many submissions in parallel.
 
 use crate::decisions::Decisions;
 use crate::gradebook::Gradebook;
@@ -22,7 +22,7 @@ use std::num::NonZeroUsize;
 use std::sync::Mutex;
 use std::time::Duration;
 
-/// Options of a grading run.
+/// Options for a grading run.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Prefixes of the parts to grade. If empty, all parts except [`OPTIONAL_PARTS`] are graded.
@@ -63,7 +63,7 @@ impl Options {
 
 /// A submission to grade.
 pub enum Work {
-    /// A new submission. Results from the same files under the same conditions are reused.
+    /// A new submission. Existing results are reused if the files and conditions are unchanged.
     New(Submission),
     /// A stored submission, and the parts to regrade. Earlier results are never reused.
     Stored(SubmittedFiles, Vec<String>),
@@ -72,7 +72,7 @@ pub enum Work {
 /// A kit that is ready for grading.
 #[derive(Debug)]
 pub struct PreparedKit {
-    /// The kit with which submissions are graded.
+    /// The kit used to grade submissions.
     pub kit: Kit,
     /// The kit's build artifacts.
     pub prepared: KitArtifacts,
@@ -114,7 +114,7 @@ impl PreparedKit {
         Ok(PreparedKit { kit, prepared, parts, allowance: CourseLimits::default(), options, workshop, bar })
     }
 
-    /// Restricts the tests to those with which these students were first graded.
+    /// Restricts the run to the tests that these students were originally graded on.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
         let later = OriginalTests::from_results(graded).restore(&mut self.prepared.listed);
         let later: Vec<String> = later
@@ -164,8 +164,8 @@ impl Session<'_> {
         }
     }
 
-    /// Fails unless the reference passes every test on this machine. Otherwise students would lose points for problems
-    /// with the kit or the machine. Returns the time that each test took.
+    /// Fails unless the reference passes every test on this machine, so that students do not lose points for problems
+    /// with the kit or the machine. Returns each test's running time.
     fn grade_reference(&self, workshop: &Workshop) -> Result<ReferenceTimes, CliError> {
         // The course's time limit does not apply to the reference, which is the baseline for students' time limits.
         let allowance = CourseLimits { whole: None, ..workshop.allowance };
@@ -245,7 +245,7 @@ impl Session<'_> {
         let is_known = |test: &&Test| match kept {
             Some(parts) => !parts.contains(&test.part),
             None => student.parts.get(&test.part).is_some_and(|part| {
-                // Retries ungraded tests, because the machine may have recovered.
+                // Retries ungraded tests, because the machine problem may have been temporary.
                 let is_open = part.results.iter().any(|result| result.status == Status::NotGraded);
                 let is_same = part.files == files && part.notes == handed.notes;
                 !is_open && is_same && part.terms == self.conditions(&test.part)

@@ -50,7 +50,7 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Stores the decision for each part that needs one. Returns these parts.
+/// Stores the decision for each part that needs one, and returns those parts.
 ///
 /// # Errors
 /// Returns an error if it cannot be written.

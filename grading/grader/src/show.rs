@@ -30,7 +30,7 @@ pub fn main(arguments: &ShowArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the grades of the student named on the command line. For a group, returns those of its first member.
+/// Returns the grades of the student named on the command line. For a group, returns its first member's grades.
 ///
 /// # Errors
 /// See [`rows`].
@@ -38,7 +38,7 @@ pub fn row(store: &Store, name: &str) -> Result<Row, CliError> {
     Ok(rows(store, name)?.swap_remove(0))
 }
 
-/// Returns the grades of the student, or of all members of the group or submission, named on the command line. The
+/// Returns the grades for the student, group or submission named on the command line, with one row per member. The
 /// result is never empty.
 ///
 /// # Errors
@@ -65,7 +65,7 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     match &found[..] {
         [] => {}
         [_] => return Ok(found),
-        // A group name refers to all of its members.
+        // A group name expands to all of its members.
         [first, ..]
             if !first.member.group.is_empty() && normalize(&first.member.group) == normalize(name) =>
         {
@@ -164,7 +164,10 @@ fn failure(result: &TestResult) -> String {
     let reason = result.reason.as_deref().unwrap_or("unknown reason");
     match (result.status, &result.report) {
         (Status::Passed, _) if result.on_reference => {
-            format!("{} passed with the reference's Raft, but not with the student's own.\n", result.test)
+            format!(
+                "{} passed with the reference Raft implementation, but not with the student's own.\n",
+                result.test
+            )
         }
         (Status::Passed, _) => format!("{} passed.\n", result.test),
         (Status::Failed, Some(report)) if report.starts_with(&result.test) => {

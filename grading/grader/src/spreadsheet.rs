@@ -1,8 +1,8 @@
 //! Writes `grades.csv` in a form that spreadsheets open correctly.
 //!
 //! - Excel recognizes UTF-8 only by a byte order mark.
-//! - In locales with decimal commas, Excel expects semicolons between cells. The format of the class list shows which
-//!   one applies.
+//! - In locales with decimal commas, Excel expects semicolons between cells. The delimiter is inferred from the class
+//!   list.
 //! - Excel turns `00417` into 417, a long number into 2.02E+16, and the group `1-12` into a date. Cells written as
 //!   `="00417"` stay unchanged. `class.csv` may contain the same form.
 
@@ -28,7 +28,7 @@ const MONTHS: [&str; 12] = [
     "december",
 ];
 
-/// A column with personal data: its name, and the field.
+/// A personal data column: its header and a field accessor.
 type Column = (&'static str, fn(&Member) -> &String);
 
 /// Returns the grades as CSV, with one line per student and columns for each lab, the total, and the points that are
@@ -76,7 +76,7 @@ pub(crate) fn csv(book: &Gradebook) -> Result<Vec<u8>, CliError> {
     Ok([&b"\xef\xbb\xbf"[..], &table].concat())
 }
 
-/// Explains point ceilings and late penalties.
+/// Returns a note explaining any score caps and late penalties.
 fn note(row: &Row) -> String {
     if row.member.submission.is_none() {
         return "no submission".to_owned();

@@ -1,4 +1,4 @@
-//! The folder with the grades of a class: its layout, and how files are read and written.
+//! A class's grades folder: its layout, and how its files are read and written.
 //!
 //! ```text
 //! students/alice.json    all results of one student
@@ -15,14 +15,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
-/// The folder with the grades of a class.
+/// A class's grades folder.
 #[derive(Clone, Debug)]
 pub struct Store {
-    /// Its path.
+    /// The folder's path.
     pub path: PathBuf,
 }
 
-/// The file with a student's results.
+/// A student's results file.
 #[derive(Debug, Serialize, Deserialize)]
 struct StudentFile {
     format: u32,
@@ -35,7 +35,7 @@ fn write_error(path: &Path, why: &std::io::Error) -> CliError {
 }
 
 impl Store {
-    /// Opens the store in this folder, and creates the folder if it is missing.
+    /// Opens the store in this folder, creating the folder if necessary.
     ///
     /// # Errors
     /// Returns an error if the folder cannot be created.
@@ -53,7 +53,7 @@ impl Store {
     pub fn planned(place: &Path) -> Result<Store, CliError> {
         let absolute = std::path::absolute(place).map_err(|why| write_error(place, &why))?;
         let nearest = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(place);
-        // An unnamed temporary file, which disappears immediately.
+        // An anonymous temporary file, which is deleted immediately.
         tempfile::tempfile_in(nearest).map_err(|why| write_error(place, &why))?;
         Ok(Store { path: place.to_owned() })
     }
@@ -78,7 +78,7 @@ impl Store {
         self.path.join("students").join(format!("{id}.json"))
     }
 
-    /// Reads the results of a student; `None` if nothing was graded yet.
+    /// Reads a student's results; `None` if nothing has been graded yet.
     ///
     /// # Errors
     /// Returns an error if the file is damaged or was written by a newer kit.
@@ -126,7 +126,7 @@ impl Store {
         Ok(students?.into_iter().flatten().collect())
     }
 
-    /// Writes the results of a student.
+    /// Writes a student's results.
     ///
     /// # Errors
     /// Returns an error if they cannot be written.
@@ -163,7 +163,7 @@ impl Store {
         Ok(hash)
     }
 
-    /// Reads a JSON file of this folder; `None` if it does not exist.
+    /// Reads a JSON file from this folder; `None` if it does not exist.
     ///
     /// # Errors
     /// Returns an error if it cannot be read or parsed.

@@ -1,8 +1,8 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
-//! Lab 2 is judged by a program without student code. It communicates with the student's cores, each of which runs in
-//! its own process. Labs 1 and 3 are judged inside the program that contains the student's service, so code that could
-//! interfere with the judge is rejected before the build.
+//! Lab 2 is judged by a program that contains no student code. It communicates with the student's cores, each of which
+//! runs in its own process. Labs 1 and 3 are judged inside the program that contains the student's service, so code
+//! that could interfere with the judge is rejected before the build.
 
 use crate::cores::CoresProcess;
 use crate::intake::{self, ExtractedFiles, Submission};
@@ -21,9 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The student files of a submission, and what is known about them before the build.
 #[derive(Clone, Debug, Default)]
 pub struct SubmittedFiles {
-    /// The ID by which commands refer to the submission.
+    /// The ID that identifies the submission in commands.
     pub id: String,
-    /// The students' files, by their paths in the workspace.
+    /// The student files, keyed by workspace path.
     pub files: Files,
     /// Notes about ignored, missing or changed files.
     pub notes: Vec<String>,
@@ -43,7 +43,7 @@ impl SubmittedFiles {
         let added: Vec<&str> = ignored.iter().filter(own).map(String::as_str).collect();
         if !missing.is_empty() && refused.is_none() {
             notes.push(format!(
-                "Missing files, for which the starter's stubs were used: {}.",
+                "These files are missing, so the starter's stubs were used instead: {}.",
                 missing.join(", ")
             ));
         }
@@ -57,10 +57,10 @@ impl SubmittedFiles {
     }
 }
 
-/// Everything that is shared by all submissions.
+/// State shared by all submissions.
 #[derive(Debug)]
 pub struct Grader {
-    /// The kit with which submissions are graded.
+    /// The kit used to grade submissions.
     pub kit: Kit,
     /// The kit's build artifacts.
     pub prepared: KitArtifacts,
@@ -68,7 +68,7 @@ pub struct Grader {
     pub seeds: SeedsByPart,
     /// The last part whose solution has been released. Failed tests that depend on it are retried with the solution.
     pub solved: Option<String>,
-    /// The time that the reference took for each test; empty if unknown.
+    /// The reference's running time for each test; empty if unknown.
     pub times: ReferenceTimes,
 }
 
@@ -211,7 +211,7 @@ impl Grader {
         Ok(())
     }
 
-    /// Retries failed tests with the reference's version of those Raft files whose solution was released. The better
+    /// Retries failed tests using the reference version of the Raft files whose solution has been released. The better
     /// result counts.
     fn retry_with_reference(
         &self,
@@ -259,8 +259,8 @@ pub fn start_judge(
     Ok((workshop.sandboxed(program, folder), None))
 }
 
-/// Splits the files into those that use only permitted features and the rest. For each of the rest, returns the reason
-/// it needs review.
+/// Separates the files that use only permitted features from those that need review, giving the reason for each of the
+/// latter.
 fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
     let mut refused = BTreeMap::new();
     let mut files = files.clone();

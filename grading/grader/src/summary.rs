@@ -26,18 +26,18 @@ pub struct StudentGrades {
     /// The student.
     #[serde(flatten)]
     pub member: Member,
-    /// The points of each lab, each part and the `total`, including adjustments and penalties.
+    /// The points for each lab, each part and the `total`, including adjustments and penalties.
     pub points: BTreeMap<String, Points>,
     /// Manual adjustments, already included in the points.
     pub adjustments: Vec<Adjustment>,
-    /// Their late days, if the course has a budget of late days.
+    /// The student's late days, if the course has a late-day budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_days: Option<LateDays>,
     /// The results of each part, without reports.
     pub parts: BTreeMap<String, PartResult>,
 }
 
-/// The file with the grades of all students.
+/// The file that holds all students' grades.
 const GRADES_FILE: &str = "grades.json";
 /// The folder with the students' pages.
 pub(crate) const PAGES_DIR: &str = "reports";
@@ -124,8 +124,8 @@ fn student_grades(row: &Row) -> StudentGrades {
     StudentGrades { member, points, adjustments, late_days: row.late_days.clone(), parts }
 }
 
-/// Returns the grades as last written, or an empty list if there are none. Manual changes to other files since then are
-/// not included.
+/// Returns the grades as last written, or an empty list if there are none. Later manual edits to other files are not
+/// reflected.
 ///
 /// # Errors
 /// Returns an error if they cannot be read.
@@ -150,7 +150,7 @@ pub fn escape_formula(text: &str) -> String {
     spreadsheet::escape_formula(text)
 }
 
-/// Returns the table for the terminal: one line per student, with the points of each lab and the first problem.
+/// Returns the terminal table: one line per student, with the points for each lab and the first problem.
 pub fn table(book: &Gradebook) -> String {
     let labs = labs(book.rows.iter().map(|row| &row.student));
     let who = |row: &Row| one_line(&row.member);
@@ -210,7 +210,7 @@ pub(crate) fn warn(book: &Gradebook) {
     }
 }
 
-/// Prints the table of grades and the path of the grades file.
+/// Prints the grades table and the path to the grades file.
 pub fn report(store: &Store, book: &Gradebook) {
     say!("{}", table(book).trim_end_matches('\n'));
     book.unpenalized_note().iter().for_each(|note| say!("\n{note}"));

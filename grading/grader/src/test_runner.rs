@@ -1,7 +1,7 @@
 //! Runs the tests on a submission's programs and determines the result of each.
 //!
-//! Each test runs with one seed after another until one fails. If a program crashes or hangs, the current test is
-//! known, and the remaining tests continue in a new process.
+//! Each test runs with successive seeds until one fails. If a program crashes or hangs, the runner knows which test was
+//! in progress and continues with the remaining tests in a new process.
 
 use crate::record::{Seeds, Status, Test, TestResult};
 use crate::time_budget::TimeBudget;

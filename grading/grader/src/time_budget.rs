@@ -8,12 +8,12 @@ use crate::record::{Seeds, Test};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The reference's time per run for each test, in milliseconds.
+/// The reference's per-run time for each test, in milliseconds.
 pub type ReferenceTimes = BTreeMap<String, f64>;
 
 /// Maximum ratio of a submission's running time to the reference's.
 const MAX_SLOWDOWN: f64 = 20.0;
-/// The minimum time limit. Short tests say little about the speed of a machine that is also busy with other work.
+/// The minimum time limit. Short tests are a poor measure of speed on a busy machine.
 const MIN_LIMIT: Duration = Duration::from_secs(600);
 
 /// The time budget of one submission.
@@ -23,7 +23,7 @@ pub struct TimeBudget<'a> {
     /// `None` for no limit.
     limit: Option<Duration>,
     spent: Duration,
-    /// The time that the reference took for the same tests.
+    /// The reference's running time for the same tests.
     expected: Duration,
 }
 
@@ -35,7 +35,7 @@ impl<'a> TimeBudget<'a> {
         limit: Option<Duration>,
     ) -> TimeBudget<'a> {
         let all: Duration = tests.iter().map(|(test, seeds)| expected_time(reference, test, *seeds)).sum();
-        // Without measurements of the reference, only the course's own limit applies.
+        // Without reference timings, only the course's own limit applies.
         let usual = (!reference.is_empty()).then(|| all.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
         TimeBudget { reference, limit: limit.or(usual), spent: Duration::ZERO, expected: Duration::ZERO }
     }
@@ -45,7 +45,7 @@ impl<'a> TimeBudget<'a> {
         TimeBudget { reference, limit: None, spent: Duration::ZERO, expected: Duration::ZERO }
     }
 
-    /// Returns whether the time limit is exceeded, for a run that started at `began`.
+    /// Returns whether a run that started at `began` has exceeded the time limit.
     pub fn is_exhausted(&self, began: Instant) -> bool {
         self.limit.is_some_and(|limit| self.spent + began.elapsed() >= limit)
     }
@@ -68,7 +68,7 @@ impl<'a> TimeBudget<'a> {
         } else {
             "this is the course's time limit".to_owned()
         };
-        format!("Stopped after {time} of tests: {compared}.")
+        format!("Stopped after running tests for {time}: {compared}.")
     }
 }
 

@@ -16,12 +16,12 @@ const SETTINGS: [(&str, &str); 3] =
 pub struct Toolchain {
     /// The directory that contains `bin/cargo` and `bin/rustc`.
     sysroot: PathBuf,
-    /// Cargo's home directory, with the sources of crates.
+    /// Cargo's home directory, which holds the crate sources.
     home: PathBuf,
 }
 
 impl Toolchain {
-    /// Finds the toolchain with which the course is built.
+    /// Finds the toolchain used to build the course.
     ///
     /// # Errors
     /// Returns an error if there is none.
@@ -43,7 +43,7 @@ impl Toolchain {
         Ok(Toolchain { sysroot, home })
     }
 
-    /// Returns a command that runs cargo in this directory. It can write only below `place`, and is stopped after
+    /// Returns a command that runs cargo in this directory. It can write only under `place`, and is killed after
     /// `time`.
     pub fn cargo(&self, sandbox: &Sandbox, directory: &Path, place: &Path, time: Duration) -> Command {
         // Cargo reads the configuration in every parent directory and fails if access is denied. With namespaces, those
@@ -75,7 +75,7 @@ impl Toolchain {
             .env("CARGO_HOME", &self.home)
             .env("HOME", place)
             .envs(SETTINGS);
-        // A limit that the user has set for a small machine also applies here.
+        // Honour any job limit that the user has set for a small machine.
         if let Some(jobs) = std::env::var_os("CARGO_BUILD_JOBS") {
             command.env("CARGO_BUILD_JOBS", jobs);
         }

@@ -24,12 +24,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// The directory with all workshops, relative to the course root.
+/// The directory that holds all workshops, relative to the course root.
 const WORKSHOPS_DIR: &str = "target/grade";
 
-/// Optimization levels of the packages that are rebuilt for each submission. Building takes longer than testing, so
-/// only `raft`, where the tests spend their time, is optimized a little. Measured: a build takes 23 s of
-/// CPU time instead of 47 s, and the tests of labs 1 and 3 take 17 s instead of 11 s.
+/// Optimization levels for the packages that are rebuilt for each submission. Building takes longer than testing, so
+/// only `raft`, where the tests spend their time, is lightly optimized. In measurements, a build takes 23 s of CPU time
+/// instead of 47 s, and the tests for labs 1 and 3 take 17 s instead of 11 s.
 const OPT_LEVELS: [(&str, u8); 4] = [("raft", 1), ("raft-wal", 0), ("kvclient", 0), ("kvserver", 0)];
 
 /// A marker file indicating that a build in this workshop has succeeded.
@@ -69,7 +69,7 @@ pub struct CourseLimits {
 }
 
 impl CourseLimits {
-    /// Returns the limits that the rubric sets, with defaults for the others.
+    /// Returns the limits set in the rubric, with defaults for the rest.
     pub fn from_rubric(rubric: &Rubric) -> CourseLimits {
         let usual = CourseLimits::default();
         CourseLimits {
@@ -96,7 +96,7 @@ pub enum Product {
     Cores,
 }
 
-/// The program that judges lab 2. It is built once and runs for every submission, so it is optimized.
+/// The lab 2 judge. It is built once and run for every submission, so it is optimized.
 pub const JUDGE: Product = Product::Tests(&["raft"]);
 /// The program that contains the tests for labs 1, 3 and 5 together with the student's service.
 pub const SERVICE: Product = Product::Tests(&["kvserver"]);
@@ -108,7 +108,7 @@ pub struct BuildResult {
     pub programs: Vec<Binary>,
     /// The files that did not compile, each with its first error.
     pub broken: BTreeMap<String, CompileError>,
-    /// Why there are no programs although the compiler reported no error: it was stopped or crashed.
+    /// The reason no programs were built even though the compiler reported no errors: it was killed or it crashed.
     pub stopped: Option<String>,
 }
 
@@ -130,7 +130,7 @@ pub struct CompileError {
 }
 
 impl Workshop {
-    /// Locks the first free workshop of this course, or creates one.
+    /// Locks the course's first free workshop, or creates a new one.
     ///
     /// # Errors
     /// Returns an error if it cannot be created.
@@ -140,7 +140,7 @@ impl Workshop {
         loop {
             let place = root.join(WORKSHOPS_DIR).join(number.to_string());
             let unusable = |why: std::io::Error| {
-                CliError::failed(format!("cannot use {} for building: {why}", place.display()))
+                CliError::failed(format!("cannot use {} as a build directory: {why}", place.display()))
             };
             std::fs::create_dir_all(&place).map_err(unusable)?;
             let lock = File::create(place.join("lock")).map_err(unusable)?;
@@ -166,8 +166,8 @@ impl Workshop {
         if to.exists() {
             return;
         }
-        // A partial copy would look like a finished build, and its errors would be blamed on students. So the copy gets
-        // its final name only when it is complete.
+        // A partial copy would look like a finished build, and its errors would be blamed on students. To avoid that,
+        // the copy is renamed into place only when it is complete.
         let part = self.path.join("target.part");
         let _ = std::fs::remove_dir_all(&part);
         let copied =
@@ -313,13 +313,13 @@ fn blame(kit: &Kit, files: &Files, errors: &[(String, CompileError)]) -> BTreeMa
     guilty
 }
 
-/// Returns the student file that comes last in course order.
+/// Returns the last student file in course order.
 fn last_file(kit: &Kit, files: &Files) -> Option<String> {
     let mut all = kit.list.parts.iter().rev().flat_map(|part| part.files.iter().rev());
     all.find(|path| files.contains_key(*path)).cloned()
 }
 
-/// Returns the programs listed in cargo's JSON messages, each with the directory of its package.
+/// Returns the programs listed in cargo's JSON messages, each with its package directory.
 fn programs(messages: &str) -> Vec<Binary> {
     let program = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;
@@ -329,8 +329,8 @@ fn programs(messages: &str) -> Vec<Binary> {
     messages.lines().filter_map(program).collect()
 }
 
-/// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is attributed to the place
-/// where the macro is used.
+/// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is attributed to the call
+/// site.
 fn errors(messages: &str) -> Vec<(String, CompileError)> {
     let mut errors = Vec::new();
     for line in messages.lines() {

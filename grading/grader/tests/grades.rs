@@ -21,7 +21,7 @@ fn test(name: &str, points: f64) -> Test {
     Test { name, part, points, sentence: String::new() }
 }
 
-/// Creates a student with one part of two tests.
+/// Creates a student with a single part that has two tests.
 pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student {
     let terms = GradingConditions {
         kit: "k".to_owned(),
@@ -75,7 +75,7 @@ fn data_loss_halves_the_points_of_one_part() {
     alice.set_ceilings(None);
     assert_eq!(points(&alice), [6.25, 10.0, 10.0]);
     assert_eq!(alice.points("lab2").points, 26.25);
-    // A second bug in a later part, and a course with its own limit.
+    // A second bug in a later part, and a course that sets its own cap.
     let mut bob = failing_student([("lab2a", "E10"), ("lab2b", "L3"), ("lab2c", "D1")]);
     bob.set_ceilings(Some(0.2));
     assert_eq!(points(&bob), [10.0, 2.5, 2.5]);
@@ -173,7 +173,7 @@ fn secret_seeds_are_generated_once_and_published_later() {
         text(&folder, "reports/alice.html")
     };
     assert!(!report().contains("two leaders"));
-    // The other parts were not graded yet, so their seeds stay secret for a later run.
+    // The other parts have not been graded yet, so their seeds stay secret for a later run.
     assert_eq!(seeds::publish(&store, |_| true).expect("the folder is writable"), ["lab2a"]);
     assert_eq!(seeds::published(&store).expect("the data is readable"), ["lab2a"]);
     assert!(report().contains("two leaders"));
@@ -427,7 +427,7 @@ fn each_part_needs_the_files_of_its_prerequisites() {
     );
 }
 
-/// A core of the student's own design is used only for the submission that contains it.
+/// A student-designed core is used only for the submission that contains it.
 #[test]
 fn own_core_replaces_the_guided_one() {
     let kit = kit();

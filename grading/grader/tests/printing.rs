@@ -10,7 +10,7 @@ use std::process::Command;
 /// Moves the cursor up and overwrites a line.
 const FORGED: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  25\u{202e}";
 
-/// Returns the output of a command for a class in which a student forges lines.
+/// Returns a command's output for a class in which a student tries to forge output lines.
 fn command_output(place: &Path, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
     let output = command.args(arguments).current_dir(place).output().expect("the command starts");
@@ -48,7 +48,7 @@ fn messages_and_names_cannot_control_the_terminal() {
         let text = command_output(folder.path(), arguments);
         let steers = |letter: char| letter.is_control() && !"\n\t".contains(letter) || letter == '\u{202e}';
         assert!(!text.contains(steers), "{arguments:?}: {text:?}");
-        // A separate line could be mistaken for another student's.
+        // Text on a line by itself could be mistaken for another student's result.
         assert!(arguments[0] == "export" || !text.contains("\n! nobody"), "{arguments:?}: {text}");
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-/// Creates a team of two, whose submission has the login of the first member as its ID.
+/// Creates a team of two whose submission ID is the first member's login.
 fn team() -> (tempfile::TempDir, grader::store::Store) {
     let (folder, store) = store(&[student("zoe", [Status::Passed, Status::Failed], "x")]);
     let member = |id: &str, name: &str, email: &str| Member {
@@ -41,7 +41,7 @@ fn reports_changed_points_with_totals_and_reasons() {
     let before = summary::load_previous(&store).expect("the data is readable");
     let since = |book: &Gradebook| diff::changes_since(&before, &book.rows);
     assert!(since(&summary::write(&store).expect("the folder is writable")).contains("No points changed"));
-    // An instructor edits a file by hand, and students submit again.
+    // An instructor edits a file by hand, and students resubmit.
     Adjustments::append(folder.path(), adjustment("0042", -1.5, "no talk")).expect("the folder is writable");
     store.save(&student("zoe", [Status::Passed; 2], "")).expect("the folder is writable");
     let told = since(&summary::write(&store).expect("the folder is writable"));
@@ -111,7 +111,7 @@ fn adjustments_are_visible_only_to_their_owner() {
     assert_eq!(book.unmatched.iter().map(|one| one.id.as_str()).collect::<Vec<_>>(), ["nobody", "0042"]);
     assert!(text(&folder, "reports/0042.html").contains("missed the talk"));
     assert!(!text(&folder, "reports/123456789012345678.html").contains("missed the talk"));
-    // Canvas shows one page to the whole group, Moodle one to each member.
+    // Canvas shows one page to the whole group, whereas Moodle shows each member a separate page.
     let grade = |class: &str, names: &[&str]| {
         for name in names {
             std::fs::create_dir_all(folder.path().join(class).join(name)).expect("the folder is writable");
@@ -221,7 +221,7 @@ fn dry_run(class: &Path, more: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-/// A dry run reads the list of tests from the handouts, a real run from the test programs.
+/// A dry run reads the list of tests from the handouts, whereas a real run gets it from the test programs.
 #[test]
 fn the_handouts_list_every_test() {
     let kit = crate::grades::kit();

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const GRADE: &str = env!("CARGO_BIN_EXE_grade");
 
-/// Returns the sandboxes that work on this machine. Tests of the others are skipped with a message.
+/// Returns the sandboxes that work on this machine. Tests for the others are skipped with a message.
 fn available_sandboxes() -> Vec<Sandbox> {
     let here = |level| match Sandbox::at(level) {
         Ok(sandbox) => Some(sandbox),
@@ -110,7 +110,7 @@ fn the_x32_interface_is_blocked() {
     }
 }
 
-/// In labs 1 and 3 the program that judges contains the student's service.
+/// In labs 1 and 3, the student's service is linked into the judge.
 #[test]
 fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
     for sandbox in available_sandboxes() {
@@ -125,7 +125,7 @@ fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
     }
 }
 
-/// Classes are built below the course tree, whose cargo configuration defines aliases.
+/// Submissions are built inside the course tree, whose cargo configuration defines aliases.
 #[test]
 fn cargo_ignores_the_configuration_of_parent_folders() {
     for sandbox in available_sandboxes() {
@@ -283,7 +283,7 @@ fn an_inaccessible_program_is_reported_with_a_fix() {
     }
 }
 
-/// Students' code can refer to any file of the machine at compile time.
+/// Student code can reference any file on the machine at compile time.
 #[test]
 fn the_compiler_works_but_cannot_read_files_outside() {
     let said = |command: &mut Command| {

@@ -156,7 +156,7 @@ fn held_submissions_are_not_zero_before_a_decision() {
             .expect_err("alice has no open results")
             .contains("alice has no results awaiting a decision")
     );
-    // After another run with the same files the decision still applies. Other files need a new review.
+    // The decision still applies after another run with the same files. Different files need a new review.
     store.save(&broken).expect("the folder is writable");
     assert_eq!(points().open, 0.0);
     broken.parts.get_mut("lab2a").expect("lab2a was graded").files = "others".to_owned();
@@ -192,7 +192,7 @@ fn approved_submissions_are_graded() {
     {
         assert!(to_grade(id, files, notes).is_empty(), "{id} {files} {notes:?}");
     }
-    // The wording of notes can change between versions, so only the files count if there are any.
+    // The wording of notes can change between versions, so if there are any files, only the files are compared.
     let mut reviewed = alice.clone();
     reviewed.parts.get_mut("lab2a").expect("lab2a was graded").files = "some".to_owned();
     grader::settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");

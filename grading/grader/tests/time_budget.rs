@@ -10,7 +10,7 @@ fn test(name: &str) -> Test {
     Test { name: name.to_owned(), part: "lab2a".to_owned(), points: 1.0, sentence: String::new() }
 }
 
-/// Returns the instant this many seconds ago.
+/// Returns the instant that was `seconds` seconds ago.
 fn ago(seconds: u64) -> Instant {
     Instant::now()
         .checked_sub(Duration::from_secs(seconds))
@@ -29,7 +29,7 @@ fn submissions_far_slower_than_the_reference_are_stopped() {
     assert!(!pace.is_exhausted(ago(790)) && pace.is_exhausted(ago(801)));
     assert_eq!(
         pace.stop_reason(),
-        "Stopped after 20 minutes of tests: this code is 60 times slower than the reference solution."
+        "Stopped after running tests for 20 minutes: this code is 60 times slower than the reference solution."
     );
 }
 
@@ -40,11 +40,14 @@ fn the_minimum_limit_and_the_courses_limit_apply() {
     assert!(!TimeBudget::new(&times, &all, None).is_exhausted(ago(590)));
     let mut short = TimeBudget::new(&times, &all, Some(Duration::from_secs(60)));
     assert!(short.is_exhausted(ago(61)));
-    // If the reference took as long, the code is not called slow.
+    // If the reference was just as slow, the message does not blame the code.
     let busy = ReferenceTimes::from([("lab2a_01".to_owned(), 6_000.0)]);
     short = TimeBudget::new(&busy, &all, Some(Duration::from_secs(60)));
     short.charge(ago(60), &[&one], SEEDS);
-    assert_eq!(short.stop_reason(), "Stopped after a minute of tests: this is the course's time limit.");
+    assert_eq!(
+        short.stop_reason(),
+        "Stopped after running tests for a minute: this is the course's time limit."
+    );
     // There is no limit on a platform's machine, where the reference's times are unknown, or for approved submissions.
     assert!(!TimeBudget::new(&ReferenceTimes::new(), &all, None).is_exhausted(ago(5_000)));
     assert!(!TimeBudget::unlimited(&times).is_exhausted(ago(5_000)));

@@ -2,8 +2,8 @@
 
 const MARKER_PREFIX: &str = "<!-- made: ";
 
-/// Returns the page with its blocks replaced by what `make` returns. If `make` returns `None`, the block stays as it
-/// is.
+/// Returns the page with each block replaced by the result of `make`. If `make` returns `None`, the block is left
+/// unchanged.
 pub(super) fn replace<E>(
     text: &str,
     mut make: impl FnMut(&str) -> Result<Option<String>, E>,

@@ -1,4 +1,4 @@
-//! `cargo kit book --follow`: follows the page on extending the course, step by step, in a copy of the project. It
+//! `cargo kit book --follow`: executes the tutorial on extending the course, step by step, in a copy of the project. It
 //! writes each new file, applies each change and runs each command, and stops at the first step that fails.
 
 use super::BOOK;
@@ -34,11 +34,12 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
     for (line, step) in &steps {
         execute(&tree, step).map_err(|why| CliError::failed(format!("{page}:{line}: {why}")))?;
     }
-    println!("All {} steps of {page} work.", steps.len());
+    println!("All {} steps in {page} succeeded.", steps.len());
     Ok(ExitCode::SUCCESS)
 }
 
-/// Applies the page's changes in an empty directory that contains only the files the page names. This is a quick test.
+/// Applies the page's changes in a fresh directory that contains only the files mentioned on the page. This is a quick
+/// check.
 ///
 /// # Errors
 /// Returns an error for the first change that no longer applies, with its line number.

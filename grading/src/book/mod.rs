@@ -1,9 +1,9 @@
-//! `cargo kit book`: writes the generated blocks of the course's books: tables of tests and rules, and the output of
-//! commands. A block follows a marker line such as `<!-- made: tests of lab2a -->`; all other text is written by hand.
+//! `cargo kit book`: updates the generated blocks in the course books: tables of tests and rules, and command output. A
+//! block follows a marker line such as `<!-- made: tests of lab2a -->`; all other text is written by hand.
 //!
-//! The blocks are part of the Markdown, so every editor and web page shows them. The commands of the guided tour run on
-//! a solution with a real planted bug. Rejected: mdBook's includes and plug-ins, which editors and web pages do not
-//! show; output copied by hand.
+//! The blocks are part of the Markdown, so they are visible in any editor or web view. The guided tour's commands run
+//! on a solution with a real planted bug. Rejected: mdBook's includes and plug-ins, which editors and web views do not
+//! expand; copying the output by hand.
 //!
 //! `steps` checks which tests pass after each step of a chapter; `follow` executes the steps on the page about
 //! extending the course.
@@ -29,7 +29,7 @@ use std::process::{Command, ExitCode};
 
 /// The directory that contains the books.
 pub const BOOK: &str = "labs/book/";
-/// Prefix of a marker for the output of a command.
+/// Prefix of a command output marker.
 const OUTPUT_PREFIX: &str = "output of ";
 /// The planted bug that the guided tour finds.
 const TOUR_MUTANT: &str = "09-refusal-restarts-timer";
@@ -55,7 +55,7 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
     let wrong = steps::find_mismatches(root, &course.files)?;
     if !wrong.is_empty() {
         return Err(CliError::failed(format!(
-            "the steps of a chapter do not match the tests:\n{}",
+            "a chapter's steps do not match the tests:\n{}",
             wrong.join("\n")
         )));
     }
@@ -94,13 +94,13 @@ fn table(what: &str, files: &Files) -> Result<Option<String>, CliError> {
     }
 }
 
-/// Returns the pages of the books by path.
+/// Returns the book pages, keyed by path.
 pub fn pages(files: &Files) -> BTreeMap<&str, &str> {
     let pages = files.iter().filter(|(path, _)| path.starts_with(BOOK) && path.ends_with(".md"));
     pages.filter_map(|(path, bytes)| Some((path.as_str(), std::str::from_utf8(bytes).ok()?))).collect()
 }
 
-/// Returns the pages whose tables are out of date. The output of commands is not compared.
+/// Returns the pages whose tables are out of date. Command output is not compared.
 ///
 /// # Errors
 /// Returns an error if a page asks for an unknown table.
@@ -114,7 +114,7 @@ pub fn stale_tables(files: &Files) -> Result<Vec<&str>, CliError> {
     Ok(stale)
 }
 
-/// Builds the scenarios of lab 2 with the guided tour's bug, and copies the program to `program`.
+/// Builds the lab 2 scenarios with the guided tour's bug, and copies the binary to `program`.
 fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
     let root = &course.workspace.root;
     let all = corpus::mutants(&course.files)?;

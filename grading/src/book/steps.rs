@@ -1,8 +1,9 @@
-//! Checks that the tests that pass after each step of lab 2 are the ones that its chapters list.
+//! Checks that the lab 2 chapters correctly list which tests pass after each step.
 //!
-//! In a copy of the project, an environment variable can disable each function that students write, so one build serves
-//! all steps. After a step, the functions named by that step and by all earlier steps and parts count as implemented.
-//! Labs 1 and 3 are not checked: there, students first write a simple version, which a switch cannot imitate.
+//! In a copy of the project, each student-written function can be disabled through an environment variable, so one
+//! build serves all steps. After a step, the functions named in that step and in all earlier steps and parts are
+//! treated as implemented. Labs 1 and 3 are not checked, because students first write a simplified version there, which
+//! a switch cannot imitate.
 
 use super::BOOK;
 use super::tables::tests;
@@ -54,7 +55,7 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
             return Err(CliError::failed("the package has no scenarios, so no step can be checked"));
         }
         BuildOutcome::CompileError(said) => {
-            return Err(CliError::failed(format!("the copy with switches does not compile:\n{said}")));
+            return Err(CliError::failed(format!("the instrumented copy does not compile:\n{said}")));
         }
     };
     let folder = tree.root().join(DEFAULT_PACKAGE);
@@ -110,7 +111,7 @@ fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// Returns the files with a switch in every region, and the regions by part and function.
+/// Returns the files with a switch inserted into every region, and the regions by part and function.
 fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliError> {
     let (mut switched, mut all) = (files.clone(), BTreeSet::new());
     let inside = format!("{DEFAULT_PACKAGE}/src/");
@@ -120,7 +121,7 @@ fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>),
             .map_err(|error| CliError::failed(format!("{path}:{}: {}", error.line, error.sentence)))?;
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         for region in regions {
-            // The body starts at the end of the first line after the marker that ends with `{`.
+            // The body starts after the first line below the marker that ends with `{`.
             let Some(line) = lines[region.line..].iter_mut().find(|line| line.ends_with('{')) else {
                 continue;
             };
@@ -137,7 +138,7 @@ fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>),
     Ok((switched, all))
 }
 
-/// Returns the tests of this part that pass while these functions count as not implemented.
+/// Returns the tests in this part that pass when these functions are treated as unimplemented.
 fn passing_tests(
     program: &PathBuf,
     folder: &Path,

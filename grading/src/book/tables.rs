@@ -3,7 +3,7 @@
 use labs::files::Files;
 use std::fmt::Write;
 
-/// A test, as the scenario table declares it.
+/// A test, as declared in the scenario table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Test {
     /// Its full name.
@@ -41,7 +41,7 @@ pub fn table(what: &str, files: &Files) -> Result<String, String> {
         _ => Vec::new(),
     };
     if rows.is_empty() {
-        return Err(format!("unknown table `{what}`; expected a part or the first letter of rules"));
+        return Err(format!("unknown table `{what}`; expected a part or the first letter of a rule ID"));
     }
     for row in rows {
         let _ = writeln!(out, "{row}");
@@ -49,7 +49,7 @@ pub fn table(what: &str, files: &Files) -> Result<String, String> {
     Ok(out)
 }
 
-/// Returns a row for each part with the number of its tests and their points.
+/// Returns one row per part, giving its test count and total points.
 fn points(tests: &[Test]) -> Vec<String> {
     let part = |test: &Test| test.name.split('_').next().unwrap_or_default().to_owned();
     let parts = tests.chunk_by(|one, next| part(one) == part(next));
@@ -57,8 +57,8 @@ fn points(tests: &[Test]) -> Vec<String> {
     parts.map(|tests| format!("| {} | {} | {} |", part(&tests[0]), tests.len(), sum(tests))).collect()
 }
 
-/// Returns every scenario, read from the sources: one line has its name and points, and the next starts with its
-/// description.
+/// Returns every scenario, parsed from the sources: one line holds its name and points, and its description starts on
+/// the next.
 pub fn tests(files: &Files) -> Vec<Test> {
     let sources = files.iter().filter(|(path, _)| path.contains("/tests/labs/") && path.ends_with(".rs"));
     let texts = sources.filter_map(|(_, bytes)| std::str::from_utf8(bytes).ok());
@@ -81,7 +81,8 @@ fn parse_test(line: &str, below: &str) -> Option<Test> {
     Some(Test { name: name.to_owned(), points, sentence: parse_literal(below.trim_start())? })
 }
 
-/// Returns the value of the string literal at the start of `text`. It may continue on further lines after a `\`.
+/// Returns the value of the string literal at the start of `text`. The literal can span several lines using `\`
+/// continuations.
 fn parse_literal(text: &str) -> Option<String> {
     let (mut value, mut rest) = (String::new(), text.strip_prefix('"')?);
     loop {

@@ -1,4 +1,4 @@
-//! `grading/harmless.toml`: explains why generated mutants that no test finds are harmless.
+//! `grading/harmless.toml`: explains why the generated mutants that survive every test are harmless.
 //!
 //! A surviving mutant without an explanation counts as a bug that the tests miss.
 
@@ -35,7 +35,7 @@ impl Explanations {
             .map_err(|why| CliError::usage(format!("{PATH}: {}", why.to_string().trim_end())))
     }
 
-    /// Returns why this mutant is harmless, if the file explains it.
+    /// Returns the reason this mutant is harmless, if the file gives one.
     pub(super) fn reason_for(&self, one: &GeneratedMutant, sources: &Sources) -> Option<&str> {
         let change = one.key(sources.text(&one.path));
         let is_meant =

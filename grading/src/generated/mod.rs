@@ -1,4 +1,4 @@
-//! `cargo kit generated`: generates every small change to the solution, and reports which of them the tests find.
+//! `cargo kit generated`: generates all small mutations of the solution, and reports which ones the tests catch.
 //!
 //! The hand-written mutants cover the bugs that their authors thought of. The generated ones cover the rest.
 

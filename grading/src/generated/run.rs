@@ -1,7 +1,7 @@
 //! Runs the scenarios on each generated mutant in turn.
 //!
-//! Scenarios that found similar mutants run first, each with one seed; then all of them with all seeds, until one
-//! fails.
+//! Scenarios that caught similar mutants run first, each with one seed. Then all scenarios run with all seeds, until
+//! one fails.
 
 use super::GeneratedMutant;
 use crate::attempt;
@@ -18,7 +18,8 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
-/// Wall-clock time without a result after which a mutant is stopped. The reference's slowest run takes a few seconds.
+/// A mutant is stopped after this much wall-clock time without a result. The reference's slowest run takes a few
+/// seconds.
 const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// If a mutant's traces match the reference's for this many seeds, the remaining seeds are skipped, unless `--full` is
@@ -56,7 +57,7 @@ pub(super) struct Runner<'a> {
     reference: BTreeMap<(String, u64), String>,
     /// The markers of the blocks that each scenario enters.
     reached: BTreeMap<String, BTreeSet<String>>,
-    /// How many mutants of each function each scenario has found.
+    /// The number of mutants each scenario has caught, per function.
     found: Mutex<BTreeMap<(String, String), usize>>,
 }
 
@@ -194,7 +195,7 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Returns the run that follows `last`, which is the run that the program did not finish.
+/// Returns the run after `last`, that is, the run the program failed to finish.
 fn next_run(names: &[String], seeds: &Range<u64>, last: Option<&(String, u64)>) -> (String, u64) {
     let Some((scenario, seed)) = last else { return (names[0].clone(), seeds.start) };
     if seed + 1 < seeds.end {

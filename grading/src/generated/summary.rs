@@ -27,7 +27,7 @@ struct Counts {
 pub struct Summary {
     commit: Option<String>,
     parts: BTreeMap<String, Counts>,
-    /// Mutants that no test finds and no entry explains.
+    /// Mutants that no test catches and that are not documented as harmless.
     missed: Vec<String>,
 }
 
@@ -80,18 +80,17 @@ impl Summary {
             return String::new();
         }
         let mut out = format!(
-            "\n## Generated bugs\n\nThe bugs below were written by people who know the tests. `cargo kit \
-             generated` makes every small change to the solution's\nfunctions instead: a different \
-             comparison, a removed statement, an off-by-one error. Some are harmless; \
-             `grading/harmless.toml`\nexplains why. The tests should find all others.{}\n\n| part | found \
-             | harmless | missed |\n|---|---:|---:|---:|\n",
+            "\n## Generated bugs\n\nThe bugs below were written by people who know the tests. By contrast, `cargo \
+             kit generated` applies every small mutation to the\nsolution's functions: a different comparison, a \
+             removed statement, an off-by-one error. Some are harmless; `grading/harmless.toml`\nexplains why. The \
+             tests should catch all the others.{}\n\n| part | caught | harmless | missed |\n|---|---:|---:|---:|\n",
             self.commit.as_ref().map_or_else(String::new, |commit| format!(" (Commit {commit}.)"))
         );
         for (part, Counts { found, harmless, missed }) in &self.parts {
             let _ = writeln!(out, "| {part} | {found} | {harmless} | {missed} |");
         }
         if !self.missed.is_empty() {
-            let _ = writeln!(out, "\nThe missed ones are listed in `{PATH}`.");
+            let _ = writeln!(out, "\nThe missed bugs are listed in `{PATH}`.");
         }
         out
     }

@@ -7,7 +7,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Returns the result of one mutant as a line of JSON.
+/// Returns one mutant's result as a line of JSON.
 pub(super) fn json(
     one: &GeneratedMutant,
     outcome: &Outcome,

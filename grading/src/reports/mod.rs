@@ -1,12 +1,12 @@
-//! `cargo kit reports`: the failure reports that students read for planted bugs, stored as text in `grading/reports`.
+//! `cargo kit reports`: the student-facing failure reports for planted bugs, stored as text in `grading/reports`.
 //!
 //! `ID.txt` is the report from the first scenario that fails with that mutant, and `ID.SCENARIO.txt` is the report from
 //! another scenario. The folder has one file for each kind of report; the reports for individual rules are in
 //! `labs/scenario/tests/reports`.
 //!
-//! They are stored as text so that changes in wording are visible in a review, and they come from programs that really
-//! contain the bug, so they describe real failures. Rejected: reports of invented runs; a file for each mutant, because
-//! there would be too many to review.
+//! Reports are stored as text so that wording changes show up in review. They come from programs that actually contain
+//! the bug, so they describe real failures. Rejected: reports from made-up runs; a file for each mutant, because there
+//! would be too many to review.
 
 mod sentences;
 
@@ -31,9 +31,9 @@ pub use sentences::{KIT_ONLY, untriggered_messages};
 
 /// Directory of the reports.
 pub const REPORTS: &str = "grading/reports";
-/// Maximum number of seeds to try until a scenario fails, as in `cargo test`.
+/// Maximum number of seeds to try when looking for a failure, as in `cargo test`.
 const MAX_SEEDS: u64 = 10;
-/// Directory in which students find the traces of failing runs.
+/// The directory where students find the traces of failing runs.
 const TRACES: &str = "target/raftlab";
 
 /// A file in [`REPORTS`].
@@ -88,7 +88,7 @@ fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<M
     }
     if let Some(mutant) = mutants.iter().find(|mutant| mutant.equivalent.is_some()) {
         return Err(CliError::usage(format!(
-            "{} is declared equivalent to the reference, so no scenario reports it; choose another mutant",
+            "{} is declared equivalent to the reference, so it has no failure to report; choose another mutant",
             mutant.id
         )));
     }
@@ -115,7 +115,7 @@ fn existing_reports(files: &Files, id: &str) -> Vec<ReportFile> {
     files.iter().filter_map(text).collect()
 }
 
-/// Returns the id of the mutant that the report with this file name is about.
+/// Returns the mutant id for a report file name.
 pub fn mutant_of(name: &str) -> &str {
     name.split_once('.').map_or(name, |(id, _)| id)
 }
@@ -159,8 +159,7 @@ enum RunSelector<'a> {
     First,
 }
 
-/// Returns which run to report. When checking, this is the run of the existing report; otherwise the scenario's first
-/// failing seed.
+/// Returns which run to report: the existing report's run when checking, otherwise the scenario's first failing seed.
 fn select_run(text: &ReportFile, check: bool) -> RunSelector<'_> {
     match (text.old.as_deref().and_then(parse_run), text.scenario.as_deref()) {
         (Some((name, seed)), _) if check => RunSelector::Run(name, seed),
@@ -207,7 +206,7 @@ fn report(suites: &[Suite], mutant: &Mutant, which: RunSelector<'_>) -> Result<S
     }
 }
 
-/// Returns the report of the scenario's first failing run, if any fails.
+/// Returns the report for the scenario's first failing run, if there is one.
 fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Option<String>, CliError> {
     let traces = Traces::Failing { hashes: false };
     let request = Request { names: vec![name.to_owned()], seeds, jobs: 1, traces };
@@ -219,7 +218,9 @@ fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Optio
         Termination::Finished => {}
         Termination::Crashed(sentence) => return Ok(Some(format!("{name}: {sentence}\n"))),
         Termination::Stopped => {
-            return Err(CliError::failed(format!("{name} gave no verdict in time; the machine may be busy")));
+            return Err(CliError::failed(format!(
+                "{name} timed out without a verdict; the machine may be busy"
+            )));
         }
     }
     let failed = lines.into_iter().find(|line| line.verdict != RunVerdict::Pass);

@@ -1,4 +1,4 @@
-//! `cargo kit reports --sentences FILE`: lists the scenarios' messages that no planted bug triggers.
+//! `cargo kit reports --sentences FILE`: lists the scenario failure messages that no planted bug triggers.
 //!
 //! Each scenario describes its expectations in its own words. If no bug triggers a message, either the corpus lacks a
 //! mutant, or a rule always fails first and the expectation is useless.
@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 /// Files whose messages appear only if the kit itself is wrong, because rules detect the same problem earlier.
 pub const KIT_ONLY: [&str; 2] = ["raft/tests/labs/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
-/// Maximum number of characters that may replace one placeholder of a message.
+/// Maximum number of characters that a single message placeholder can match.
 const MAX_PLACEHOLDER_CHARS: usize = 250;
 
 pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {

@@ -1,4 +1,4 @@
-//! Adds the output of other commands to the results.
+//! Imports the output of other commands into the results.
 
 use super::{MutantResult, Origin, ResultsByPackage, SoakResult, VariantResult, replace};
 use crate::bench::Course;
@@ -23,9 +23,9 @@ pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result
             wrong_format_error(file, "cargo kit … --format json", &format!("line {number}: {why}"))
         };
         let origin = |package: &String| {
-            origins.get(package).ok_or_else(|| wrong("no earlier line describes the results"))
+            origins.get(package).ok_or_else(|| wrong("missing header line before the results"))
         };
-        let gone = |id: &str| wrong(&format!("{id} is neither in grading/mutants nor in grading/variants"));
+        let gone = |id: &str| wrong(&format!("{id} is not in grading/mutants or grading/variants"));
         match serde_json::from_str(line).map_err(|why| wrong(&why.to_string()))? {
             Line::Matrix(head) | Line::Variants(head) => {
                 if head.command.contains("--scenario") {

@@ -1,9 +1,10 @@
 //! The results for mutants, variants and soak runs: `grading/results/PACKAGE.json`, one file for each package with
 //! scenarios.
 //!
-//! Each result names the command, commit and date it comes from, and remains valid until a newer one replaces it. A
-//! full matrix or soak takes hours, and should not be repeated because a comment or another scenario changed. Rejected:
-//! results tied to a hash of the code; results stored only in the page, which programs would have to parse.
+//! Each result records the command, commit and date that produced it, and remains valid until a newer result replaces
+//! it. A full matrix or soak takes hours, and should not have to be rerun just because a comment or another scenario
+//! changed. Rejected: results tied to a hash of the code; results stored only in the page, which programs would have to
+//! parse.
 
 pub mod import;
 
@@ -41,7 +42,7 @@ pub struct Batch<T> {
     pub results: Vec<T>,
 }
 
-/// The origin of results.
+/// Where a batch of results came from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The command that printed them.
@@ -55,7 +56,7 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Creates the origin of results from `command`, run at that commit.
+    /// Creates an origin for the results of running `command` at the given commit.
     pub fn new(root: &Path, command: String, commit: Option<&str>) -> Origin {
         let day = |commit: &str| {
             let commit = commit.trim_end_matches("-dirty");
@@ -80,13 +81,13 @@ pub struct MutantResult {
     /// What detected it and in how many scenarios: rules, or `scenario` for one of the scenario's own expectations.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub named: BTreeMap<String, usize>,
-    /// Up to three of the scenarios that failed, those with the fewest seeds.
+    /// Up to three failing scenarios: the ones that needed the fewest seeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<String>,
     /// Why no run can distinguish it from the reference, if it is declared equivalent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equivalent: Option<String>,
-    /// Whether it was found by something other than what its file expects.
+    /// Whether it was caught by something other than the expected rules or scenarios.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unexpected: bool,
 }
@@ -153,7 +154,7 @@ pub struct SoakResult {
     pub failures: Vec<String>,
 }
 
-/// A result that has a name.
+/// A named result.
 pub trait Named {
     /// Returns the name of the mutant, variant or scenario.
     fn name(&self) -> &str;
@@ -201,7 +202,7 @@ pub fn replace<T: Named>(batches: &mut Vec<Batch<T>>, origin: &Origin, result: T
     }
 }
 
-/// The results of all packages by name.
+/// The results for all packages, keyed by package name.
 pub type ResultsByPackage = BTreeMap<String, Results>;
 
 /// Reads the results from these workspace files.

@@ -27,7 +27,7 @@ fn assert_no_problems(complaints: &[String]) {
     assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
 }
 
-/// The gate runs every step of that page; this test is a quick check that code changes have not broken it.
+/// The gate runs every step of the extension guide; this test is a quick check that code changes have not broken it.
 #[test]
 fn diffs_in_the_extension_guide_apply() {
     assert_eq!(book::check_changes_apply(&files()), Ok(()));
@@ -103,7 +103,7 @@ fn books_refer_only_to_existing_names() {
     let mut complaints = Vec::new();
     let others = OTHER_PAGES.map(|path| (path, std::str::from_utf8(&files[path]).expect("a page is UTF-8")));
     for (path, text) in book::pages(&files).into_iter().chain(others) {
-        // That page creates what it refers to; `cargo kit book --follow` checks it.
+        // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
         if path.ends_with("instructors/extend.md") {
             continue;
         }
@@ -166,8 +166,8 @@ fn links_resolve_and_the_summary_is_complete() {
     assert_no_problems(&complaints);
 }
 
-/// The steps of each chapter cover its whole part: every function is implemented in one step, and every test passes
-/// after one.
+/// Each chapter's steps cover the whole part: every function is implemented in some step, and every test passes after
+/// some step.
 #[test]
 fn chapters_cover_every_function_and_test() {
     let files = files();

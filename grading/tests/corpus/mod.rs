@@ -1,4 +1,4 @@
-//! Tests how the corpus is read, and the message for each possible error in it.
+//! Tests corpus loading and the message for each possible error.
 
 use grading::corpus::{self, MUTANTS, VARIANTS};
 use labs::files::Files;
@@ -68,7 +68,10 @@ fn invalid_mutants_are_rejected() {
             format!("{VALID_HEADER}package = \"kvserver\"\nexplore = \"x\"\n{}", valid_edit()),
             "`explore` is only supported for raft",
         ),
-        (VALID_HEADER.to_owned(), "at least one [[edit]] is required; without it, the code is the reference"),
+        (
+            VALID_HEADER.to_owned(),
+            "at least one [[edit]] is required; otherwise the code is identical to the reference",
+        ),
         (
             VALID_HEADER.replace("E3", "E33") + &valid_edit(),
             "unknown rule or scenario `E33` in `expect`; the rules are",

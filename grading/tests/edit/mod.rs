@@ -123,7 +123,7 @@ fn invalid_edits_are_rejected() {
         ("Core::on_vote", "self.log(", "", "`old` is incomplete: brackets and quotes must be balanced"),
         ("Core::on_vote", "free", "(", "`new` is incomplete"),
         ("Core::on_vote", " // free", "", "`old` is empty; set it to the code to be replaced"),
-        ("Core::on_vote", "args . term", "args.term", "`new` equals `old`"),
+        ("Core::on_vote", "args . term", "args.term", "`new` is identical to `old`"),
     ] {
         let why = edited(item, old, new).expect_err(sentence);
         assert!(why.contains(sentence), "{sentence}\n{why}");

@@ -1,5 +1,6 @@
-//! Compares the log in `raft::core`, which every lab uses and no student writes, with a simple list of terms, for every
-//! small log, snapshot and change. It is not a scenario, because a failure would then be blamed on a student.
+//! Checks the log in `raft::core` against a simple list of terms, for every small log, snapshot and change. Every lab
+//! uses this log, but students do not write it. This is not a scenario, because a failure would then be blamed on a
+//! student.
 
 use raft::core::{AppendArgs, Change, Config, Core, Effect, Entry, Input, Log, Rep, Req, Saved, Snap};
 use tracecheck_schema::{Durability, Server};
@@ -20,7 +21,7 @@ fn entries(terms: &[u64]) -> Vec<Entry> {
     terms.iter().map(|&term| Entry { term, command: None }).collect()
 }
 
-/// Returns a log with these terms after a snapshot of the first `covered` entries.
+/// Returns a log with these terms, with the first `covered` entries compacted into a snapshot.
 fn log(terms: &[u64], covered: usize) -> Log {
     let base = covered.checked_sub(1).map_or((0, 0), |last| (covered as u64, terms[last]));
     Log::after(base, entries(&terms[covered..]))

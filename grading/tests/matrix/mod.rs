@@ -44,10 +44,10 @@ mutant                     seeds   wall  found by (scenarios)
 02-a-very-long-name-of-a-m     –    4 s  SURVIVED; expected E3
 
 02-a-very-long-name-of-a-mutant: A server votes again in a term in which it has
-already voted. (§5.2) No scenario finds it. E3 should.
+already voted. (§5.2) No scenario catches it, but E3 should.
 
 1 of 2 mutants killed by 4 scenarios, after a median of 1 of 10 seeds. 1
-survived. 6 s of work, 2 s of it building.
+survived. 6 s of work, including 2 s of build time.
 ";
     assert_eq!(matrix::render_text(&[head()], &names, &lines), expected);
 }
@@ -63,7 +63,7 @@ fn skipped_runs_do_not_count_as_passed() {
         &[MutantLine { spared, ..killed }],
     );
     assert!(text.contains("01 votes-twice      ·1 ·-\n"), "{text}");
-    assert!(text.contains("with 3 seeds, and - that the scenario did not run"), "{text}");
+    assert!(text.contains("with 3 seeds, and - means it did not run"), "{text}");
 }
 
 #[test]

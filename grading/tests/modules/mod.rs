@@ -1,5 +1,5 @@
-//! Checks that the modules of a crate have no dependency cycles, just as crates cannot, so each can be read without the
-//! modules that depend on it.
+//! Checks that there are no dependency cycles between a crate's modules (the rule Cargo enforces for crates), so that
+//! each module can be read without its dependents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -28,7 +28,7 @@ fn with_lines(mut all: ResultsByPackage, lines: impl IntoIterator<Item = Line>) 
     all
 }
 
-/// Two mutants: one killed and one that survives.
+/// Two mutants: one that is killed and one that survives.
 fn mutants() -> [MutantLine; 2] {
     let found =
         vec![expectation_finding("lab2b_05_figure8", 4), rule_finding("lab2a_02_votes_once", 2, "E3")];
@@ -141,7 +141,7 @@ fn failures_and_survivors_are_listed() {
     for part in [
         "1 of 2 planted bugs",
         " | 1 | rule E3 |",
-        "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. **No scenario finds it.**",
+        "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. **No scenario catches it.**",
         "- **`small-chunks` does not pass** (lab2d_05_install_unreliable): ",
         "(Commit c0ffee1.)",
     ] {
@@ -188,13 +188,10 @@ fn unrelated_files_are_rejected() {
         ("nonsense".to_owned(), "line 1: expected"),
         (
             printed([Line::Variant(variant(VariantVerdict::Passed))]),
-            "line 1: no earlier line describes the \
+            "line 1: missing header line before the \
             results",
         ),
-        (
-            printed([Line::Matrix(head()), Line::Mutant(unknown)]),
-            "line 2: 77-gone is neither in grading/mutants",
-        ),
+        (printed([Line::Matrix(head()), Line::Mutant(unknown)]), "line 2: 77-gone is not in grading/mutants"),
         (
             printed([Line::Variants(some)]),
             "it covers only some scenarios; run the command without \

@@ -15,8 +15,8 @@ fn rejections(of: &str, path: &str, text: &str) -> Vec<String> {
     find_forbidden(path, text).iter().map(|one| format!("{of}: {path}:{one}")).collect()
 }
 
-/// The code that a variant or mutant inserts into the reference. Building each of them would take seconds and add
-/// nothing, because the reference around it is checked once.
+/// The code that a variant or mutant inserts into the reference. Building each one would take seconds and add nothing,
+/// because the surrounding reference code is already checked separately.
 #[derive(Deserialize)]
 struct EditFile {
     #[serde(rename = "edit", default)]

@@ -1,4 +1,4 @@
-//! The format of a backup file, which contains the complete state of a store at one revision, including its leases and
+//! The backup file format. A backup contains the complete state of a store at one revision, including its leases and
 //! history.
 //!
 //! The file starts with a header line, followed by the data as the servers send it. It ends with a marker, the length

@@ -1,4 +1,4 @@
-//! Connects programs to a cluster: connections to its servers, and clients that use them.
+//! Client-side access to a cluster: the connections to its servers, and the clients that use them.
 //!
 //! Invariant: a server that is down or does not respond never blocks a request for long; the next server is tried.
 
@@ -29,7 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Options for connecting to a cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The expected cluster name. Servers of any other cluster are rejected.
+    /// The expected cluster name. Servers from any other cluster are rejected.
     pub cluster: Option<String>,
     /// Timeout for a response from one server.
     pub timeout: Duration,
@@ -187,8 +187,8 @@ impl Cluster {
         }
     }
 
-    /// Returns every member of the cluster and an address at which this program can reach it. Configured addresses take
-    /// precedence over those that servers report.
+    /// Returns every cluster member with an address that this program can reach. Configured addresses take precedence
+    /// over those reported by servers.
     ///
     /// # Errors
     /// Returns an error if no server responds.
@@ -211,7 +211,7 @@ impl Cluster {
             (server, question(node).await.map_err(|why| describe_rpc_error(&why)))
         });
         let mut asked = asked.collect::<FuturesUnordered<_>>();
-        let silent = || Err("no response, although other servers responded".to_owned());
+        let silent = || Err("no response (other servers did respond)".to_owned());
         let mut told: BTreeMap<_, _> = members.keys().map(|server| (*server, silent())).collect();
         told.extend(asked.next().await);
         while let Ok(Some(next)) = timeout(Duration::from_secs(1), asked.next()).await {
@@ -260,12 +260,13 @@ impl Cluster {
         let (told, members) = self.discover().await?;
         let Lease { client_id, last_op } = self.ask(async |node| node.lease(context()).await).await?;
         let host = RealHost::without_disk(Node::Client(client_id), 1, HostOptions::default(), false)?;
-        // The client tries the first server in the list first, so start with the one that has just responded.
+        // The client tries the servers in order, so put the one that just responded first.
         let mut members: Vec<_> = members.iter().collect();
         members
             .sort_by_key(|(server, address)| (**server != told.server, self.turns.is_unresponsive(address)));
         // A member's address may since have been reused by a server in another cluster, which must not receive the
-        // writes. A cluster that has not been created yet has no fixed name, because it may be restored from a backup.
+        // writes. A cluster that has not been bootstrapped yet has no fixed name, because it may be restored from a
+        // backup.
         let is_new = told.last_index == 0;
         let cluster = if is_new { self.options.cluster.clone() } else { Some(told.cluster) };
         let options = Options { cluster, ..self.options.clone() };

@@ -1,10 +1,10 @@
 //! The handshake at the start of every connection: who is connecting, to which cluster, and for what purpose. Nothing
-//! else is read before it, and nothing else is sent after a rejection.
+//! is read before the handshake, and nothing is sent after a rejection.
 //!
-//! The client (the side that opens the connection, often another server) sends a hello: 8 bytes of magic ("raftlab"), 4
-//! bytes of protocol version, 2 bytes of length (big-endian), and a body in postcard format. The response is a 2-byte
-//! length and a `Result`. These parts never change, so that any two versions can reject each other with an error
-//! message. Both messages may end with an extension, which versions that do not know it skip.
+//! The client (the side that opens the connection, often another server) sends a hello: 8 magic bytes ("raftlab"), a
+//! 4-byte protocol version, a 2-byte big-endian length, and a postcard-encoded body. The response is a 2-byte length
+//! and a `Result`. This framing never changes, so that any two versions can reject each other with an error message.
+//! Both messages may end with an extension, which is ignored by versions that do not understand it.
 
 use crate::tls::{ANY_SERVER, Tls, explain_tls_error, server_name, warn_limited};
 use labrpc::schema::Node;
@@ -40,13 +40,14 @@ pub enum Purpose {
     Node,
     /// Other requests between servers.
     Peer,
-    /// Requests between servers about the cluster itself, which they can send even before they belong to one.
+    /// Server-to-server requests about the cluster itself. A server can send these even before it has joined a cluster.
     Control,
     /// Client requests that servers forward to the leader.
     Replica,
     /// Lease requests from servers to the leader.
     Store,
-    /// Raft messages between servers that run the store. Servers that run the lab service could not read its log.
+    /// Raft messages between servers that run the store. Servers that run the lab service would be unable to read the
+    /// store's log.
     StoreRaft,
 }
 
@@ -65,7 +66,7 @@ pub struct Hello {
     pub card: Option<ServerIdentity>,
 }
 
-/// The identity of a server and its disk, from which other servers determine whether it may participate.
+/// The identity of a server and its disk, which other servers use to decide whether it may participate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerIdentity {
     /// The ID of the disk.
@@ -126,7 +127,7 @@ impl Connector for Handshake {
 pub struct Reply {
     /// The server's identity, or its reason for rejecting the client.
     pub answer: Result<Welcome, String>,
-    /// The extension after the response; empty for versions without extensions.
+    /// The extension that follows the response; empty if the peer's version has no extensions.
     pub extension: Vec<u8>,
 }
 
@@ -180,8 +181,8 @@ pub async fn exchange(
     let length = stream.read_u16().await.map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => io::Error::new(
             ErrorKind::ConnectionAborted,
-            "the server closed the connection during the handshake. Check that this is the port for servers \
-             and `kv`, not the HTTP port, and whether the server requires TLS",
+            "the server closed the connection during the handshake. Make sure this is the port used by servers and \
+             `kv` rather than the HTTP port, and check whether the server requires TLS",
         ),
         _ => error,
     })?;
@@ -206,7 +207,7 @@ pub async fn exchange(
     Ok(Reply { answer, extension })
 }
 
-/// Splits a message from the extension after it.
+/// Splits a message from its trailing extension.
 fn split<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Vec<u8>)> {
     postcard::take_from_bytes(bytes).map(|(message, rest)| (message, rest.to_vec()))
 }
@@ -228,8 +229,8 @@ pub async fn read_extended_hello(stream: &mut (impl Stream + ?Sized)) -> io::Res
     let mut magic = [0; MAGIC.len()];
     stream.read_exact(&mut magic).await?;
     if magic.starts_with(&TLS_PREFIXES[0]) {
-        let why = "rejected a TLS connection: no certificate is configured on this server. Either all \
-            servers and clients use TLS, or none";
+        let why = "rejected a TLS connection: no certificate is configured on this server. Either all servers and \
+            clients must use TLS, or none";
         warn_limited(why);
         return Err(invalid(why));
     }
@@ -245,8 +246,8 @@ pub async fn read_extended_hello(stream: &mut (impl Stream + ?Sized)) -> io::Res
     stream.read_exact(&mut rest).await?;
     if version != PROTOCOL {
         let why = format!(
-            "protocol version mismatch: this server uses version {PROTOCOL}, and the client uses version \
-             {version}. Run the same release on both sides"
+            "protocol version mismatch: this server uses version {PROTOCOL}, but the client uses version {version}. \
+             Run the same release on both sides"
         );
         refuse(stream, &why).await?;
         return Err(invalid(&why));

@@ -1,7 +1,7 @@
 //! JSON encoding of store requests and responses, for `kv` and the HTTP API.
 //!
-//! Keys and values that are not text are encoded as base64 in separate fields, `keyBase64` and `valueBase64`. Lease IDs
-//! are hexadecimal strings, because many JSON parsers cannot represent 64-bit integers.
+//! Non-text keys and values are base64-encoded in separate fields, `keyBase64` and `valueBase64`. Lease IDs are
+//! hexadecimal strings, because many JSON parsers cannot represent 64-bit integers.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub fn parse_transaction(json: &str) -> Result<Txn, String> {
     let read: Transaction = serde_json::from_str(json).map_err(|why| {
         format!(
-            r#"invalid transaction: {why}. Expected for example {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
+            r#"invalid transaction: {why}. Expected something like {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
         )
     })?;
     Result::<Txn, String>::from(read).map_err(|why| format!("invalid transaction: {why}"))
@@ -112,7 +112,7 @@ impl Condition {
                 let is = if exists { Relation::Greater } else { Relation::Equal };
                 Ok(Compare { keys, is, to: Operand::Version(0) })
             }
-            _ => Err("a condition needs exactly one of value, exists, version, created, revision and lease"
+            _ => Err("a condition needs exactly one of value, exists, version, created, revision or lease"
                 .to_owned()),
         }
     }
@@ -182,7 +182,7 @@ impl Step {
     }
 }
 
-/// Returns the selected keys: a single one, or all with a prefix.
+/// Returns the selected keys: a single key, or all keys with a prefix.
 fn keys(key: Option<String>, base64: Option<String>, prefix: Option<String>) -> Result<Keys, String> {
     match (&key, &base64, prefix) {
         (None, None, Some(prefix)) if prefix.is_empty() => Ok(Keys::all()),
@@ -195,7 +195,7 @@ fn keys(key: Option<String>, base64: Option<String>, prefix: Option<String>) -> 
 /// Returns the bytes of a field that is given either as text or as base64.
 ///
 /// # Errors
-/// Returns an error message unless the field is given in exactly one form, or if the base64 is invalid.
+/// Returns an error message if the field is missing, is given in both forms, or contains invalid base64.
 pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
     match (text, base64) {
         (Some(text), None) => Ok(text.as_bytes().into()),
@@ -207,7 +207,7 @@ pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result
     }
 }
 
-/// A key and its value: `{"key":"a","value":"1"}`. Bytes that are not text are in `keyBase64` and `valueBase64`.
+/// A key and its value: `{"key":"a","value":"1"}`. Non-text data goes in `keyBase64` and `valueBase64`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyValue {

@@ -2,8 +2,8 @@
 //! writes are applied at most once.
 //!
 //! Invariants
-//! - Every connection starts with a [`handshake`], so servers of another cluster or an incompatible version reject it
-//!   with an error message.
+//! - Every connection starts with a [`handshake`], so a server that belongs to another cluster or runs an incompatible
+//!   version rejects it with an error message.
 //! - Servers assign client IDs, and reuse an ID only after assigning millions of others.
 //!
 //! Contains no server logic.

@@ -42,7 +42,7 @@ pub fn resolve_server_name(name: &str, members: &[Member]) -> Option<Server> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
-    /// Linearizable: a majority confirms the leader before it answers.
+    /// Linearizable: the leader confirms its leadership with a majority before it responds.
     #[default]
     Strong,
     /// Served by the leader without a round trip. After a leader change, the result may briefly miss recent writes.
@@ -187,7 +187,7 @@ pub struct NodeStatus {
     pub cluster: String,
     /// The server's ID.
     pub server: Server,
-    /// The version of the program.
+    /// The server's software version.
     pub version: String,
     /// The number of times the server has started.
     pub incarnation: u32,
@@ -256,7 +256,7 @@ pub struct Member {
     pub heard_ms: Option<u64>,
     /// The highest index known to be replicated to it. Only the leader knows this for other servers.
     pub matched: Option<Index>,
-    /// The reason, if either of the two servers rejects the other.
+    /// The reason for the rejection, if either server is rejecting the other.
     pub refused: Option<String>,
 }
 
@@ -270,7 +270,7 @@ pub struct Lease {
     pub last_op: u64,
 }
 
-/// A health check of a server.
+/// A server health check.
 ///
 /// The fields never change: new information is reported as another check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -286,7 +286,7 @@ pub struct Check {
 /// The store's response to a request, or why the request did not reach it.
 pub type StoreResult<T> = Result<Result<T, Refusal>, NodeError>;
 
-/// Events for some keys, in order.
+/// An ordered batch of events for the watched keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Events {
     /// The events; empty if none occurred before the timeout. A revision is never split across responses.
@@ -295,14 +295,14 @@ pub struct Events {
     pub next: Revision,
 }
 
-/// A part of a backup.
+/// One chunk of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupPart {
     /// The ID of the backup.
     pub number: u64,
-    /// The revision of the store in the backup.
+    /// The store revision captured in the backup.
     pub revision: Revision,
-    /// The next bytes of the data.
+    /// The next bytes of backup data.
     pub bytes: Vec<u8>,
 }
 
@@ -332,8 +332,8 @@ pub trait NodeRpc {
     async fn give_back(lease: Lease);
     /// Transfers leadership to a server, by default to the most up-to-date one. Returns the new leader.
     async fn transfer(to: Option<Server>) -> Result<Server, NodeError>;
-    /// Adds a server at the given address, or at its previous one, and waits for a limited time until it becomes a
-    /// voter. It may replace another server.
+    /// Adds a server at the given address, or at its previous address, and waits a limited time for it to be promoted
+    /// to voter. The new server can replace an existing one.
     async fn join(
         server: Server,
         address: Option<String>,
@@ -343,10 +343,11 @@ pub trait NodeRpc {
     async fn leave(server: Server) -> Result<(), NodeError>;
     /// Returns the results of the server's health checks.
     async fn checks() -> Vec<Check>;
-    /// Grants a server permission to stop if the others keep a quorum without it and no other server is about to stop.
+    /// Grants a server permission to stop if the others would still have a quorum and no other server is about to stop.
     /// Otherwise, returns the reason for refusing.
     async fn may_stop(server: Server) -> Result<Option<String>, NodeError>;
-    /// Creates the cluster without the given unresponsive servers. Only a server that is waiting for them can do this.
+    /// Bootstraps the cluster without the given unresponsive servers. Only a server that is waiting for them can do
+    /// this.
     async fn bootstrap(without: Vec<Server>) -> Result<(), NodeError>;
     /// Reads pairs from the store.
     async fn find(read: Read, consistency: Consistency) -> StoreResult<Answer>;

@@ -1,8 +1,8 @@
 //! Sends a request to each server in turn without waiting for unresponsive ones.
 //!
 //! Invariants
-//! - The next server is tried only when the previous one has failed, has no leader, or does not even return its status.
-//!   A slow request, such as a snapshot, therefore goes to one server only.
+//! - The next server is tried only when the previous one has failed, has no leader, or does not even answer a status
+//!   probe. A slow request, such as a snapshot, therefore goes to only one server.
 //! - A skipped server may still respond: the first successful response wins, whichever server sends it.
 
 use crate::protocol::NodeClient;
@@ -37,7 +37,7 @@ impl Rotation {
         self.nodes.iter().zip(&self.silent).any(|((of, _), silent)| of == address && silent.get())
     }
 
-    /// Yields the responses as they arrive, with the addresses of the servers.
+    /// Yields the responses as they arrive, each with its server's address.
     pub(crate) fn ask<'a, T: 'a>(
         &'a self,
         question: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,

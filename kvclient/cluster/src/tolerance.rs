@@ -1,7 +1,7 @@
 //! Calculates how many servers can fail before the cluster can no longer write.
 //!
-//! It is not enough for a majority of the servers to be running. Two servers that reject each other cannot replicate
-//! the same entry, and either of them may have to become the leader.
+//! It is not enough for a majority of the servers to be running. Two servers that reject each other cannot replicate to
+//! each other, and either of them may have to become the leader.
 
 use raftlab_types::Server;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ impl ClusterHealth {
             .last()
     }
 
-    /// Returns whether, without the given servers, a quorum of servers that accept each other remains.
+    /// Returns whether a quorum of mutually accepting servers remains once the given servers are gone.
     pub fn can_write_without(&self, gone: &BTreeSet<Server>, voters: usize) -> bool {
         self.has_quorum(&self.up - gone, voters / 2 + 1)
     }
@@ -47,8 +47,8 @@ impl ClusterHealth {
             })
     }
 
-    /// Returns whether these servers contain a majority that accept each other. If two servers reject each other, only
-    /// one of them counts.
+    /// Returns whether these servers include a majority whose members all accept each other. If two servers reject each
+    /// other, only one of them counts.
     fn has_quorum(&self, up: BTreeSet<Server>, majority: usize) -> bool {
         if up.len() < majority {
             return false;

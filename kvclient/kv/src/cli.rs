@@ -21,22 +21,22 @@ const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example 
 /// The default timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Read and write the keys of a cluster.
+/// Read and write keys in a cluster.
 #[derive(Parser)]
 #[command(name = "kv", version, after_help = EXIT_CODES, arg_required_else_help = true)]
 pub(crate) struct Arguments {
-    /// Servers of the cluster: `host:port,host:port`. One is enough. Defaults to KV_SERVERS, or to the cluster that
-    /// `kvserver dev` runs from this directory.
+    /// Server addresses: `host:port,host:port`. One is enough. Defaults to KV_SERVERS, or to the cluster started by
+    /// `kvserver dev` in this directory.
     #[arg(long, global = true, value_name = "ADDRESSES")]
     servers: Option<String>,
-    /// Expected cluster name. Servers of any other cluster are rejected.
+    /// Expected cluster name. Servers from any other cluster are rejected.
     #[arg(long, global = true, value_name = "NAME")]
     cluster: Option<String>,
-    /// Directory with the TLS certificates: the one created by `kv tls init`, or a copy of its `ca.pem`, `kv.pem` and
-    /// `kv-key.pem`. Defaults to KV_TLS.
+    /// TLS certificate directory: the one created by `kv tls init`, or one containing copies of its `ca.pem`, `kv.pem`
+    /// and `kv-key.pem`. Defaults to KV_TLS.
     #[arg(long, global = true, value_name = "DIR")]
     tls: Option<PathBuf>,
-    /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the lock or the
+    /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the lock or for
     /// leadership (no limit by default; `0s` tries once).
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
@@ -67,7 +67,7 @@ enum Command {
         /// The key.
         #[arg(value_parser = bytes_parser())]
         key: Bytes,
-        /// Print JSON, including the consistency of the read.
+        /// Print JSON, including the read's consistency level.
         #[arg(long)]
         json: bool,
         /// Print the value unchanged and without a trailing newline, even to a terminal.
@@ -114,27 +114,27 @@ enum Command {
     },
     /// Write every key to a file, as JSON.
     Export {
-        /// The output file. Defaults to standard output, which `-` also selects.
+        /// The output file, or `-` for standard output (the default).
         file: Option<PathBuf>,
         /// Only include keys with this prefix.
         #[arg(long, default_value = "", value_parser = bytes_parser())]
         prefix: Bytes,
     },
-    /// Back up the whole store to a file, as of one revision, including leases and history. `kvserver restore` creates
-    /// a new cluster from it.
+    /// Back up the whole store to a file at a single revision, including leases and history. Use `kvserver restore` to
+    /// create a new cluster from the backup.
     Backup {
         /// The output file; `-` is standard output.
         file: PathBuf,
     },
-    /// Set every key in a file: an export, JSON such as {"key":"value"}, JSON lines, or CSV. The command can be
-    /// repeated safely.
+    /// Import keys from a file: an export, JSON such as {"key":"value"}, JSON lines, or CSV. The command is safe to
+    /// rerun.
     ///
-    /// CSV is recognized by a header `key,value` or by the file extension `.csv`. The JSON output of `consul kv export`
-    /// and `etcdctl get "" --prefix -w json` is also accepted.
+    /// CSV is recognized by a `key,value` header or a `.csv` extension. The JSON output of `consul kv export` and
+    /// `etcdctl get "" --prefix -w json` is also accepted.
     Import {
         /// The input file; `-` is standard input.
         file: PathBuf,
-        /// Separator between the columns of a CSV file.
+        /// Column delimiter for CSV files.
         #[arg(long)]
         delimiter: Option<char>,
     },
@@ -165,7 +165,7 @@ enum Command {
     Lock {
         /// Name of the lock.
         name: String,
-        /// Time until others can take the lock if this machine fails.
+        /// Time until other clients can acquire the lock if this machine fails.
         #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = clap::value_parser!(u32).range(3..))]
         ttl: u32,
         /// The command to run. It receives KV_LOCK_REVISION, a fencing token that increases with each holder. Without a
@@ -186,13 +186,13 @@ enum Command {
     /// Register services and find their addresses.
     #[command(subcommand)]
     Service(ServiceCommand),
-    /// Show the state of each server and how many failures the cluster tolerates.
+    /// Show the state of each server and how many failures the cluster can tolerate.
     Status {
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Manage the servers of the cluster.
+    /// Manage the cluster's servers.
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Discard old revisions to free the space used by deleted and overwritten values.
@@ -262,17 +262,17 @@ enum LeaseCommand {
 
 #[derive(Subcommand)]
 enum ClusterCommand {
-    /// Add a server that was started with `--cluster-join`. It receives all data before it becomes a voter.
+    /// Add a server that was started with `--cluster-join`. It catches up on all data before it is promoted to voter.
     Join {
         /// The new server, for example s4.
         server: String,
-        /// Address for servers and clients: `host:port`. Not needed for a former member.
+        /// Address at which servers and clients reach the new server: `host:port`. Not needed for a former member.
         address: Option<String>,
-        /// Remove this server in the same step, for example because its disk is lost.
+        /// Remove this server in the same step, for example because it lost its disk.
         #[arg(long, value_name = "SERVER")]
         instead_of: Option<String>,
     },
-    /// Remove a server. A leader first transfers leadership.
+    /// Remove a server. If it is the leader, it transfers leadership first.
     Leave {
         /// The server, for example s3.
         server: String,
@@ -287,12 +287,12 @@ enum ClusterCommand {
     MayStop {
         /// The server, for example s2.
         server: String,
-        /// Wait until the server can be stopped, for up to --timeout.
+        /// Wait up to --timeout until the server can be stopped.
         #[arg(long)]
         wait: bool,
     },
-    /// Create a new cluster even though some of its initial members are not responding. By default, the others wait for
-    /// them, because a missing server may have data.
+    /// Create a new cluster even though some of its initial members are not responding. By default, bootstrapping waits
+    /// for all of them, because a missing server may hold data.
     Bootstrap {
         /// All missing servers, for example s1,s4.
         #[arg(long, required = true, value_delimiter = ',')]
@@ -325,13 +325,13 @@ enum TlsCommand {
         #[arg(long, value_name = "NUMBER")]
         owner: Option<u32>,
     },
-    /// Renew certificates for another ten years, with the same keys and certificate authority. The old ones remain
-    /// valid.
+    /// Renew certificates for another ten years, keeping the same keys and certificate authority. The old certificates
+    /// remain valid.
     Renew {
         /// Directory containing the certificates.
         #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// Servers to renew, by default all. Host names and addresses after `=` replace the old ones.
+        /// Servers to renew (all by default). Host names and addresses after `=` replace the old ones.
         servers: Vec<String>,
     },
 }
@@ -438,7 +438,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Snapshot => status::snapshot(&asking).await,
         Command::Load(load) => load::main(&asking, &load).await,
         Command::Tls(_) | Command::Completion { .. } | Command::Man { .. } => {
-            unreachable!("commands that need no servers were handled above")
+            unreachable!("offline commands were handled above")
         }
     };
     match done {

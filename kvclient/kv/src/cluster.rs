@@ -43,12 +43,12 @@ pub(crate) async fn leave(asking: &Requester, server: Server) -> Result<(), Fail
     print(&format!("removed {server}. Stop it and delete its data\n"))
 }
 
-/// Migrates a cluster from an earlier version to the store.
+/// Migrates a cluster created by an earlier version to the store.
 pub(crate) async fn finalize_upgrade(asking: &Requester) -> Result<(), Failure> {
     let end = Instant::now() + asking.timeout;
     while !asking.ask(async |node| node.finalize_upgrade(context()).await).await? {
         if Instant::now() >= end {
-            let why = "the upgrade has started but did not finish in time. Run the command again";
+            let why = "the upgrade started but did not finish in time. Run the command again";
             return Err(Failure::Cluster(why.to_owned()));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -131,11 +131,11 @@ pub(crate) async fn may_stop(asking: &Requester, server: Server, wait: bool) -> 
         let why = match asked {
             Ok(Ok(why)) => why,
             Ok(Err(wrong @ NodeError::Invalid(_))) => return Err(Failure::Usage(wrong.to_string())),
-            // There is no leader yet, or it runs an earlier version without this call.
+            // Either there is no leader yet, or the leader runs an earlier version that lacks this call.
             _ => reason_not_to_stop(&leader_status(asking).await?, server)?,
         };
         match why {
-            None => return print(&format!("yes: the other servers keep a quorum without {server}\n")),
+            None => return print(&format!("yes: the other servers still form a quorum without {server}\n")),
             Some(why) if !wait || Instant::now() >= end => return Err(Failure::No(format!("no: {why}"))),
             Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
@@ -158,7 +158,9 @@ fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<Stri
         let lag = leader.last_index.saturating_sub(member.matched.unwrap_or_default());
         match member.heard_ms {
             Some(ms) if ms < HEARTBEAT_TIMEOUT_MS && lag <= MAX_LAG => None,
-            Some(ms) if ms < HEARTBEAT_TIMEOUT_MS => Some(format!("{} lags by {lag} entries", member.server)),
+            Some(ms) if ms < HEARTBEAT_TIMEOUT_MS => {
+                Some(format!("{} is {lag} entries behind", member.server))
+            }
             _ => Some(format!("{} is not responding", member.server)),
         }
     };

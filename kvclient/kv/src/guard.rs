@@ -34,9 +34,9 @@ use tokio::sync::watch;
 /// The name under which this program runs as a guard. Its command line contains neither `kv` nor the command, so
 /// killing those by name does not kill the guard.
 const GUARD_NAME: &str = "lock-guard";
-/// Grace period for terminating processes while the lock is still held.
+/// Grace period for processes to exit while the lock is still held.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
-/// Interval between checks for processes that have ended.
+/// Interval between checks for exited processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Added to the signal number in the exit code of a killed command, as shells do.
 const SIGNAL_EXIT_CODE: i32 = 128;
@@ -63,7 +63,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Starts a command. `grace` is the time that its processes have to exit if the lock is lost.
+    /// Starts a command. `grace` is how long its processes get to exit if the lock is lost.
     pub(crate) fn start(
         command: &[String],
         environment: &[(&str, String)],
@@ -83,7 +83,7 @@ impl Running {
         let waiter = spawn(move || {
             let status = guard.wait();
             let code = status.as_ref().ok().and_then(|status| status.code()).unwrap_or_else(|| {
-                eprintln!("the guard process was killed, so the command is terminated");
+                eprintln!("the guard process was killed; terminating the command");
                 let mut children = Children::default();
                 children.terminate(grace);
                 status.ok().and_then(|status| status.signal()).map_or(1, |signal| SIGNAL_EXIT_CODE + signal)
@@ -96,7 +96,7 @@ impl Running {
     }
 
     fn send_to_guard(&self, order: &GuardMessage) {
-        let line = serde_json::to_string(order).expect("orders are always serializable") + "\n";
+        let line = serde_json::to_string(order).expect("guard messages are always serializable") + "\n";
         if let Some(mut orders) = self.orders.as_ref() {
             // The write fails if the guard has exited, which is harmless.
             let _ = orders.write_all(line.as_bytes());
@@ -136,7 +136,7 @@ impl Drop for Running {
     }
 }
 
-/// Runs as a guard if this process was started as one. Returns when all its processes have exited.
+/// Runs as a guard if this process was started as one. Returns when all supervised processes have exited.
 pub(crate) fn main() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
     if arguments.next()? != GUARD_NAME {
@@ -157,8 +157,8 @@ fn guard(orders: RawFd) -> Result<i32, String> {
     signals::survive_signals().map_err(|why| format!("cannot handle signals: {why}"))?;
     let opened = File::open(format!("/proc/self/fd/{orders}"));
     let orders = opened.and_then(|opened| Ok(close(orders).map(|()| opened)?));
-    let orders = listen(orders.map_err(|why| format!("cannot read orders from `kv`: {why}"))?);
-    set_child_subreaper(true).map_err(|why| format!("cannot adopt the processes of the command: {why}"))?;
+    let orders = listen(orders.map_err(|why| format!("cannot read messages from `kv`: {why}"))?);
+    set_child_subreaper(true).map_err(|why| format!("cannot adopt the command's processes: {why}"))?;
     let Ok(GuardMessage::Run { command, grace }) = orders.recv() else { return Ok(1) };
     let (program, arguments) = command.split_first().ok_or("the command is empty")?;
     let started = Command::new(program).args(arguments).spawn();
@@ -256,7 +256,7 @@ impl Children {
             if reached == 0 && !refused.is_empty() {
                 let pids: Vec<String> = refused.iter().map(ToString::to_string).collect();
                 eprintln!(
-                    "cannot terminate processes of another user, which keep running: {}",
+                    "cannot terminate processes owned by another user; they are still running: {}",
                     pids.join(", ")
                 );
                 return;
@@ -269,7 +269,7 @@ impl Children {
 /// Sends SIGTERM to every descendant.
 fn terminate_all() {
     signal_all(Signal::SIGTERM);
-    // A stopped process does not handle SIGTERM until it continues.
+    // A stopped process does not handle SIGTERM until it is resumed.
     signal_all(Signal::SIGCONT);
 }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 /// Maximum time between SIGTERM and SIGKILL when another client may be about to acquire the leased resource.
 const MAX_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// A lease that is renewed six times within its TTL.
+/// A lease that is renewed six times per TTL period.
 ///
 /// If the lease cannot be renewed for half of its TTL, the command receives SIGTERM, followed by SIGKILL at most a
 /// quarter of the TTL later. The last quarter is a safety margin for busy machines, so that the command exits before
@@ -25,7 +25,7 @@ pub(crate) struct HeldLease<'a> {
     what: &'a str,
     pub(crate) lease: LeaseId,
     lasts: Duration,
-    /// When the last successful renewal was sent.
+    /// When the last successful renewal request was sent.
     renewed: Cell<Instant>,
     command: OnceCell<Running>,
     pub(crate) stop: Arc<StopSignal>,
@@ -47,7 +47,7 @@ impl HeldLease<'_> {
         }
     }
 
-    /// Renews the lease periodically. Returns only when the lease is lost, with the reason.
+    /// Renews the lease periodically until it is lost, then returns the reason.
     async fn keep_alive(&self) -> Failure {
         loop {
             tokio::time::sleep(self.lasts / 6).await;
@@ -109,7 +109,7 @@ pub(crate) async fn with_lease<T>(
     let kept =
         HeldLease { asking, what, lease, lasts, renewed: Cell::new(asked), command: OnceCell::new(), stop };
     let done = tokio::select! {
-        // Checked first: a command that was terminated because the lease was lost has not succeeded.
+        // Check this first: a command that was terminated because the lease was lost must not count as successful.
         biased;
         why = kept.keep_alive() => return Err(why),
         done = work(&kept) => done,

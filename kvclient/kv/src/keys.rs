@@ -125,7 +125,7 @@ fn check_size(key: &[u8], value: &[u8]) -> Result<(), Failure> {
     validate_pair(key, value).map_err(Failure::Usage)
 }
 
-/// Checks that the key is not empty and that key and value are within the store's size limit.
+/// Checks that the key is not empty and that the key and value are within the store's size limit.
 pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> Result<(), String> {
     let bytes = key.len() + value.len();
     if key.is_empty() {
@@ -163,8 +163,8 @@ pub(crate) async fn append(asking: &Requester, key: Bytes, value: Value) -> Resu
     check_size(&key, &added)?;
     if let Some((key, added)) = as_text_pair(&key, &added) {
         let mut client = asking.client().await?;
-        // If the value would exceed one megabyte, which only the store supports, servers respond to an append as if it
-        // were a comparison.
+        // If the result would exceed one megabyte, a size that only the store supports, the server replies to the
+        // append with a compare-and-swap result.
         let is_too_long = match client.append(key, added).await {
             Err(KvError::Nonsense { .. }) => true,
             done => done.map(|()| false)?,

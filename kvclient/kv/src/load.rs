@@ -21,7 +21,7 @@ pub(crate) struct Load {
     /// Duration of the measurement.
     #[arg(long = "for", value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     time: Duration,
-    /// Stop after this number of operations instead of after a fixed time.
+    /// Stop after this many operations instead of after a fixed time.
     #[arg(long, value_name = "COUNT", conflicts_with = "time")]
     operations: Option<u64>,
     /// Duration of the warm-up before the measurement.
@@ -33,12 +33,11 @@ pub(crate) struct Load {
     /// Number of keys.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
     keys: u64,
-    /// Distribution of keys: `uniform` picks them at random, `skewed` sends 80 % of the operations to 20 % of the keys,
-    /// `each` uses them in turn.
+    /// Key distribution: `uniform` picks keys at random, `skewed` sends 80% of operations to 20% of the keys, `each`
+    /// cycles through them in order.
     #[arg(long, value_name = "DISTRIBUTION", default_value = "uniform")]
     choice: KeyDistribution,
-    /// Prefix of the keys. Defaults to `load/`, followed by the time if a history is written, because a history
-    /// requires new keys.
+    /// Key prefix. Defaults to `load/`, plus a timestamp when recording a history, which requires unused keys.
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
     /// Size of each value in bytes.
@@ -47,7 +46,7 @@ pub(crate) struct Load {
     /// Seed for the random operations. The same seed generates the same operations.
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     seed: u64,
-    /// Number of threads for the clients. One is enough for most clusters.
+    /// Number of client threads. One is enough for most clusters.
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     threads: usize,
     /// Use the HTTP API, with one connection per client.
@@ -118,7 +117,7 @@ pub(crate) async fn main(asking: &Requester, load: &Load) -> Result<(), Failure>
     } else {
         let servers = asking.cluster.nodes().iter().map(|(address, _)| address.clone()).collect();
         let (options, timeout) = (asking.options.clone(), asking.timeout);
-        // All clients of a thread share one connection to each server.
+        // All clients on a thread share one connection to each server.
         let share = load.clients;
         run(load, &Native { servers, options, share, timeout }, &plan)?
     };

@@ -41,23 +41,24 @@ async fn join_queue(
     Ok(QueuePosition { key, created: revision })
 }
 
-/// Returns the first pair that a read finds, and the revision of the read.
+/// Returns the first pair that matches a read, and the revision of the read.
 async fn first_pair(asking: &Requester, read: &Read) -> Result<(Option<Pair>, Revision), Failure> {
     let answer = asking.retry_forever(async || asking.find(read, Consistency::Strong).await).await?;
     let Done::Read(found) = answer.done else { unreachable!("a read returns pairs") };
     Ok((found.pairs.into_iter().next(), answer.revision))
 }
 
-/// Waits until the key changes after the given revision, or for at most a few seconds.
+/// Waits until the key changes after the given revision, giving up after a few seconds.
 async fn wait_for_change(asking: &Requester, key: Bytes, after: Revision) -> Result<(), Failure> {
     match next_events(asking, &Keys::One(key), after + 1).await {
-        // The history may have been compacted during an outage. The next read of the key shows its state.
+        // The history may have been compacted during an outage. The next read returns the key's current state.
         Ok(_) | Err(Failure::No(_)) => Ok(()),
         Err(why) => Err(why),
     }
 }
 
-/// Waits until no earlier client is left in the queue. `what` names the resource being waited for, for example a lock.
+/// Waits until this client reaches the front of the queue. `what` names the resource being waited for, for example a
+/// lock.
 async fn wait_for_turn(
     asking: &Requester,
     LockRequest { name, patience, .. }: LockRequest<'_>,
@@ -88,13 +89,13 @@ async fn wait_for_turn(
         let key = String::from_utf8_lossy(&last.key).into_owned();
         if let Some((patience, _)) = end.filter(|(_, end)| Instant::now() >= *end) {
             return Err(Failure::No(format!(
-                "{what} is still held by another client after {}. The previous client in the queue has the \
-                 key {key:?}. Try again later, or increase --timeout",
+                "{what} is still held by another client after {}. The next client ahead in the queue has key \
+                 {key:?}. Try again later, or increase --timeout",
                 humantime::format_duration(patience)
             )));
         }
         if !replace(&mut reported, true) {
-            eprintln!("waiting for {what}; the previous client in the queue has the key {key:?}");
+            eprintln!("waiting for {what}; the next client ahead in the queue has key {key:?}");
         }
         let change = wait_for_change(asking, last.key, revision);
         match end {

@@ -1,4 +1,4 @@
-//! The `kv` command: reads and writes the keys of a cluster, and manages its servers.
+//! The `kv` command: reads and writes keys in a cluster, and manages its servers.
 //!
 //! Invariants
 //! - A write is applied at most once, regardless of failures. If the outcome is unknown, the command says so.

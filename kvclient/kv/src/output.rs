@@ -1,7 +1,7 @@
 //! The destination of a command's results: a file, a pipe, a device or standard output.
 //!
 //! Invariants
-//! - An existing file keeps its content until the new one is complete.
+//! - An existing file is left intact until its replacement is complete.
 //! - Anything other than a regular file is written to directly and never replaced.
 //! - An incomplete write is always an error, even if the reader of a pipe has exited.
 

@@ -28,7 +28,7 @@ impl Requester {
         }
     }
 
-    /// Like [`next_read`](Self::read), for older servers. They respond with text, which is empty if the key does not exist;
+    /// Like [`read`](Self::read), for older servers. They respond with text, which is empty if the key does not exist;
     /// if the response is ambiguous, the store is queried.
     async fn read_legacy(&self, key: &Bytes, how: Consistency) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         let text = String::from_utf8_lossy(key).into_owned();
@@ -80,8 +80,8 @@ pub(crate) struct Pages<'a> {
 enum NextRequest {
     /// The pairs after this key.
     Pairs(Option<Bytes>),
-    /// The next page of text pairs from older servers, which can list nothing else. Contains the number of keys so far
-    /// and the last key.
+    /// The next page of text pairs from older servers, which can list only text. Holds the number of keys so far and
+    /// the last key.
     Texts(u64, Option<String>),
     /// The pairs that older servers omit from their listing.
     Hidden(HiddenPairs),

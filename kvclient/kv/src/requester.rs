@@ -43,16 +43,16 @@ impl Requester {
         &self,
         question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        Ok(self.ask_with_retries(question, usize::MAX).await?.expect("the number of rounds is not limited"))
+        Ok(self.ask_with_retries(question, usize::MAX).await?.expect("retry rounds are unlimited"))
     }
 
-    /// Like [`ask`](Self::ask), for calls that older servers do not support, which makes them close the connection.
-    /// Returns `None` if only such servers respond.
+    /// Like [`ask`](Self::ask), for calls that older servers do not support. Those servers close the connection
+    /// instead. Returns `None` if only older servers respond.
     pub(crate) async fn ask_if_supported<T>(
         &self,
         question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<Option<T>, Failure> {
-        // A restarting server also closes the connection, but not in two separate rounds.
+        // A restarting server also closes the connection, but it would not do so in two separate rounds.
         self.ask_with_retries(question, 2).await
     }
 
@@ -136,7 +136,7 @@ impl Requester {
 
     /// Resolves a server name from the command line.
     pub(crate) async fn resolve_server(&self, name: &str) -> Result<Server, Failure> {
-        // Only names with a separator, such as `kv-0`, can be numbered from 0.
+        // Only names that contain a separator, such as `kv-0`, can use zero-based numbering.
         let members = if name.contains(['-', '_']) {
             self.cluster.discover().await.map_err(|why| Failure::Cluster(why.to_string()))?.0.members
         } else {

@@ -29,7 +29,7 @@ pub(crate) enum ServiceCommand {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
-    /// Register addresses of a service until they expire or are deregistered.
+    /// Register addresses for a service until they expire or are deregistered.
     Register {
         #[command(flatten)]
         which: Addresses,
@@ -41,7 +41,7 @@ pub(crate) enum ServiceCommand {
     Renew(Addresses),
     /// Deregister addresses.
     Deregister(Addresses),
-    /// List the addresses of services. Fails if the named service has none.
+    /// List service addresses. Fails if the named service has none.
     List {
         /// Name of the service. Defaults to all services.
         #[arg(value_parser = validate_name)]

@@ -39,7 +39,7 @@ pub(crate) fn value_bytes(value: &[u8]) -> Result<(), Failure> {
     print(&(lines.join("\n") + end))
 }
 
-/// Formats text as a single line. Control characters and bytes that are not UTF-8 are escaped.
+/// Formats text as a single line, escaping control characters and invalid UTF-8.
 pub(crate) fn escape_line(text: impl AsRef<[u8]>) -> String {
     let mut shown = String::with_capacity(text.as_ref().len());
     for part in text.as_ref().utf8_chunks() {

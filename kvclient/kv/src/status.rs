@@ -18,7 +18,7 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A server's status and, if it does not count as available, the reason.
+/// A server's status and, if it is considered unavailable, the reason.
 #[derive(Serialize)]
 struct ServerReport {
     server: Server,
@@ -27,7 +27,7 @@ struct ServerReport {
     votes: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<NodeStatus>,
-    /// Why the server does not count as available.
+    /// Why the server is considered unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
     /// The results of its health checks.
@@ -57,7 +57,7 @@ const RETRIES: (usize, Duration) = (5, Duration::from_millis(200));
 pub(crate) async fn main(asking: &Requester, as_json: bool) -> Result<(), Failure> {
     let (mut asked, mut leader) = query_servers(asking).await?;
     for _ in 1..RETRIES.0 {
-        // A server that has just started, or a new leader, needs a moment.
+        // A newly started server or newly elected leader needs a moment to settle.
         if leader.is_none() || asked.iter().all(|one| one.status.is_none() || one.error.is_none()) {
             break;
         }
@@ -81,8 +81,8 @@ pub(crate) async fn main(asking: &Requester, as_json: bool) -> Result<(), Failur
     let spare = working.tolerance(voters.len()).unwrap_or(0);
     match leader {
         Some(leader) if up >= majority && full => Err(Failure::Cluster(format!(
-            "the cluster does not accept writes: the disk of the leader, {leader}, is nearly full, and no \
-             other server has more space"
+            "the cluster is not accepting writes: the leader, {leader}, is almost out of disk space, and no other \
+             server has more"
         ))),
         Some(leader) if up >= majority => {
             if !as_json {
@@ -116,13 +116,13 @@ fn cluster_health(voters: &[&ServerReport]) -> ClusterHealth {
     ClusterHealth { conflicts: conflicts.map(|(one, other)| (one.min(other), one.max(other))).collect(), up }
 }
 
-/// Returns why the cluster does not accept writes, and what to do.
+/// Explains why the cluster is not accepting writes and how to fix it.
 fn unavailable_message(voters: &[&ServerReport], up: usize, majority: usize) -> String {
     let gone: Vec<String> =
         voters.iter().filter(|one| one.error.is_some()).map(|one| one.server.to_string()).collect();
     let all = voters.len();
     let why = format!(
-        "the cluster does not accept writes: {up} of {all} servers are available, but it needs {majority}, \
+        "the cluster is not accepting writes: {up} of {all} servers are available, but it needs {majority}, \
          including a leader"
     );
     if up >= majority {
@@ -209,7 +209,7 @@ async fn query_servers(asking: &Requester) -> Result<(Vec<ServerReport>, Option<
     Ok((asked, leader.map(|leader| leader.server)))
 }
 
-/// Returns the reason if a responding server is unavailable to the cluster.
+/// Returns why a server that responds is nevertheless unavailable to the cluster, or `None` if it is available.
 fn unavailable_reason(
     one: &ServerReport,
     status: &NodeStatus,
@@ -245,11 +245,11 @@ fn unavailable_reason(
     }
     match seen.and_then(|member| member.refused.as_ref()) {
         Some(why) => {
-            Some(format!("{server} responds, but it and {} reject each other: {why}", leader.server))
+            Some(format!("{server} is responding, but it and {} reject each other: {why}", leader.server))
         }
         None if status.leader != Some(leader.server) => Some(format!(
-            "{server} responds, but does not follow {}: it is partitioned or rejected by the other servers. \
-             Check its log",
+            "{server} is responding but is not following {}: it is partitioned from or rejected by the other \
+             servers. Check its log",
             leader.server
         )),
         None => None,

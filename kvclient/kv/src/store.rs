@@ -48,14 +48,14 @@ impl Requester {
         answer.map_err(store_error)
     }
 
-    /// Executes a command on the store at most once: no other server is tried once one may have executed it.
+    /// Executes a command on the store at most once. Does not fail over once a server may have executed the command.
     pub(crate) async fn execute(&self, command: &Command) -> Result<Answer, Failure> {
         self.send_once(async |node: &NodeClient| node.execute(context(), command.clone()).await)
             .await?
             .map_err(store_error)
     }
 
-    /// Tries each server in turn, and stops as soon as one may have executed the request.
+    /// Tries each server in turn, and stops as soon as a server may have executed the request.
     async fn send_once<T>(
         &self,
         question: impl AsyncFn(&NodeClient) -> Result<StoreResult<T>, RpcError>,
@@ -92,12 +92,12 @@ pub(crate) async fn txn(asking: &Requester, text: String) -> Result<(), Failure>
     let answer = asking.execute(&Command::Do(Operation::Txn(txn))).await?;
     print_json(&json::answer(&answer))?;
     match answer.done {
-        Done::Txn(false, _) => Err(Failure::No("the conditions of the transaction do not hold".to_owned())),
+        Done::Txn(false, _) => Err(Failure::No("the transaction's conditions were not met".to_owned())),
         _ => Ok(()),
     }
 }
 
-/// Returns the pair for a key as of a revision.
+/// Returns a key/value pair as of the given revision.
 pub(crate) async fn get_at(asking: &Requester, key: &Bytes, revision: Revision) -> Result<Pair, Failure> {
     let read = Read { revision: Some(revision), ..Read::of(Keys::One(key.clone())) };
     let Done::Read(found) = asking.find(&read, Consistency::Strong).await?.done else {
@@ -117,7 +117,7 @@ pub(crate) async fn delete_all(asking: &Requester, which: &KeySelection) -> Resu
     print(&format!("deleted {count}\n"))
 }
 
-/// Discards revisions before the given one, or before the current one.
+/// Discards all revisions before the given revision, which defaults to the current one.
 pub(crate) async fn compact(asking: &Requester, before: Option<Revision>) -> Result<(), Failure> {
     let revision = match before {
         Some(revision) => revision,
@@ -162,7 +162,7 @@ pub(crate) async fn watch(
     }
 }
 
-/// Returns the events for these keys starting at a revision, or no events after `within_ms`.
+/// Returns the events for these keys starting at a revision, or an empty result if none occur within `within_ms`.
 async fn events(
     asking: &Requester,
     keys: &Keys,
@@ -173,7 +173,7 @@ async fn events(
     asked.await?.map_err(store_error)
 }
 
-/// Returns the next events, or no events after a few seconds. Retries until a server responds.
+/// Returns the next events, or an empty result if none occur within a few seconds. Retries until a server responds.
 pub(crate) async fn next_events(asking: &Requester, keys: &Keys, from: Revision) -> Result<Events, Failure> {
     // The response must arrive before the server is considered unresponsive.
     let within_ms = WATCH_TIMEOUT_MS.min(asking.timeout.as_millis() as u64 / 2);
@@ -202,7 +202,7 @@ pub(crate) async fn renew(asking: &Requester, lease: LeaseId) -> Result<i64, Fai
     }
 }
 
-/// Renews a lease until interrupted or until it has expired.
+/// Keeps renewing a lease until it expires or the process is interrupted.
 pub(crate) async fn keep_alive(asking: &Requester, lease: LeaseId) -> Result<(), Failure> {
     loop {
         let seconds = renew(asking, lease).await?;

@@ -23,7 +23,7 @@ impl Terminal {
         Some(Terminal { device, settings, foreground })
     }
 
-    /// Restores the settings, unless another program controls the terminal now.
+    /// Restores the settings, unless another program has since taken control of the terminal.
     pub(crate) fn restore(&self) {
         let now = tcgetpgrp(&self.device);
         if !now.is_ok_and(|now| now == self.foreground || killpg(now, None) == Err(Errno::ESRCH)) {

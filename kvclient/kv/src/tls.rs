@@ -1,5 +1,5 @@
-//! `kv tls init` and `kv tls renew`: create and renew the certificates of a cluster. Also loads the certificate of `kv`
-//! itself.
+//! `kv tls init` and `kv tls renew`: create and renew a cluster's certificates. Also loads the client certificate that
+//! `kv` uses.
 
 use crate::Failure;
 use crate::show::print;
@@ -48,8 +48,8 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
     if !nowhere.is_empty() {
         let servers: Vec<_> = nowhere.iter().map(|name| format!("{name}=ADDRESS")).collect();
         eprintln!(
-            "warning: no address given for {}, so https:// works only on the server's own machine. To add \
-             an address: kv tls renew {folder} {}",
+            "warning: no address given for {}, so https:// works only from localhost. To add an address: kv tls \
+             renew {folder} {}",
             nowhere.join(", "),
             servers.join(" ")
         );
@@ -78,7 +78,7 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
         print(&format!("{}\n", file.display()))?;
     }
     eprintln!(
-        "The keys are unchanged. Replace each server's old certificate with the new one. It applies to new \
+        "The keys are unchanged. Replace each server's old certificate with the new one. It takes effect for new \
          connections without a restart."
     );
     Ok(())
@@ -119,7 +119,7 @@ fn add_loopback_names(server: &mut Holder) {
     }
 }
 
-/// Changes the owner of all files except the key of the certificate authority.
+/// Changes the owner of all files except the CA's private key.
 #[cfg(unix)]
 fn chown_files(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
     for file in files.iter().filter(|file| !file.ends_with("ca-key.pem")) {

@@ -34,7 +34,7 @@ pub(crate) async fn export(
     if lacks && path.is_file() {
         let path = path.display();
         return Err(Failure::Usage(format!(
-            "{path} already exists and was not replaced, because this export may lack committed writes. \
+            "{path} already exists and was not replaced, because this export may be missing committed writes. \
              Choose another file name"
         )));
     }
@@ -46,7 +46,7 @@ pub(crate) async fn export(
         eprintln!("exported {} to {name}", format_key_count(count));
     }
     if lacks {
-        let why = "fewer than a majority of the servers responded, so the export may lack committed writes";
+        let why = "a majority of the servers did not respond, so the export may be missing committed writes";
         return Err(Failure::Cluster(why.to_owned()));
     }
     Ok(())
@@ -57,8 +57,8 @@ fn as_text(pair: &Pair) -> Option<(&str, &str)> {
     pair.text().filter(|(_, value)| !value.is_empty())
 }
 
-/// Writes all pages. If there are pairs that are not text, reads the pages `again` and appends those. Returns the
-/// number of keys.
+/// Writes all pages. If any pairs are not text, makes a second pass over `again` to append them. Returns the number of
+/// keys.
 async fn write(
     first: Option<Pairs>,
     mut pages: Pages<'_>,
@@ -114,7 +114,7 @@ pub(crate) async fn import(asking: &Requester, file: &Path, delimiter: Option<ch
             0 => why,
             count => {
                 format!(
-                    "{why} ({} imported before the error; it is safe to repeat the import)",
+                    "{why} ({} imported before the error; it is safe to rerun the import)",
                     format_key_count(count)
                 )
             }
@@ -192,8 +192,8 @@ impl Import<'_> {
     }
 }
 
-/// Opens a file and returns its name for messages. A regular file is validated first, so that an invalid one has no
-/// effect.
+/// Opens a file and returns it along with its display name. A regular file is validated first, so that nothing is
+/// imported from an invalid file.
 fn open(path: &Path, format: Option<Format>) -> Result<(String, Box<dyn Read + Send>), Failure> {
     if path == Path::new("-") {
         return Ok(("standard input".to_owned(), Box::new(io::stdin())));

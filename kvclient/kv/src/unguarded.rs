@@ -1,5 +1,5 @@
-//! Runs a command on systems that cannot track its child processes, which therefore keep running after the command
-//! exits.
+//! Runs a command on systems where its child processes cannot be tracked. Those processes keep running after the
+//! command exits.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -31,8 +31,8 @@ impl Running {
 
     pub(crate) fn renewed(&self, _: Duration) {}
 
-    /// Kills the command after a grace period. Ctrl-C in a terminal also reaches the command, so it can exit on its own
-    /// before that.
+    /// Kills the command after a grace period. Ctrl-C in a terminal also reaches the command, so it may exit on its own
+    /// first.
     pub(crate) fn end(&self) {
         self.kill_at.set(Some(Instant::now() + GRACE));
     }

@@ -67,7 +67,7 @@ fn chart(
     mesh.x_label_formatter(&label).y_label_formatter(&label);
     mesh.light_line_style(WHITE).x_desc("seconds").draw()?;
     for (name, colour, height) in lines {
-        // A value applies to its whole second, so draw steps instead of slopes.
+        // Each value covers a whole second, so draw a step chart instead of interpolating.
         let steps = slices
             .iter()
             .flat_map(|slice| [(slice.from, height(slice)), (slice.from + slice.seconds, height(slice))]);

@@ -34,7 +34,7 @@ impl History {
         Ok(History { lines, count: AtomicU64::new(0) })
     }
 
-    /// Records the start of the client's `number`-th operation. Both count from 1.
+    /// Records the start of the client's `number`-th operation. Clients and operations are numbered from 1.
     pub(crate) fn invoke(&self, client: u32, number: u64, call: &KvCall, at: Duration) {
         let op = Op { client_id: client, op_id: number };
         self.write(

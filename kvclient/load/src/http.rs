@@ -21,7 +21,7 @@ const MAX_RESPONSE_BYTES: usize = 8 << 20;
 const RESERVED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
-/// The HTTP API of some servers.
+/// The HTTP API of a set of servers.
 #[derive(Clone, Debug)]
 pub struct Http {
     /// The addresses, as `host:port`.
@@ -71,7 +71,7 @@ impl Store for Http {
     }
 }
 
-/// The fields of a response that are used here.
+/// The response fields that this client uses.
 #[derive(Deserialize)]
 struct ResponseBody {
     value: Option<String>,
@@ -120,7 +120,7 @@ impl HttpClient {
         self.buffer = out;
     }
 
-    /// Sends the buffer and reads the response into it. Returns the status and the start of the body.
+    /// Sends the buffer and reads the response into it. Returns the status and the offset of the body.
     async fn exchange(&mut self) -> io::Result<(u16, usize)> {
         let stream = self.connection.as_mut().ok_or(ErrorKind::NotConnected)?;
         stream.write_all(&self.buffer).await?;
@@ -172,7 +172,7 @@ impl Client for HttpClient {
         let (status, begin) = match answer.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
             Ok(answer) => answer,
             Err(why) => {
-                // Anything that still arrives on this connection belongs to an earlier request.
+                // Any data still in flight on this connection belongs to an earlier request.
                 self.connection = None;
                 self.at += 1;
                 return Err(OperationError::unknown(format!("no response: {}", why.kind())));
@@ -202,7 +202,7 @@ fn outcome(call: &KvCall, status: u16, body: &[u8]) -> Result<KvOutcome, Operati
         Ok(ResponseBody { value: Some(value), .. }) if status == 200 => Ok(KvOutcome::Value { value }),
         Ok(ResponseBody { error: Some(error), .. }) => {
             let kind = format!("HTTP {status}: {error}");
-            // With these status codes, the operation was not applied.
+            // These status codes mean that the operation was not applied.
             let refused = (400..500).contains(&status) || matches!(status, 503 | 507);
             Err(if refused { OperationError::refused(kind) } else { OperationError::unknown(kind) })
         }

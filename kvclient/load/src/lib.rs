@@ -5,8 +5,8 @@
 //! store that provides a [`Client`]. It returns a [`Report`], which can be printed as text, JSON or a chart.
 //!
 //! Invariants
-//! - Every operation that started during the measurement period is reported with its outcome, however long it took and
-//!   even if it failed.
+//! - Every operation that started during the measurement period is reported with its outcome, even if it was slow or
+//!   failed.
 //! - At a fixed rate, latency is measured from the time at which an operation was due, so delays caused by a slow store
 //!   are not hidden (no coordinated omission).
 

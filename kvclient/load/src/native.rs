@@ -1,8 +1,8 @@
 //! The servers' native protocol as a store. Each client is a regular [`KvClient`], so its writes are applied at most
 //! once.
 //!
-//! An operation that a server rejects is retried on the next one until it has a result or times out. Compared with
-//! HTTP, errors are therefore rarer, and some operations take longer.
+//! If a server rejects an operation, the client retries on the next server until it gets a result or times out. Errors
+//! are therefore rarer than with HTTP, but some operations take longer.
 
 use crate::store::{Client, OperationError, Store};
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
@@ -60,7 +60,7 @@ impl Native {
         for number in numbers {
             let Lease { client_id, last_op } = cluster.ask(async |node| node.lease(context()).await).await?;
             let me = Node::Client(client_id);
-            // All connections to a server are shared by the same number of clients.
+            // Every connection to a server is shared by the same number of clients.
             if all.len().is_multiple_of(self.share.max(1) * members.len()) {
                 connections = self.connections(&told.cluster, &members, me);
             }

@@ -1,13 +1,13 @@
 //! Schedules operations: as soon as a client is free, or at a fixed rate.
 //!
-//! All clients of all threads share one schedule, so an operation is never delayed while any client is free.
+//! All clients on all threads share one schedule, so an operation is never delayed while any client is free.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Timer tolerance. The timer has a precision of one millisecond, so this much delay of an idle client is attributed to
-/// the machine and does not count as latency.
+/// Timer tolerance. The timer has one-millisecond resolution, so if an idle client wakes up late by at most this much,
+/// the delay is attributed to the machine and not counted as latency.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
 /// The schedule of a run.

@@ -9,7 +9,7 @@ use std::time::Duration;
 pub enum Length {
     /// Keep starting operations for this long, after a warm-up.
     Time(Duration),
-    /// Run this number of operations, without a warm-up.
+    /// Run this many operations, without a warm-up.
     Operations(u64),
 }
 
@@ -33,7 +33,7 @@ pub struct Plan {
 }
 
 impl Default for Plan {
-    /// 64 clients on one thread at an unlimited rate, for 10 s after a warm-up of one second.
+    /// 64 clients on one thread at an unlimited rate, for 10 s after a one-second warm-up.
     fn default() -> Self {
         Plan {
             clients: 64,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
-/// The latency of operations in milliseconds.
+/// Operation latency in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Latency {
     /// The median.
@@ -43,7 +43,7 @@ impl fmt::Display for Latency {
     }
 }
 
-/// The results of about one second.
+/// The results for an interval of about one second.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Slice {
     /// The start time, in seconds since the measurement began.
@@ -65,7 +65,7 @@ impl Slice {
         Slice { from, seconds, operations, failed, latency }
     }
 
-    /// Returns the successful operations per second.
+    /// Returns the rate of successful operations per second.
     pub fn per_second(&self) -> f64 {
         self.operations as f64 / self.seconds.max(1e-9)
     }
@@ -91,7 +91,7 @@ pub struct RunConfig {
     pub mix: String,
     /// The number of keys.
     pub keys: u64,
-    /// The distribution of keys.
+    /// The key distribution.
     pub choice: KeyDistribution,
     /// The size of a value in bytes.
     pub value_bytes: usize,
@@ -108,13 +108,13 @@ pub struct Report {
     pub seconds: f64,
     /// The number of successful operations.
     pub operations: u64,
-    /// The successful operations per second.
+    /// The rate of successful operations per second.
     pub per_second: f64,
     /// The number of failed operations.
     pub failed: u64,
     /// The number of errors of each kind.
     pub errors: BTreeMap<String, u64>,
-    /// The latency over all kinds of operations.
+    /// The latency across all operation kinds.
     pub latency: Latency,
     /// The results for each kind of operation.
     pub kinds: BTreeMap<Kind, KindReport>,
@@ -215,7 +215,7 @@ impl fmt::Display for Report {
         }
         writeln!(
             text,
-            "\nLongest time without a successful operation: {:.0} ms, starting at second {:.2}.",
+            "\nLongest gap between successful operations: {:.0} ms, starting at {:.2} s.",
             self.longest_silence_ms, self.silence_from
         )?;
         if self.not_swapped > 0 {
@@ -248,7 +248,7 @@ impl Plan {
         };
         let work = &self.work;
         format!(
-            "{} {}, {pace}, {how_long}: {} on {} {}, values of {} bytes",
+            "{} {}, {pace}, {how_long}: {} on {} {}, {}-byte values",
             self.clients,
             if self.clients == 1 { "client" } else { "clients" },
             work.mix,

@@ -1,6 +1,6 @@
 //! Runs a load test: connects the clients, starts them, and collects their results every second.
 //!
-//! A few threads run many clients each, because the servers often run on the same CPUs.
+//! A few threads run many clients each, because the generator often shares CPUs with the servers.
 
 use crate::history::History;
 use crate::pace::Schedule;
@@ -28,7 +28,7 @@ const ERROR_DELAY: Duration = Duration::from_millis(5);
 /// Interval at which the threads report their results.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Why a run could not be started or its history is incomplete.
+/// Why a run failed to start or to record its full history.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The plan is invalid.
@@ -78,7 +78,7 @@ struct Shared {
     work: Workload,
 }
 
-/// Runs the load test. `progress` receives the results of each second.
+/// Runs the load test. `progress` is called with each second's results.
 ///
 /// # Errors
 /// Returns an error if the plan is invalid, no server can be reached at the start, or the history cannot be written.
@@ -98,14 +98,14 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
         let thread = thread::Builder::new().name(format!("clients-{thread}"));
         working.push(thread.spawn(move || {
             if let Err(why) = labrpc::real::run(run_thread(store, clients, ready.clone(), started, give)) {
-                // Without its runtime, the run cannot start.
+                // The run cannot start without this thread's runtime.
                 let _ = ready.send(Err(why.to_string()));
             }
         })?);
     }
     drop((ready, give));
     for _ in 0..threads {
-        let reached = connected.recv().unwrap_or_else(|_| Err("a client thread has panicked".to_owned()));
+        let reached = connected.recv().unwrap_or_else(|_| Err("a client thread panicked".to_owned()));
         reached.map_err(LoadError::Connect)?;
     }
 
@@ -143,11 +143,11 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
     Ok(Report::new(plan, elapsed, &total, (from.saturating_sub(warm_up), length), slices))
 }
 
-/// The results of one thread for one second.
+/// One thread's results for one second.
 struct ThreadReport {
     /// The zero-based index of the second.
     number: u32,
-    /// Its duration.
+    /// The duration of that interval.
     length: Duration,
     tally: Tally,
 }
@@ -215,7 +215,7 @@ async fn run_thread<S: Store>(
     loop {
         let over = shared.measured + REPORT_INTERVAL * (number + 1);
         tokio::select! {
-            // Operations that end shortly after the run belong to the last second.
+            // Operations that finish shortly after the run ends are counted in its last second.
             () = sleep_until(over), if !shared.pace.ends_near(over) => {
                 hand_over(number);
                 number += 1;
@@ -255,7 +255,7 @@ impl Shared {
     }
 }
 
-/// Runs one client from its first to its last operation.
+/// Runs all of one client's operations.
 async fn run_client(mut client: impl Client, number: usize, shared: Arc<Shared>, tally: Rc<RefCell<Tally>>) {
     let mut calls = CallGenerator::new(&shared.work, number);
     let name = u32::try_from(number + 1).unwrap_or(u32::MAX);

@@ -28,7 +28,7 @@ pub trait Client {
 /// Why an operation failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperationError {
-    /// A short description of the kind of error. Errors are grouped by it, so it must not contain a key.
+    /// A short description of the error kind. Errors are grouped by this text, so it must not contain a key.
     pub kind: String,
     /// Whether the operation may have been applied or may be applied later.
     pub unknown: bool,

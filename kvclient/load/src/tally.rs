@@ -1,4 +1,4 @@
-//! Counts the results of operations, and finds the longest time without a success.
+//! Counts operation results and tracks the longest gap between successes.
 
 use crate::work::Kind;
 use hdrhistogram::Histogram;
@@ -7,11 +7,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Latencies in microseconds, with a precision of three digits.
+/// Latencies in microseconds, to three significant digits.
 pub(crate) type LatencyHistogram = Histogram<u64>;
 
 pub(crate) fn new_histogram() -> LatencyHistogram {
-    Histogram::new(3).expect("three digits are a valid precision")
+    Histogram::new(3).expect("three significant digits is a valid precision")
 }
 
 /// The operations that completed during one interval of the run.
@@ -27,7 +27,7 @@ pub(crate) struct Tally {
 
 impl Tally {
     pub(crate) fn record_success(&mut self, kind: Kind, took: Duration) {
-        // The fallback is only reached after more than a thousand years.
+        // The fallback is only used for latencies of more than a thousand years.
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX >> 8);
         self.done
             .entry(kind)
@@ -57,7 +57,7 @@ impl Tally {
         }
     }
 
-    /// Returns the latencies of all kinds together.
+    /// Returns the combined latencies of all operation kinds.
     pub(crate) fn all(&self) -> LatencyHistogram {
         let mut all = new_histogram();
         for times in self.done.values() {
@@ -71,7 +71,7 @@ impl Tally {
     }
 }
 
-/// The longest time in which no client had a successful operation.
+/// Tracks the longest period during which no client operation succeeded.
 #[derive(Default)]
 pub(crate) struct OutageTracker {
     /// The time of the last success, in nanoseconds from the start of the run.

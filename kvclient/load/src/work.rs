@@ -1,4 +1,4 @@
-//! Generates the operations of the clients from a seed: a mix of kinds and a distribution of keys.
+//! Generates client operations from a seed, an operation mix and a key distribution.
 //!
 //! Invariant: every written value is unique within a run, so that its history can be checked.
 
@@ -14,7 +14,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// Reads a key with a linearizable read.
+    /// Performs a linearizable read of a key.
     Get,
     /// Sets a key.
     Put,
@@ -70,7 +70,7 @@ impl Mix {
                 None => return *kind,
             }
         }
-        unreachable!("the number is below the sum of the weights")
+        unreachable!("the random number is less than the total weight")
     }
 }
 
@@ -175,15 +175,14 @@ pub struct Workload {
     pub choice: KeyDistribution,
     /// The prefix of the keys.
     pub prefix: String,
-    /// The size of a value in bytes. Values are never smaller than about 12 bytes, which are needed to make them
-    /// unique.
+    /// The size of a value in bytes. The effective minimum is about 12 bytes, which are needed to keep values unique.
     pub value_bytes: usize,
     /// The random seed. The same seed generates the same operations for each client.
     pub seed: u64,
 }
 
 impl Default for Workload {
-    /// Puts and gets of 128 bytes on 10,000 keys, uniformly distributed.
+    /// Puts and gets of 128-byte values, uniformly distributed over 10,000 keys.
     fn default() -> Self {
         Workload {
             mix: Mix::default(),
@@ -196,7 +195,7 @@ impl Default for Workload {
     }
 }
 
-/// The operations of one client.
+/// Generates one client's operations.
 pub(crate) struct CallGenerator {
     work: Workload,
     client: usize,
@@ -241,7 +240,7 @@ impl CallGenerator {
         }
     }
 
-    /// Returns whether the results are needed for [`learn`](Calls::learn).
+    /// Returns whether [`learn`](Self::learn) needs the results.
     pub(crate) fn needs_outcomes(&self) -> bool {
         self.known.is_some()
     }

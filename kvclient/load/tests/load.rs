@@ -22,7 +22,7 @@ struct FakeStore {
     takes: Duration,
     /// Puts whose number is a multiple of this are acknowledged but not stored.
     forgets: Option<u64>,
-    /// The numbers of the operations that fail.
+    /// The range of operation numbers that fail.
     refuses: Range<u64>,
     /// The number of an operation that takes 300 ms.
     hangs: Option<u64>,

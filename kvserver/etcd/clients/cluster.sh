@@ -1,4 +1,4 @@
-# Functions that start and stop three servers on this machine: of this project, or with side=etcd of etcd itself.
+# Functions that start and stop three local servers: this project's by default, or real etcd servers with side=etcd.
 # Server n serves the etcd API on port $first + n, and its peers on port $first + 10 + n. `$servers` is the list of endpoints for clients.
 first=${FIRST_PORT:-23790}
 servers=127.0.0.1:$((first + 1)),127.0.0.1:$((first + 2)),127.0.0.1:$((first + 3))
@@ -20,7 +20,7 @@ start_server() {
     disown # so that the shell prints no message when it is killed
 }
 
-# Repeats a command until it succeeds, for at most this many seconds.
+# Retries a command until it succeeds, for up to the given number of seconds.
 within() {
     local end=$((SECONDS + $1))
     shift
@@ -41,7 +41,7 @@ start_servers() {
 # Kills server n.
 kill_server() { kill_by "$work/$side/s$1.pid"; }
 
-# Kills the process whose ID is in this file, and waits until it has ended.
+# Kills the process whose ID is in the given file, and waits for it to exit.
 kill_by() {
     local process
     process=$(cat "$1")
@@ -55,7 +55,7 @@ stop_servers() {
     for file in "$work"/*/s?.pid; do [ ! -e "$file" ] || kill_by "$file"; done
 }
 
-# Prints the number of the leader.
+# Prints the leader's server number.
 leader() {
     local n
     for n in 1 2 3; do

@@ -1,5 +1,5 @@
-# Runs every command of etcdctl on a new cluster of this project and on one of etcd, and compares the output.
-# Values that differ between any two clusters are replaced: IDs of members and leases, terms, sizes, hashes, times and versions.
+# Runs every etcdctl command against a fresh raftlab cluster and a fresh etcd cluster, and compares the output.
+# Values that differ between any two clusters are masked: member and lease IDs, terms, sizes, hashes, times and versions.
 
 # Runs etcdctl, and prints the command, its output, and its exit code.
 e() {
@@ -9,7 +9,7 @@ e() {
     [ $code = 0 ] || echo "exit code $code"
 }
 
-# Runs a command that this project does not support. It must be refused with a message that says what to do instead.
+# Runs a command that this project does not support. It must be rejected with a message that says what to do instead.
 lacks() {
     if [ "$side" = etcd ]; then
         printf '\n$ %s\nrefused, with a hint\n' "$*"
@@ -18,7 +18,7 @@ lacks() {
     fi
 }
 
-# Runs etcdctl with standard input, for example a transaction.
+# Runs etcdctl with the given standard input, such as a transaction.
 with() {
     local input=$1
     shift
@@ -26,7 +26,7 @@ with() {
     e "$@" <<<"$input"
 }
 
-# Starts a watch in the background. `watched` waits until it ends, and prints its events.
+# Starts a watch in the background. `watched` waits for it to finish and prints its events.
 watch() {
     echo
     echo "\$ watch $*"
@@ -152,7 +152,7 @@ leases() {
 locks_and_elections() {
     e lock mutex echo held
     e lock mutex -- sh -c 'etcdctl --endpoints '"$servers"' get mutex/ --prefix --keys-only'
-    # The second one waits until the first has ended.
+    # The second lock command waits for the first to finish.
     etcdctl --endpoints "$servers" lock mutex sleep 2 &
     sleep 0.5
     local began=$SECONDS
@@ -192,7 +192,7 @@ cluster() {
     e version
 }
 
-# Commands for users and roles, on a cluster that has neither.
+# User and role commands, on a cluster that has neither.
 users() {
     e auth disable
     e user list
@@ -203,9 +203,9 @@ users() {
     lacks role add reader
 }
 
-# Replaces values that differ between any two clusters.
+# Masks values that differ between any two clusters.
 common() {
-    # etcdctl logs an error as JSON before it prints the error.
+    # etcdctl logs each error as JSON before printing it.
     sed -E 's/^\{"level.*"error":"rpc error: (.*)"\}/\1/
         s/127\.0\.0\.1:[0-9]+/SERVER/g; s/\b[0-9a-f]{13,16}\b/ID/g; s/\b[0-9]{15,20}\b/ID/g
         s/("(member_id|leader)":|"MemberID" : )[0-9]+/\1ID/g; s/^[0-9a-f]+, started/ID, started/

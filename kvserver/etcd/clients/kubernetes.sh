@@ -1,5 +1,5 @@
 # Runs the Kubernetes API server on this store while the leader is killed every few seconds. Every object must exist, paginated lists must be
-# complete, and a watcher must receive each change once. Needs kube-apiserver and kubectl, 1.20 or later, on the PATH, but no node.
+# complete, and a watcher must receive each change exactly once. Needs kube-apiserver and kubectl, 1.20 or later, on the PATH, but no node.
 
 api=$((first + 40))
 objects=200
@@ -49,7 +49,7 @@ kubernetes_suite() {
     for file in "$work"/objects.*; do again k apply -f "$file"; done
     again k label configmaps -n proof --all --overwrite seen=yes
     pages=$(k get configmaps -n proof --chunk-size 30 -o name | grep -c /c)
-    # Since 1.31, the API server answers lists from its watch cache if the store supports progress notifications, and if a notification shows that
+    # Since 1.31, the API server serves list requests from its watch cache if the store supports progress notifications, and if a notification shows that
     # the cache is up to date.
     cached=$(k get --raw /metrics | awk '
         /^apiserver_watch_cache_consistent_read_total/ { all += $2; if (/success="true"/) cached += $2 }

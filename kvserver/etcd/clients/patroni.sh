@@ -1,4 +1,4 @@
-# Runs Patroni with two PostgreSQL servers on this store, while the PostgreSQL primary and the leader of the store are killed in turn.
+# Runs Patroni with two PostgreSQL servers on this store, while the PostgreSQL primary and the store's leader are killed in turn.
 #
 # Each promotion starts a new timeline in PostgreSQL. If a write is accepted on an older timeline than an earlier write, there were two
 # primaries at the same time. Needs Patroni 3 and PostgreSQL.
@@ -70,7 +70,7 @@ write_always() {
     done
 }
 
-# Prints the number of the primary.
+# Prints the primary's server number.
 primary() {
     local n
     for n in 1 2; do [ "$(ask $n 'select pg_is_in_recovery()')" != f ] || { echo $n; return; }; done
@@ -97,8 +97,8 @@ patroni_suite() {
         kill_server "$led"
         sleep 5
         new=$(primary || true)
-        echo "  the leader of the store, s$led, was killed: the primary is pg$new"
-        [ "$new" = "$old" ] || { echo "  ERROR: it was pg$old"; return 1; }
+        echo "  killed the store's leader, s$led; the primary is pg$new"
+        [ "$new" = "$old" ] || { echo "  ERROR: expected pg$old to remain the primary"; return 1; }
         start_server "$led"
         kill_patroni "$old" 2>/dev/null
         # In the last round, kill both at the same time.

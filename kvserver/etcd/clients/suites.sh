@@ -1,5 +1,5 @@
-# Published test suites of other projects. They are not stored in this repository: each is downloaded from its package registry to
-# target/, and changed to use the port of a server.
+# Published test suites from other projects. They are not stored in this repository: each is downloaded from its package registry to
+# target/, and patched to use a test server's port.
 
 # Compares the results of a suite with the expected ones. Reads the results as lines `TEST ok` and `TEST FAILED`, and the expected failures
 # from the file `expected-failures`, as lines `SUITE TEST: reason`.
@@ -11,7 +11,7 @@ judge() {
             passed=$((passed + 1))
             # Expected failures only apply to this project, not to etcd.
             [ -z "$reason" ] || [ "$side" = etcd ] || {
-                echo "  $name passes now: remove it from expected-failures"
+                echo "  $name now passes: remove it from expected-failures"
                 wrong=$((wrong + 1))
             }
         elif [ -n "$reason" ]; then

@@ -29,7 +29,7 @@ pub(crate) fn json(status: StatusCode, what: &impl Serialize) -> Response {
     response
 }
 
-/// Sets the content type, and prevents browsers from guessing another type or caching the response.
+/// Sets the content type, and prevents browsers from MIME-sniffing or caching the response.
 pub(crate) fn set_content_headers(response: &mut Response, content_type: &'static str) {
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -61,7 +61,7 @@ pub(crate) fn consistency_name(consistency: Consistency) -> &'static str {
     }
 }
 
-/// How the data was read, as fields of the response.
+/// Response fields that describe how the data was read.
 #[derive(Serialize)]
 pub(crate) struct ReadFields {
     index: u64,

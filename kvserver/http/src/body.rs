@@ -1,4 +1,4 @@
-//! Reads request bodies within the limits.
+//! Reads request bodies, enforcing the size and time limits.
 
 use crate::App;
 use crate::answer::ApiError;
@@ -15,7 +15,7 @@ pub(crate) fn too_large() -> ApiError {
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, sentence)
 }
 
-/// Reads a complete body within the limits.
+/// Reads a complete body, enforcing the size and time limits.
 pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, ApiError> {
     let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     if announced.is_some_and(|length: u64| length > MAX_BODY_BYTES as u64) {

@@ -59,9 +59,9 @@ pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, 
     struct Peer {
         #[serde(flatten)]
         member: Member,
-        /// The role, as far as this server knows.
+        /// The member's role, as far as this server knows.
         role: Role,
-        /// The number of log entries by which the member lags. Only the leader knows this.
+        /// The member's lag in log entries. Only the leader knows this.
         lag: Option<u64>,
     }
     Query::parse(&uri, &[])?;
@@ -154,7 +154,7 @@ async fn resolve_server(app: &App, name: &str) -> Result<Server, ApiError> {
     })
 }
 
-/// Reports that a membership change is complete, or that it is still in progress and the request should be repeated.
+/// Reports that a membership change is complete, or that it is still in progress and the client should retry.
 async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct ChangeResponse {
@@ -190,7 +190,8 @@ fn with_index(index: Index, mut response: Response) -> Response {
 }
 
 impl App {
-    /// Returns the server's status. Servers do not exchange their HTTP addresses, but the settings may contain them.
+    /// Returns the server's status. Servers do not exchange their HTTP addresses, but those may be listed in the
+    /// settings.
     pub(crate) async fn status(&self) -> Result<NodeStatus, ApiError> {
         let mut status = self.await_response(self.backend.node.status(context())).await?;
         for member in status.members.iter_mut().filter(|member| member.http.is_none()) {

@@ -1,4 +1,4 @@
-//! Rejects conditional headers that are not supported, and unexpected bodies.
+//! Rejects unsupported conditional headers and unexpected bodies.
 //!
 //! Invariant: every condition is either checked or causes the request to be rejected. Ignoring one could delete a key
 //! that should have been kept.
@@ -45,7 +45,7 @@ pub(crate) fn only_if_absent(headers: &HeaderMap) -> bool {
     headers.get(IF_NONE_MATCH).is_some_and(|what| what.as_bytes() == b"*")
 }
 
-/// Rejects a body that would be ignored. Some clients announce a body but send an empty one.
+/// Rejects a body that would otherwise be ignored. Some clients declare a body but send an empty one.
 pub(crate) async fn require_empty_body(app: &App, body: Body) -> Result<(), ApiError> {
     match tokio::time::timeout(app.limits.body, axum::body::to_bytes(body, 0)).await {
         Ok(Ok(_)) => Ok(()),

@@ -1,9 +1,9 @@
-//! Manages the open connections, and closes idle ones at the limit.
+//! Manages open connections, and evicts idle ones when the limit is reached.
 //!
 //! Invariants
 //! - Health checks always get a response, because some slots are reserved for them.
 //! - A connection with a request in progress is never closed.
-//! - A request beyond the limit waits, and is rejected only if its slot is needed.
+//! - A request over the limit is queued, and is rejected only if its slot is needed.
 
 use crate::answer::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
@@ -19,11 +19,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Additional connections that are accepted at the limit, for health checks and waiting requests.
+/// Extra connections allowed beyond the limit, for health checks and queued requests.
 const RESERVED_CONNECTIONS: usize = 64;
 /// How long a new connection may stay silent before it can be closed.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A connection without traffic for this long is considered dead. Any response takes less than half this time.
+/// A connection with no traffic for this long is considered dead. Every response takes less than half this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a connection is doing, in eviction order: earlier variants are closed first.
@@ -205,7 +205,7 @@ impl Slot {
         self.connection.close.notified().await;
     }
 
-    /// Starts a request, either immediately or when a slot is free.
+    /// Starts a request, either immediately or once a slot becomes free.
     pub(crate) async fn begin(&self, at_once: bool) -> Result<Request, ApiError> {
         let connection = self.connection.clone();
         let permit = if at_once {
@@ -241,7 +241,7 @@ impl Drop for Slot {
     }
 }
 
-/// A request in progress, until its complete response has been generated.
+/// An in-flight request. It lasts until its response has been fully generated.
 pub(crate) struct Request(Arc<Connection>);
 
 impl Drop for Request {

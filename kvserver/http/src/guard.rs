@@ -1,12 +1,12 @@
 //! Protects against requests from other websites in a browser on this machine: cross-site request forgery and DNS
 //! rebinding.
 //!
-//! A web page can send requests to `localhost`, and a website can point its own name at 127.0.0.1. In both cases, the
-//! headers differ from what curl and other programs send.
+//! A web page can send requests to `localhost`, and a website can point its own domain name at 127.0.0.1. In both
+//! cases, the headers differ from what curl and other programs send.
 //!
-//! Invariant: requests from programs are never rejected here if they address the server by IP address, as `localhost`,
-//! or by a name in the settings. A server that is reachable from other machines may have other names, which are known
-//! only from the settings.
+//! Invariant: requests from non-browser clients are never rejected here if they address the server by IP address, as
+//! `localhost`, or by a configured name. A server that is reachable from other machines may have other names, which it
+//! can only learn from the settings.
 
 use crate::answer::ApiError;
 use axum::http::header::{HOST, ORIGIN};
@@ -59,8 +59,8 @@ impl Guard {
             return Err(ApiError::new(
                 StatusCode::MISDIRECTED_REQUEST,
                 format!(
-                    "host name {} is not accepted. Use localhost or an IP address, or add the name to the \
-                     setting api.hosts, for example for a proxy",
+                    "host name {} is not allowed. Use localhost or an IP address, or add the name to the api.hosts \
+                     setting (for example, when using a proxy)",
                     host_name(host).escape_debug()
                 ),
             ));
@@ -73,8 +73,7 @@ impl Guard {
         if foreign {
             return Err(ApiError::new(
                 StatusCode::FORBIDDEN,
-                "requests from other websites are not allowed. Use a program, or a page that this server \
-                 provides",
+                "cross-site requests are not allowed. Use a non-browser client, or a page served by this server",
             ));
         }
         Ok(())

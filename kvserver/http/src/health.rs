@@ -1,7 +1,7 @@
-//! Health checks, metrics, and the description of the API.
+//! Health checks, metrics, and the API description.
 //!
-//! - *Alive* means that the server responds. Use it to decide whether to restart a server: a missing leader is no
-//!   reason for a restart.
+//! - *Alive* means that the server responds. Use it to decide whether to restart a server: a missing leader does not
+//!   justify a restart.
 //! - *Ready* means that the server belongs to its cluster, knows the leader, has caught up and has free disk space. Use
 //!   it to decide whether to route requests to the server. The server itself performs these checks.
 
@@ -30,7 +30,7 @@ GET               /watch?prefix=a    changes as a stream, one per line; with &re
 POST              /leases            create a lease: {\"seconds\":60}; /leases/ID: POST renews, GET shows, DELETE revokes it
 GET               /export            all keys as JSON; to import them, POST to /import
 GET               /cluster/status    also /cluster/leader, /cluster/peers
-POST              /cluster/snapshot  take a snapshot, which shortens the log
+POST              /cluster/snapshot  take a snapshot and compact the log
 POST              /cluster/transfer  transfer leadership
 POST              /cluster/join      add a server: {\"node_id\":\"s4\",\"address\":\"10.0.0.4:7001\"}
 DELETE            /cluster/leave/s4  remove a server
@@ -115,7 +115,7 @@ pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Resul
     Ok(response)
 }
 
-/// Returns whether this check permits serving requests.
+/// Returns whether this check result allows the server to serve requests.
 fn passes(check: &Check) -> bool {
     check.problem.is_none() || check.harmless
 }

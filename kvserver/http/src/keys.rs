@@ -93,7 +93,7 @@ async fn execute_write(app: &App, uri: &Uri, write: Write) -> Result<Response, A
     let (status, error) = if success {
         (StatusCode::OK, None)
     } else {
-        (StatusCode::CONFLICT, Some("the key does not have the value in `if`; nothing was changed"))
+        (StatusCode::CONFLICT, Some("the key's current value does not match `if`; nothing was changed"))
     };
     let mut response = json(status, &WriteResponse { success, error, index });
     add_index_header(&mut response, index);
@@ -103,7 +103,7 @@ async fn execute_write(app: &App, uri: &Uri, write: Write) -> Result<Response, A
 pub(crate) async fn list(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct ListResponse<'a> {
-        /// The pairs that are text.
+        /// The pairs whose key and value are both text.
         keys: BTreeMap<&'a str, &'a str>,
         /// The pairs whose key or value is not text.
         #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -48,7 +48,7 @@ pub use deprecated::{Ask, Behind, Doors, Entry, Place};
 struct App {
     backend: std::sync::Arc<Backend>,
     limits: Limits,
-    /// The remaining slots for imports.
+    /// The available import slots.
     imports: std::sync::Arc<tokio::sync::Semaphore>,
 }
 
@@ -97,7 +97,7 @@ fn health_router(app: App) -> Router {
         .with_state(app)
 }
 
-/// Returns the health checks, which provide no access to keys.
+/// Returns the health check routes, which give no access to keys.
 fn health_routes() -> Router<App> {
     Router::new()
         .route("/metrics", get(health::metrics))

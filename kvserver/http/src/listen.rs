@@ -4,8 +4,8 @@
 //! Names are therefore resolved periodically, and the server listens on every address found. Existing sockets stay open
 //! for clients that still use them.
 //!
-//! Invariant: if the server is restricted to local access, no socket is opened on an address that other machines can
-//! reach, even if the name later resolves to one.
+//! Invariant: if the server is restricted to local access, it never listens on an externally reachable address, even if
+//! the name later resolves to one.
 
 use futures::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-/// Interval between lookups of a name.
+/// Interval between DNS lookups.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The address to listen on.
@@ -34,7 +34,7 @@ impl ListenAddress {
         self.address.parse::<SocketAddr>().is_err()
     }
 
-    /// Resolves the address. Blocks while a name is looked up.
+    /// Resolves the address. Blocks during the DNS lookup.
     ///
     /// # Errors
     /// Returns an error if the name cannot be resolved yet, or [`ErrorKind::PermissionDenied`] if access is restricted
@@ -44,7 +44,7 @@ impl ListenAddress {
         match found.iter().find(|one| self.only_here && !one.ip().is_loopback()) {
             Some(outside) => Err(io::Error::new(
                 ErrorKind::PermissionDenied,
-                format!("other machines can reach {}", outside.ip()),
+                format!("{} is reachable from other machines", outside.ip()),
             )),
             None if found.is_empty() => {
                 Err(io::Error::new(ErrorKind::NotFound, "the host name has no address"))
@@ -59,7 +59,7 @@ impl ListenAddress {
     /// # Errors
     /// Returns an error if the thread cannot be started.
     pub fn watch_dns(self, known: Vec<SocketAddr>, to: mpsc::UnboundedSender<TcpListener>) -> io::Result<()> {
-        // Port 0 would be a different port each time.
+        // Port 0 would bind to a different port each time.
         if self.is_host_name() && !self.address.ends_with(":0") {
             let follow = move || self.poll_dns(known, &to);
             thread::Builder::new().name("addresses".to_owned()).spawn(follow)?;
@@ -72,14 +72,14 @@ impl ListenAddress {
         while !to.is_closed() {
             let problem = self.open_new(&mut known, to).err();
             if let Some(why) = problem.as_ref().filter(|_| problem != told) {
-                tracing::warn!("cannot listen on a new address of {}: {why}", self.address);
+                tracing::warn!("cannot listen on a new address for {}: {why}", self.address);
             }
             told = problem;
             thread::sleep(LOOKUP_INTERVAL);
         }
     }
 
-    /// Opens a socket on each address that is not known yet.
+    /// Opens a socket on each new address.
     fn open_new(
         &self,
         known: &mut Vec<SocketAddr>,

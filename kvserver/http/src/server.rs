@@ -1,8 +1,9 @@
 //! The HTTP server: accepts connections within limits, on a separate thread.
 //!
 //! Invariants
-//! - The number of connections exceeds the limit only slightly: see `connections`.
-//! - A connection is closed if a request header takes too long to arrive, or if the connection is idle for that long.
+//! - The number of connections never exceeds the limit by more than a small margin: see `connections`.
+//! - A connection is closed if a request header takes too long to arrive, or if the connection stays idle for the same
+//!   length of time.
 //! - [`HttpServer::stop`] waits for in-flight requests, up to a timeout.
 
 use crate::connections::{Connections, Slot};
@@ -60,7 +61,7 @@ pub struct Limits {
     pub header: Duration,
     /// Maximum delay between consecutive chunks of a body.
     pub body: Duration,
-    /// Timeout for the server's response. It must be longer than the server needs to detect that there is no leader.
+    /// Timeout for the server's response. It must be longer than it takes the server to detect that there is no leader.
     pub answer: Duration,
     /// Maximum number of concurrent imports.
     pub imports: usize,
@@ -74,15 +75,15 @@ impl Default for Limits {
     }
 }
 
-/// The options of a socket.
+/// Per-socket options.
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
     /// The address of the socket, if it may change.
     pub place: Option<ListenAddress>,
     /// The TLS configuration. If set, every connection is encrypted and requires a client certificate.
     pub tls: Option<Tls>,
-    /// The accepted host names. If empty: the names of this machine, or any name if other machines can reach the
-    /// socket.
+    /// The accepted host names. If empty, this machine's names are accepted, or any name if the socket is reachable
+    /// from other machines.
     pub hosts: Vec<String>,
     /// Whether to serve only health checks.
     pub only_health: bool,
@@ -134,7 +135,7 @@ impl HttpServer {
         Ok(server)
     }
 
-    /// Starts serving before the backend is available. Until then, it reports that the process is alive.
+    /// Starts serving before the backend is available. In the meantime, it reports that the process is alive.
     ///
     /// # Errors
     /// Fails in the same cases as [`HttpServer::open`].
@@ -177,7 +178,7 @@ impl HttpServer {
     }
 }
 
-/// Timeout for requests in flight when the server stops.
+/// Grace period for in-flight requests at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before accepting connections again after hitting the open file limit.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -208,7 +209,7 @@ async fn serve(
                 }
             },
         };
-        // Responses are small and written at once, so buffering them would only add latency.
+        // Responses are small and written in one go, so buffering them would only add latency.
         let _ = stream.set_nodelay(true);
         let slot = Arc::new(slot);
         let context = ConnectionContext {

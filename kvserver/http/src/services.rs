@@ -1,4 +1,4 @@
-//! `/services`: service discovery, with the same keys as `kv service`.
+//! `/services`: service discovery, using the same keys as `kv service`.
 
 use crate::App;
 use crate::answer::{ApiError, json};
@@ -33,7 +33,7 @@ async fn registered(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair>), ApiE
     Ok((answer.revision, found.pairs))
 }
 
-/// Returns the lease of an address.
+/// Returns the lease attached to a registered address.
 async fn lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
     let (_, pairs) = registered(app, Keys::One(services::key(name, address).as_str().into())).await?;
     pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered(name, address))

@@ -52,7 +52,7 @@ pub(crate) async fn txn(State(app): State<App>, request: Request) -> Result<Resp
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }
 
-/// Returns the keys that the parameters select: one, all with a prefix, or all.
+/// Returns the keys selected by the parameters: a single key, all keys with a prefix, or all keys.
 fn keys(query: &Query) -> Keys {
     match &query.key {
         Some(key) => Keys::One(key.clone()),

@@ -1,10 +1,10 @@
 //! `/export` and `/import`: the whole store as a stream.
 //!
 //! Invariants
-//! - Both hold at most one page of keys in memory, whatever the size of the store or the body.
+//! - Both hold at most one page of keys in memory, regardless of the size of the store or the body.
 //! - An export that fails is truncated, so that the result is invalid JSON and cannot be mistaken for a complete
 //!   export.
-//! - An import sets each key in the order of the body, so it can be repeated safely.
+//! - An import sets keys in the order they appear in the body, so it is safe to retry.
 
 use crate::App;
 use crate::answer::{ApiError, add_index_header, add_read_headers, json, set_content_headers};
@@ -41,7 +41,7 @@ pub(crate) async fn export(State(app): State<App>, uri: Uri) -> Result<Response,
     if how.may_miss_writes() {
         return Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            "this server has no leader, so the export could lack committed writes. To save its data anyway, \
+            "this server has no leader, so the export could be missing committed writes. To save its data anyway, \
              run `kv --consistency stale export`",
         ));
     }
@@ -173,7 +173,8 @@ async fn write_all(
     futures::join!(feed(body, to_reader, app.limits.body), writing).1
 }
 
-/// Sets keys to arbitrary bytes. Without the store, skips keys with an empty value and rejects all others.
+/// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty value and rejects all
+/// others.
 async fn write_binary(app: &App, others: BinaryBatch, so_far: &mut ImportProgress) -> Result<(), ApiError> {
     if others.is_empty() {
         return Ok(());

@@ -1,7 +1,7 @@
 //! Parses the body of a write, and converts it for the store or the legacy service.
 //!
-//! - JSON is an object: `{"value":"new"}`, with `"if":"old"` to set the key only if it has that value (`null`: if it
-//!   does not exist), or `{"append":"more"}`. Bytes that are not text are given in `valueBase64`, `ifBase64` and
+//! - A JSON body is an object: `{"value":"new"}`, with `"if":"old"` to set the key only if it has that value (`null`:
+//!   only if it does not exist), or `{"append":"more"}`. Binary data goes in `valueBase64`, `ifBase64` and
 //!   `appendBase64`.
 //! - Any other body is the value itself.
 //! - A deletion has no body, or `{"if":"old"}`.
@@ -17,7 +17,7 @@ use kvclient::protocol::MAX_OPERATION_BYTES;
 use raftlab_types::KvCall;
 use serde::Deserialize;
 
-/// A write of one key.
+/// A write to a single key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Write {
     Put(Bytes),
@@ -135,8 +135,8 @@ impl Write {
             Write::Put(value) => Ok(Write::Swap(None, Some(value))),
             Write::Swap(None, Some(_)) => Ok(self),
             _ => Err(ApiError::bad_request(
-                "`If-None-Match: *` can only be combined with a new value. Remove the header or the other \
-                 fields of the body",
+                "`If-None-Match: *` can only be combined with a new value. Remove either the header or the other \
+                 fields in the body",
             )),
         }
     }

@@ -1,8 +1,8 @@
-# Tests of the alert rules. Run them with: promtool test rules alerts-test.yaml
+# Tests for the alert rules. Run them with: promtool test rules alerts-test.yaml
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
-  - name: one cluster has no leader, another one with the same name and job has one
+  - name: one cluster has no leader, but another with the same name and job does
     interval: 1m
     input_series:
       - { series: 'raft_has_leader{job="kv", instance="a1"}', values: "0x10" }
@@ -19,7 +19,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: kv, cluster_name: kv, first_address: "a1:7001" }
             exp_annotations:
-              summary: The cluster kv with a1:7001 has no leader, but another cluster of the same job has one
+              summary: Cluster kv (a1:7001) has no leader, but another cluster in the same job does
               description: A majority of its servers must be running and able to reach each other. Run `kv status`.
       - { eval_time: 5m, alertname: NoLeader, exp_alerts: [] }
   - name: the only cluster has no leader
@@ -36,7 +36,7 @@ tests:
             exp_annotations:
               summary: kv has no leader and cannot accept writes
               description: A majority of the servers must be running and able to reach each other. Run `kv status`.
-  - name: the certificate of the server expires in ten days, that of the authority in a year
+  - name: the server certificate expires in ten days and the CA certificate in a year
     interval: 1m
     input_series:
       - { series: 'kv_certificate_expiry_timestamp_seconds{job="kv", instance="a1", of="server"}', values: "864600x10" }
@@ -47,5 +47,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: kv, instance: a1, of: server }
             exp_annotations:
-              summary: "a1: the certificate of the server expires in 10d 0h 0m 0s"
+              summary: "a1: the server certificate expires in 10d 0h 0m 0s"
               description: Servers and clients reject expired certificates. Create new ones with `kv tls renew`.

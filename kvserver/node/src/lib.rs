@@ -1,4 +1,4 @@
-//! A server of a real cluster: runs the students' Raft with the store or the lab service, on a real disk and a real
+//! A production server: runs the students' Raft with either the store or the lab service, on a real disk and a real
 //! network.
 //!
 //! [`Node::start`] starts a dedicated thread for the server, because nothing in it is `Send`. Other threads, such as
@@ -16,11 +16,11 @@
 //!   are implemented entirely by that code.
 //! - Long operations, such as writing, encoding or sending a snapshot, run on other threads.
 //! - A server that cannot write to its disk stops.
-//! - A server without data creates a cluster only if all the others in its member list have responded and have no data
-//!   either.
-//! - A server with data votes only after its peers have checked that it still has everything that it acknowledged.
+//! - A server without data creates a cluster only if every other server in its member list has responded and has no
+//!   data either.
+//! - A server with data votes only after its peers have verified that it still has everything it acknowledged.
 //!
-//! HTTP and the loading of settings are outside this crate.
+//! HTTP and configuration loading are handled outside this crate.
 
 mod error;
 pub mod etcd;

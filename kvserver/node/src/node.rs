@@ -130,7 +130,7 @@ impl Node {
         }
     }
 
-    /// Shuts the server down cleanly. Blocks until everything that it has accepted is durable.
+    /// Shuts the server down cleanly. Blocks until all accepted data is durable.
     ///
     /// # Errors
     /// Returns the error message if the server had already failed.

@@ -15,13 +15,13 @@ use std::time::Duration;
 /// cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The name of the cluster. Servers of other clusters are refused.
+    /// The name of the cluster. Servers from other clusters are rejected.
     pub cluster: String,
     /// The ID of this server.
     pub me: Server,
     /// The initial members of the cluster, each with its address (`host:port`) for peers and clients. Once the cluster
-    /// has been created, only this server's own entry is authoritative; other servers are tried first at the addresses
-    /// that they have announced, and then at these.
+    /// has been created, only this server's own entry is authoritative; for other servers, their announced addresses
+    /// are tried first, with these as a fallback.
     pub members: BTreeMap<Server, String>,
     /// The addresses of servers in a running cluster. On its first start, this server asks them to add it.
     pub join: Vec<String>,
@@ -44,11 +44,11 @@ pub struct Settings {
     pub heartbeat: Duration,
     /// A follower starts an election if it has not heard from the leader for between one and two times this duration.
     pub election_timeout: Duration,
-    /// The maximum number of entries in a message.
+    /// The maximum number of entries per message.
     pub max_entries: usize,
     /// A snapshot is due when the log exceeds both this size and the size of the last snapshot.
     pub snapshot_bytes: u64,
-    /// The number of entries that remain in the log after a snapshot, for followers that lag slightly behind.
+    /// The number of entries kept in the log after a snapshot, for slightly lagging followers.
     pub trailing_entries: u64,
     /// Whether writes are synced to disk. If not, a power failure can lose acknowledged writes.
     pub fsync: bool,
@@ -111,7 +111,7 @@ impl Settings {
         Ok(Identity { cluster: self.cluster.clone(), server: self.me })
     }
 
-    /// Returns how long a leader stays in office without hearing from a majority.
+    /// Returns how long a leader can go without hearing from a majority before it steps down.
     pub(crate) fn quorum_timeout(&self) -> Duration {
         2 * self.election_timeout
     }

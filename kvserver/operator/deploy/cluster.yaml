@@ -1,4 +1,4 @@
-# A cluster of three servers. Only `image` is required; all other values are the defaults.
+# A three-server cluster. Only `image` is required; all other values are the defaults.
 apiVersion: raftlab.io/v1
 kind: RaftCluster
 metadata: {name: kv}

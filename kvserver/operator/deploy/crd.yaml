@@ -28,14 +28,14 @@ spec:
             metadata:
               type: object
               properties:
-                # The name is a prefix of host names.
+                # The name is used as a hostname prefix.
                 name: {type: string, maxLength: 40, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$"}
             spec:
               type: object
               required: [image]
               properties:
                 replicas: {type: integer, minimum: 1, maximum: 9, default: 3, description: Number of servers. Use an odd number.}
-                image: {type: string, minLength: 1, description: Image with kvserver and kv.}
+                image: {type: string, minLength: 1, description: Container image that provides kvserver and kv.}
                 imagePullPolicy: {type: string, enum: [Always, IfNotPresent, Never]}
                 mode:
                   type: string
@@ -44,20 +44,20 @@ spec:
                   description: Only safe is accepted. The other modes need a RaftLesson.
                 storage:
                   type: object
-                  description: The volume of each server. Changes only affect new volumes.
+                  description: Volume settings for each server. Changes only affect new volumes.
                   properties:
                     size: {type: string, default: 10Gi}
-                    class: {type: string, description: "Storage class. By default, that of the Kubernetes cluster."}
+                    class: {type: string, description: "Storage class. Defaults to the Kubernetes cluster's default class."}
                 resources:
                   type: object
-                  description: "Resource requests and limits of each server, as in a pod."
+                  description: "Resource requests and limits for each server, as in a pod."
                   x-kubernetes-preserve-unknown-fields: true
-                backup: {type: boolean, default: true, description: Write a backup before the image changes.}
-                etcd: {type: boolean, default: false, description: "Serve the etcd API, on port 2379 of the service NAME-etcd."}
+                backup: {type: boolean, default: true, description: Take a backup before changing the image.}
+                etcd: {type: boolean, default: false, description: "Serve the etcd API on port 2379 of the NAME-etcd service."}
                 recoverFrom:
                   type: string
                   pattern: "^s[0-9]{1,3}$"
-                  description: Create a new cluster from the volume of this server. Only accepted if most volumes are lost for good.
+                  description: Create a new cluster from this server's volume. Only accepted if a majority of the volumes are permanently lost.
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

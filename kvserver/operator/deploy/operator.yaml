@@ -10,7 +10,7 @@ rules:
   - {apiGroups: [raftlab.io], resources: [raftclusters], verbs: [get, list]}
   - {apiGroups: [raftlab.io], resources: [raftclusters/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [list, create, delete]}
-  # The list of servers that have existed, and the certificates.
+  # The record of all past and present servers, and the certificates.
   - {apiGroups: [""], resources: [configmaps, secrets], verbs: [get, create, update]}
   - {apiGroups: [""], resources: [services, events], verbs: [create]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [create]}

@@ -1,5 +1,5 @@
-//! Executes a step. The state may have changed since it was observed: Kubernetes compares the versions of objects, and
-//! the servers check whether a request is possible.
+//! Executes a step. The state may have changed since it was observed, so Kubernetes compares object versions and the
+//! servers validate each request.
 
 use crate::api::{Api, StepError};
 use crate::objects::Objects;
@@ -50,7 +50,7 @@ pub(crate) async fn execute_step(
     }
 }
 
-/// Returns whether the record is unchanged. This prevents bringing back a server that another operator has removed.
+/// Returns whether the record is unchanged. This check avoids resurrecting a server that another operator has removed.
 async fn is_record_unchanged(
     api: &Api,
     objects: &Objects<'_>,
@@ -79,6 +79,6 @@ async fn write_record(
         map
     });
     map.data.get_or_insert_default().insert(RECORD_KEY.to_owned(), text);
-    // If another operator creates the record first, it is kept and read in the next round.
+    // If another operator creates the record first, that record is kept and is read in the next round.
     if look.record.is_some() { api.replace(&map).await.map(drop) } else { api.create(&map).await }
 }

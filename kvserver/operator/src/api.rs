@@ -15,7 +15,7 @@ pub enum StepError {
     /// A temporary error. The step is retried.
     #[error("{0}")]
     Transient(String),
-    /// The step is currently impossible. It is retried, and the reason is reported.
+    /// The step cannot run right now. It is retried, and the reason is reported.
     #[error("{0}")]
     Refused(String),
     /// Kubernetes rejected the request or did not respond.
@@ -96,13 +96,13 @@ impl Api {
     pub(crate) async fn replace<K: Object>(&self, object: &K) -> Result<K, StepError> {
         match self.typed_api().replace(&object.name_any(), &PostParams::default(), object).await {
             Err(why) if has_status(&why, 409) => {
-                Err(StepError::Transient("the object was changed in the meantime".to_owned()))
+                Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
             written => Ok(written?),
         }
     }
 
-    /// Deletes exactly this object. With `as_seen`, only if it is unchanged.
+    /// Deletes exactly this object. If `as_seen` is set, the object is deleted only if it is unchanged.
     pub(crate) async fn delete<K: Object>(&self, object: &K, as_seen: bool) -> Result<(), StepError> {
         let preconditions = Preconditions {
             uid: object.uid(),

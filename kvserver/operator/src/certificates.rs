@@ -1,4 +1,4 @@
-//! Manages the certificates of a cluster: creates them for new servers and renews them every year.
+//! Manages a cluster's certificates: issues them for new servers and renews them every year.
 //!
 //! The certificate authority's key is in a separate secret that no pod mounts. All other certificates are in one
 //! secret, from which each pod mounts only its own files. Both secrets are kept when the resource is deleted.
@@ -94,7 +94,12 @@ async fn get_or_create(
         Secret { data: Some(contents().map_err(StepError::from_certificate_io)?), ..Secret::default() };
     secret.metadata.name = Some(name.to_owned());
     api.create(&secret).await?;
-    api.get(name).await?.ok_or_else(|| StepError::Transient(format!("the secret {name} was deleted again")))
+    api.get(name).await?.ok_or_else(|| {
+        StepError::Transient(format!(
+            "the secret {name} was deleted right after it \
+        was created"
+        ))
+    })
 }
 
 fn open(known: Option<Certificates>, issued: &Secret) -> Result<Certificates, StepError> {

@@ -1,5 +1,5 @@
-//! The `kv-operator` program: runs the clusters in its namespace. With `--lessons`, it runs only those that lose data
-//! on purpose.
+//! The `kv-operator` program: runs the clusters in its namespace. With `--lessons`, it runs only the clusters that
+//! deliberately lose data.
 
 use kube::{Client, Config};
 use operator::{Api, run};

@@ -1,7 +1,7 @@
-//! The Kubernetes objects of a cluster, with their names and labels.
+//! A cluster's Kubernetes objects, with their names and labels.
 //!
 //! Pods, services and the disruption budget are deleted with the resource. Volumes, the record and the certificates are
-//! kept, so creating the resource again restores the same cluster.
+//! kept, so recreating the resource restores the same cluster.
 
 use crate::plan::StartMode;
 use crate::resource::{GROUP, RaftCluster, is_for_lessons};
@@ -54,7 +54,7 @@ impl Objects<'_> {
         self.0.name_any()
     }
 
-    /// Returns the cluster name for the servers. For a lesson, it contains the mode.
+    /// Returns the cluster name that the servers use. For a lesson, the name includes the mode.
     pub(crate) fn cluster_name(&self) -> String {
         if is_for_lessons() { format!("{}-{}", self.0.spec.mode, self.name()) } else { self.name() }
     }
@@ -78,7 +78,7 @@ impl Objects<'_> {
     pub(crate) fn template(&self) -> String {
         let spec = &self.0.spec;
         let mut template = json!({ "image": spec.image, "resources": spec.resources });
-        // Omitted by default, so that the text matches that of earlier operators.
+        // Omitted by default, so the text matches what earlier operator versions produced.
         if spec.etcd {
             template["etcd"] = true.into();
         }
@@ -160,12 +160,12 @@ impl Objects<'_> {
         }))
     }
 
-    /// Returns the address of a server, which does not depend on the IP address of its pod.
+    /// Returns a server's address, which is independent of its pod's IP address.
     pub(crate) fn address(&self, server: Server) -> String {
         format!("{server}.{}:{PORT}", self.name())
     }
 
-    /// Returns the pod of a server, which contacts the others through `members`.
+    /// Returns a server's pod. The server contacts the others through `members`.
     pub(crate) fn server_pod(&self, server: Server, start: StartMode, members: &[Server]) -> Pod {
         let list = |servers: &mut dyn Iterator<Item = Server>| {
             servers.map(|server| format!("{server}={}", self.address(server))).collect::<Vec<_>>().join(",")
@@ -241,8 +241,8 @@ impl Objects<'_> {
         from_json(pod)
     }
 
-    /// Returns the name of the recovery pod for a server's volume. It contains the last assigned ID, so that each
-    /// recovery has a different name.
+    /// Returns the name of the recovery pod for a server's volume. The name includes the last assigned ID, so it is
+    /// unique to each recovery.
     pub(crate) fn recovery_name(&self, server: Server, given: Server) -> String {
         format!("{}-recover-{server}-{given}", self.name())
     }

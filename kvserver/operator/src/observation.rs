@@ -20,7 +20,7 @@ pub(crate) struct Observation {
     pub(crate) volumes: BTreeMap<Server, PersistentVolumeClaim>,
     pub(crate) pods: BTreeMap<Server, Pod>,
     pub(crate) servers: Servers,
-    /// The pods for the backup before an image change, in the order in which they are tried.
+    /// The pods that take the backup before an image change, in the order they are tried.
     pub(crate) backups: [Option<Pod>; 2],
     /// The pod that creates a new cluster from one volume.
     pub(crate) recovery: Option<Pod>,
@@ -111,7 +111,7 @@ impl Observation {
     }
 }
 
-/// Groups objects by the server in their labels.
+/// Groups objects by their server label.
 fn by_server<K: Resource>(objects: Vec<K>) -> BTreeMap<Server, K> {
     let server = |object: K| Some((object.labels().get(&server_key())?.parse().ok()?, object));
     objects.into_iter().filter_map(server).collect()
@@ -147,11 +147,11 @@ fn backup_state(pods: &[Option<Pod>; 2]) -> Backup {
     }
 }
 
-/// How many seconds past its grace period a terminating pod is assumed to be on an unresponsive node.
+/// A pod that is still terminating this many seconds after its grace period is assumed to be on an unresponsive node.
 const TERMINATION_SLACK_SECONDS: i64 = 60;
 
-/// Returns why a pod is not running or not terminating, as reported by Kubernetes, or else the last output of its
-/// program.
+/// Returns the reason Kubernetes gives for a pod failing to run or to terminate, falling back to its program's last
+/// output.
 pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
     let ends = pod.metadata.deletion_timestamp.as_ref().map(|ends| ends.0.as_second());

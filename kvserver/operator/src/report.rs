@@ -1,4 +1,4 @@
-//! Reports the operator's progress in the status of the resource and as events.
+//! Reports the operator's progress in the resource's status and as events.
 
 use crate::api::{Api, StepError};
 use crate::observation::{Observation, pod_problem};
@@ -40,7 +40,7 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
     };
     match step {
         Step::Write(next) => record_change_messages(record, next, look),
-        Step::CreateVolume(server) => one(of(server), format!("Creating the volume of {server}")),
+        Step::CreateVolume(server) => one(of(server), format!("Creating the volume for {server}")),
         Step::CreatePod(server, _) => one(of(server), format!("Starting {server}")),
         Step::DeletePod(server) | Step::Interrupt(server) => {
             let cluster = look.observed.cluster.as_ref();
@@ -51,7 +51,7 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
             }
         }
         Step::DeleteVolume(server) => {
-            one(NO_STEP, format!("Deleting the volume of {server}, which has left the cluster"))
+            one(NO_STEP, format!("Deleting the volume for {server}, which has left the cluster"))
         }
         Step::Transfer { from, to } => {
             one("LeaderTransfer", format!("Transferring leadership from {from} to {to}"))
@@ -60,16 +60,13 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
         Step::Remove(server) => one(
             "EnterJoint",
             format!(
-                "Removing {server}: both the old and the new majority must agree until the change is \
-                 complete"
+                "Removing {server}: decisions need a majority of both the old and the new configuration until the \
+                 change is complete"
             ),
         ),
         Step::Bootstrap(lost) => one(
             NO_STEP,
-            format!(
-                "Creating the cluster without {}, whose volumes were lost before it was created",
-                names(lost)
-            ),
+            format!("Creating the cluster without {}, whose volumes were lost before bootstrap", names(lost)),
         ),
         Step::Backup => one("Backup", "Taking a backup before restarting the first server".to_owned()),
         Step::Recover(server) => {
@@ -79,7 +76,7 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
                 .and_then(pod_problem)
                 .map(|why| format!(": {why}"))
                 .unwrap_or_default();
-            one("Recover", format!("Creating a new cluster from the volume of {server}{why}"))
+            one("Recover", format!("Creating a new cluster from {server}'s volume{why}"))
         }
         Step::Wait(waits @ WaitReason::Starting(server)) => {
             one(of(server), wait_message(waits).1 + &wait_details(waits, look))
@@ -94,7 +91,7 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
 pub(crate) fn messages_after(step: &Step) -> Vec<StepMessage> {
     match step {
         Step::Remove(server) => vec![
-            ("CommitNew", format!("The configuration without {server} is committed")),
+            ("CommitNew", format!("The configuration that removes {server} is committed")),
             ("LeaveJoint", format!("{server} has left the cluster")),
         ],
         _ => Vec::new(),
@@ -109,8 +106,8 @@ fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observa
         (None, Some(newcomer)) => {
             let server = newcomer.server;
             let text = match newcomer.replaces {
-                Some(gone) => format!("Replacing {gone}, whose volume is lost, with the new server {server}"),
-                None => format!("Adding the new server {server}"),
+                Some(gone) => format!("Replacing {gone}, whose volume was lost, with new server {server}"),
+                None => format!("Adding new server {server}"),
             };
             vec![("AddLearner", text)]
         }
@@ -124,11 +121,11 @@ fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observa
                 (
                     "EnterJoint",
                     format!(
-                        "{server} has caught up: both the old and the new majority must agree until the \
-                         change is complete"
+                        "{server} has caught up: decisions need a majority of both the old and the new \
+                         configuration until the change is complete"
                     ),
                 ),
-                ("CommitNew", format!("The configuration with {server} is committed")),
+                ("CommitNew", format!("The configuration that adds {server} is committed")),
                 ("LeaveJoint", format!("{server} is now a voter")),
             ]
         }
@@ -141,10 +138,10 @@ fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observa
 
 fn wait_message(waits: &WaitReason) -> StepMessage {
     match waits {
-        WaitReason::Volume(server) => (NO_STEP, format!("Waiting for the volume of {server} to be deleted")),
+        WaitReason::Volume(server) => (NO_STEP, format!("Waiting for {server}'s volume to be deleted")),
         WaitReason::Pod(server) => (NO_STEP, format!("Waiting for {server} to stop")),
         WaitReason::Starting(server) => (NO_STEP, format!("Waiting for {server} to become ready")),
-        WaitReason::CatchingUp(server) => ("CatchUp", format!("{server} is catching up and has no vote yet")),
+        WaitReason::CatchingUp(server) => ("CatchUp", format!("{server} is catching up and cannot vote yet")),
         WaitReason::Change => ("EnterJoint", "A membership change is in progress".to_owned()),
         WaitReason::Leader => (NO_STEP, "Waiting for the servers to elect a leader".to_owned()),
         WaitReason::Backup => ("Backup", "A backup is in progress".to_owned()),
@@ -165,16 +162,16 @@ fn problem_message(problem: &Problem, look: &Observation) -> String {
     match problem {
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
         Problem::NoRecord => {
-            "The config map with the record of the servers is missing, but their volumes exist. Restore the \
-             config map, or delete the volumes if they are no longer needed"
+            "The config map that records the servers is missing, but their volumes still exist. Restore the config \
+             map, or delete the volumes if they are no longer needed"
                 .to_owned()
         }
         Problem::NoIds => {
             "All 255 server IDs have been used. Create a new cluster and restore a backup there".to_owned()
         }
         Problem::MajorityLost(left) if left.is_empty() => {
-            "All volumes are lost. Delete this resource and its config map, create the cluster again, and \
-             restore a backup"
+            "All volumes are lost. Delete this resource and its config map, recreate the cluster, and restore a \
+             backup"
                 .to_owned()
         }
         Problem::MajorityLost(left) => format!(
@@ -188,8 +185,8 @@ fn problem_message(problem: &Problem, look: &Observation) -> String {
             left[0]
         ),
         Problem::NothingToRecover => {
-            "spec.recoverFrom applies only if a majority of the volumes is lost, and must name a server \
-             whose volume still exists. Remove it"
+            "spec.recoverFrom applies only if a majority of the volumes are lost, and must name a server whose \
+             volume still exists. Remove the field"
                 .to_owned()
         }
         Problem::BackupFailed => {

@@ -1,7 +1,7 @@
 //! The `RaftCluster` resource: the spec, written by the user, and the status, written by the operator. Its schema is in
 //! `deploy/crd.yaml`.
 //!
-//! An operator for lessons manages `RaftLesson` instead, which differs only in its modes and its server binary.
+//! In lesson mode, the operator manages `RaftLesson` instead, which differs only in its modes and its server binary.
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -54,7 +54,7 @@ pub struct Spec {
     pub backup: bool,
     /// Whether to serve etcd clients, through the service `NAME-etcd`.
     pub etcd: bool,
-    /// The server from whose volume to create a new cluster, because a majority of the servers is permanently lost.
+    /// The server whose volume is used to create a new cluster after a majority of the servers are permanently lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recover_from: Option<String>,
 }
@@ -75,19 +75,19 @@ impl Default for Spec {
     }
 }
 
-/// The mode without data loss.
+/// The mode that does not lose data.
 pub const SAFE: &str = "safe";
 /// The modes for lessons.
 const UNSAFE_MODES: [&str; 2] = ["unsafe-early-vote", "unsafe-no-joint"];
 
 static FOR_LESSONS: AtomicBool = AtomicBool::new(false);
 
-/// Turns this into an operator for lessons only. Must be called before any cluster is observed.
+/// Switches this operator to managing lessons only. Must be called before any cluster is observed.
 pub fn enable_lesson_mode() {
     FOR_LESSONS.store(true, Ordering::Relaxed);
 }
 
-/// Returns whether this is an operator for lessons.
+/// Returns whether this operator is in lesson mode.
 pub(crate) fn is_for_lessons() -> bool {
     FOR_LESSONS.load(Ordering::Relaxed)
 }
@@ -140,7 +140,7 @@ pub struct Status {
     pub leader: String,
     /// The current mode.
     pub mode: String,
-    /// The step of a change in progress; `-` if there is none.
+    /// The current step of the change in progress; `-` if there is none.
     pub step: String,
     /// What the operator is doing or waiting for.
     pub message: String,

@@ -43,7 +43,7 @@ pub async fn run(api: Api) -> Result<(), StepError> {
     }
 }
 
-/// State that is kept between rounds. If it is lost, some messages and requests are merely repeated.
+/// State that is kept between rounds. Losing it only causes some messages and requests to be repeated.
 #[derive(Default)]
 struct RoundState {
     certificates: Option<Certificates>,
@@ -85,7 +85,7 @@ async fn run_round(
     let spec = &cluster.spec;
     let recover = spec.recover_from.as_ref().map(|server| server.parse());
     let wrong = match &recover {
-        Some(Err(_)) => Some("spec.recoverFrom must be a server, for example s1".to_owned()),
+        Some(Err(_)) => Some("spec.recoverFrom must be a server ID, for example s1".to_owned()),
         _ => spec.mode_error(),
     };
     if let Some(why) = wrong {
@@ -140,7 +140,7 @@ async fn run_round(
                 api,
                 &mut cluster,
                 Some(&look),
-                (name, format!("{text}. Not possible yet: {why}")),
+                (name, format!("{text}. Cannot proceed yet: {why}")),
                 None,
                 progress,
             )

@@ -25,7 +25,7 @@ pub enum ServerRequestError {
     /// A temporary error.
     #[error("{0}")]
     Transient(String),
-    /// The request is currently impossible.
+    /// The request cannot be executed right now.
     #[error("{0}")]
     Rejected(String),
 }

@@ -1,4 +1,4 @@
-//! Runs an operator for lessons against a fake Kubernetes, with real servers that lose data.
+//! Runs the operator in lesson mode against a fake Kubernetes, with real servers that lose data.
 
 #![cfg(target_os = "linux")]
 

@@ -1,14 +1,14 @@
 # Minimal image with `kvserver` and `kv`:
 #   docker build --file kvserver/program/deploy/Dockerfile --tag kvserver .
 
-# Source of the programs: `built` from the source code, or `released` to copy them from a release archive, next to this file.
+# Where the binaries come from: `built` compiles them from source; `released` copies them from the release archive that contains this file.
 ARG PROGRAMS=built
 
 FROM rust:1-slim-trixie AS built
 WORKDIR /source
 COPY . .
 # The cache mounts persist between builds and are not part of the image. Cargo detects changes by modification time, which is unreliable
-# if the cache was filled from another folder or version. Therefore always rebuild the workspace (before Cargo 1.94: all crates), and
+# if the cache was populated from another directory or version. To be safe, always rebuild the workspace (before Cargo 1.94: all crates), and
 # allow only one build at a time.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target,sharing=locked \

@@ -1,4 +1,4 @@
-# Adds mutual TLS to compose.yaml: only clients with a certificate can connect. In the folder of this file, run:
+# Adds mutual TLS to compose.yaml: only clients with a certificate can connect. From this directory, run:
 #   sudo kv tls init certificates s1=localhost s2=localhost s3=localhost --owner 65532
 #   docker compose --file compose.yaml --file compose.tls.yaml up --build
 #   docker compose exec kv1 kv status

@@ -4,7 +4,7 @@
 # Your nodes must be able to pull the `image:` below. Clients in the Kubernetes cluster use kv-http:8080 for HTTP, and kv-http:7001 for `kv`.
 #
 # --- Use certificates ---
-# Only clients with a certificate can then connect. HTTPS clients use the host name `kv-http`.
+# With this setup, only clients with a certificate can connect. HTTPS clients use the host name `kv-http`.
 #   kv tls init certificates s1=kv-http s2=kv-http s3=kv-http s4=kv-http s5=kv-http
 #   mv certificates/ca-key.pem SOMEWHERE-SAFE
 #   kubectl create secret generic kv-certificates --from-file=certificates
@@ -18,8 +18,8 @@
 #   kubectl delete pvc data-kv-3 data-kv-4    # after their pods have stopped
 #
 # --- Replace a lost disk ---
-# A server that lost its data needs a new ID that no server has had. If the disk of kv-1 (s2) is lost, replace its settings below with the
-# following ones, and apply the file. Do the same, without `replace`, if you scale up to kv-3 and kv-4 again.
+# A server that lost its data needs a new ID that has never been used. If the disk of kv-1 (s2) is lost, replace its settings below with the
+# following, and apply the file. Do the same, without `replace`, if you scale up to kv-3 and kv-4 again.
 #   kv-1.yaml: |
 #     id: s6
 #     cluster: {nodes: "s6=kv-1.kv:7001", join: "kv-0.kv:7001,kv-2.kv:7001", replace: s2}
@@ -32,7 +32,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: kv}
 data:
-  # The settings of each pod's server. `cluster` lists the initial members, and is only used at the first start.
+  # Server settings for each pod. `cluster` lists the initial members, and is only used on first startup.
   kv-0.yaml: |
     id: s1
     cluster: {nodes: "s1=kv-0.kv:7001,s2=kv-1.kv:7001,s3=kv-2.kv:7001"}

@@ -1,4 +1,4 @@
-# Configuration of a cluster of three servers. Use the same file on all machines.
+# Configuration for a three-server cluster. Use the same file on all machines.
 #   kvserver check --config node.yaml --id s1    check the settings and show where each value comes from
 #   kvserver run --config node.yaml --id s1      run the server
 #   kvserver run --help                          describe all settings

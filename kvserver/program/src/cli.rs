@@ -9,9 +9,9 @@ use std::env;
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-const SETTINGS_HELP: &str = "Every setting can be given in three ways: `--raft-heartbeat 50ms` is the same as \
-    `KVSERVER_RAFT_HEARTBEAT=50ms` in the environment and `heartbeat: 50ms` in section `raft:` of the \
-    file. Options override the environment, which overrides the file.";
+const SETTINGS_HELP: &str = "Every setting can be specified in three ways: `--raft-heartbeat 50ms` is the same as \
+    `KVSERVER_RAFT_HEARTBEAT=50ms` in the environment and `heartbeat: 50ms` in the `raft:` section of the file. \
+    Options override the environment, which overrides the file.";
 
 pub(crate) fn run() -> Result<(), Failure> {
     match command().get_matches().subcommand() {
@@ -75,10 +75,10 @@ fn command() -> Command {
         ))
         .subcommand(
             with_settings(Command::new("recover").about(
-                "Create a new cluster from this server's data after a majority of the servers has been lost \
-                 permanently",
+                "Create a new cluster from this server's data after a majority of the servers have been permanently \
+                 lost",
             ))
-            .arg(yes.help("Perform the recovery. By default, only explain what would happen")),
+            .arg(yes.help("Perform the recovery. Without this flag, the command only explains what would happen")),
         )
         .subcommand(with_settings(Command::new("adopt").about(
             "Use a copied data directory in place of the original, which is lost and must never be started \
@@ -114,7 +114,7 @@ fn command() -> Command {
         )
         .subcommand(
             with_settings(Command::new("health").about(
-                "Check whether the server on this machine is alive. Exits with 0 if it is, and 1 if not",
+                "Check whether the server on this machine is alive. Exits with status 0 if it is, and 1 otherwise",
             ))
             .arg(ready.help("Also check whether it is ready for requests")),
         )
@@ -136,7 +136,7 @@ fn dev_command() -> Command {
         )
         .arg(option("http", "PORT", "8080", "First HTTP port").value_parser(value_parser!(u16).range(1..)))
         .arg(
-            option("peers", "PORT", "7001", "First port for traffic between servers and from `kv`")
+            option("peers", "PORT", "7001", "First port for server-to-server and `kv` traffic")
                 .value_parser(value_parser!(u16).range(1..)),
         )
         .arg(
@@ -187,7 +187,7 @@ fn option(setting: &Setting) -> Arg {
     let section = setting.name.split_once('.').map_or("Server", |(section, _)| section);
     let default =
         if setting.default.is_empty() { String::new() } else { format!(" [default: {}]", setting.default) };
-    // clap requires static names, and this is built only once.
+    // clap requires static names; leaking is fine because this is built only once.
     let arg = Arg::new(setting.name).long(&*setting.flag().leak()).value_name(name).help_heading(section);
     let arg = arg.help(format!("{}{default}", setting.help));
     if setting.kind == Kind::Switch { arg.num_args(0..=1).default_missing_value("true") } else { arg }

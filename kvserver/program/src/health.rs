@@ -36,7 +36,7 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
     let mut address = address
         .to_socket_addrs()?
         .next()
-        .ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the host name has no address"))?;
+        .ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the host name did not resolve to any address"))?;
     if address.ip().is_unspecified() {
         address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), address.port());
     }

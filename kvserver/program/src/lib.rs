@@ -23,7 +23,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Why the program exits early: the exit code and the error messages.
+/// The reason for an early exit: the exit code and the error messages.
 struct Failure(u8, Vec<String>);
 
 impl Failure {

@@ -1,4 +1,4 @@
-//! The `kvserver` program. All its code is in the library, so that a variant for the labs can use it.
+//! The `kvserver` program. All of its code is in the library so that the lab variant can reuse it.
 
 use std::process::ExitCode;
 

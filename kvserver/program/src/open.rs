@@ -10,7 +10,7 @@ use std::thread;
 
 /// An event for the thread that runs the server.
 pub(crate) enum Event {
-    /// The program should stop.
+    /// A shutdown was requested.
     Shutdown,
     /// A socket was opened, or failed to open.
     Opened(Socket, Result<TcpListener, Failure>),
@@ -53,7 +53,7 @@ pub(crate) fn open(
 ) -> Result<Option<Listeners>, Failure> {
     for socket in plan.sockets.all() {
         let (socket, to_us) = (socket.clone(), to_us.clone());
-        // Resolving a name may block, which must not delay stopping the program.
+        // Name resolution can block, and must not delay shutdown.
         thread::spawn(move || {
             let opened = socket.listen();
             to_us.send(Event::Opened(socket, opened))

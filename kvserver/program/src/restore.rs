@@ -20,7 +20,7 @@ pub(crate) fn main(settings: &Settings, file: &Path) -> Result<(), Failure> {
         format!("Start {me}. To add servers, start each with an empty data directory and `--cluster-join`.")
     } else {
         format!(
-            "Restore the same backup on {}, then start all servers, including {me}. They form one cluster.",
+            "Restore the same backup on {}, then start all servers, including {me}. They will form one cluster.",
             others.join(", ")
         )
     };

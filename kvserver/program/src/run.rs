@@ -28,7 +28,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     plan.limits.connections = connections;
     plan.warnings.iter().chain(&files).for_each(|warning| tracing::warn!("{warning}"));
     if let Some(name) = &plan.alias {
-        tracing::info!("{name} is called {} by the other servers and by `kv`", plan.server.me);
+        tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
     }
     let (to_us, events) = mpsc::channel();
     let to_end = to_us.clone();
@@ -42,7 +42,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
             to_end.send(Event::Shutdown)
         });
     }
-    // Open the sockets first: if a port is in use, nothing has been written yet.
+    // Open the sockets first, so nothing is written to disk if a port is in use.
     let Some(listeners) = open(&plan, &to_us, &events)? else { return Ok(()) };
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
@@ -83,10 +83,10 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     {}
     notify(false);
     thread::spawn(move || {
-        // A second signal ends the wait.
+        // A second signal cuts the wait short.
         let _ = events.recv_timeout(SHUTDOWN_TIMEOUT);
         let sentence = format!(
-            "{me} did not shut down cleanly in time and is exiting now. Confirmed writes are on disk"
+            "{me} did not shut down cleanly in time and is exiting now. Acknowledged writes are on disk"
         );
         log::error(&sentence);
         std::process::exit(1)

@@ -1,7 +1,7 @@
-//! Opens the sockets from the settings, and waits if an address is not available yet.
+//! Opens the configured sockets, waiting if an address is not available yet.
 //!
-//! While a machine is booting, its host name or address may not be available yet. This is not an error in the settings,
-//! so the server waits.
+//! While a machine is booting, its host name or address may not be available yet. That is not a configuration error, so
+//! the server waits.
 //!
 //! Invariant: unless explicitly allowed, a server without certificates never opens a socket that other machines can
 //! reach, even if that becomes apparent only when its host name is resolved.
@@ -18,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long to wait for a port that is in use, because a previous server may still be shutting down.
 const PORT_IN_USE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A socket from the settings.
+/// A configured socket.
 #[derive(Clone, Debug)]
 pub(crate) struct Socket {
     /// The name of the setting.
@@ -36,7 +36,7 @@ pub(crate) enum SocketError {
     Unavailable(String),
     /// The port is in use by another program, which may exit.
     InUse(String),
-    /// The operating system does not allow it.
+    /// The operating system denied permission.
     Denied(String),
 }
 
@@ -102,7 +102,7 @@ impl Socket {
                 Err(SocketError::InUse(why) | SocketError::Unavailable(why)) => why,
             };
             if told != why {
-                tracing::warn!("{why}; waiting until it is available");
+                tracing::warn!("{why}; waiting for it to become available");
                 told = why;
             }
             thread::sleep(RETRY_DELAY);

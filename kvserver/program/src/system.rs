@@ -42,7 +42,8 @@ fn raise_file_limit(_: usize) -> usize {
 
 /// Returns a warning if the server runs in a container and its HTTP address cannot be reached from outside.
 pub(crate) fn container_warning(http: SocketAddr) -> Option<String> {
-    // Docker and Podman create these files, other runtimes set the variable, and Kubernetes sets its address.
+    // Docker and Podman create these files, other runtimes set the variable, and Kubernetes sets a variable holding its
+    // own address.
     let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists())
         || ["container", "KUBERNETES_SERVICE_HOST"].iter().any(|name| env::var_os(name).is_some());
     (is_container && http.ip().is_loopback()).then(|| {

@@ -15,7 +15,7 @@ pub struct Pair {
     pub created: Revision,
     /// The revision of its last change.
     pub modified: Revision,
-    /// The number of writes since its creation: 1 after the first.
+    /// The number of writes since the key was created; 1 after the first write.
     pub version: i64,
     /// The lease to which the key is attached; 0 for none.
     pub lease: LeaseId,
@@ -31,7 +31,7 @@ impl Pair {
 /// The response to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The revision of the changes; if nothing changed, the current revision of the store.
+    /// The revision at which the changes were made, or the store's current revision if nothing changed.
     pub revision: Revision,
     /// The result.
     pub done: Done,
@@ -81,7 +81,7 @@ impl Event {
         }
     }
 
-    /// Returns the total size of its values in bytes, including the previous value.
+    /// Returns the total size of the event's values in bytes, including the previous value.
     pub fn value_bytes(&self) -> usize {
         let (new, old) = match self {
             Event::Put(new, old) => (new.value.len(), old),

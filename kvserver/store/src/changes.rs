@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 /// The maximum size of the values in one batch of events. The last revision of a batch may exceed it.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
-/// How many compacted changes each command removes from memory, in addition to two for each change that it makes. Small
-/// steps keep a large compaction from blocking other commands.
+/// How many compacted changes each command removes from memory, plus two for each change it makes. Small steps keep a
+/// large compaction from blocking other commands.
 const CLEANUP_BATCH: usize = 64;
 
 impl Store {
@@ -25,18 +25,18 @@ impl Store {
         }
     }
 
-    /// Starts a new cluster with this store, restored from a backup. Revisions resume at `revision`, or after the
-    /// store's last revision if that is higher. The backup's history stays readable. Clients that watched the old
-    /// cluster beyond the backup's last revision must read everything again.
+    /// Starts a new cluster from this store, which was restored from a backup. Revisions resume at `revision`, or after
+    /// the store's last revision if that is higher. The backup's history stays readable. Clients that watched the old
+    /// cluster past the backup's last revision must reread everything.
     pub fn start_from_backup(&mut self, revision: Revision) {
         let last = self.revision;
         self.revision = revision.max(last + 1);
         self.gaps.push((last, self.revision));
     }
 
-    /// Starts a new cluster with this store, which may lack acknowledged writes from the old cluster. Revisions resume
-    /// at `revision`, or after the store's last revision if that is higher. Clients that watched the old cluster must
-    /// read everything again.
+    /// Starts a new cluster from this store, which may be missing acknowledged writes from the old cluster. Revisions
+    /// resume at `revision`, or after the store's last revision if that is higher. Clients that watched the old cluster
+    /// must reread everything.
     pub fn start_without_history(&mut self, revision: Revision) {
         self.revision = revision.max(self.revision + 1);
         self.compact(self.revision);
@@ -71,8 +71,8 @@ impl Store {
         }
     }
 
-    /// Frees the memory of up to `most` compacted changes. Every command frees some; idle servers can call this to free
-    /// more. Returns false if nothing is left to free.
+    /// Frees the memory used by up to `most` compacted changes. Every command frees some; idle servers can call this to
+    /// free more. Returns false if nothing is left to free.
     pub fn free_memory(&mut self, most: usize) -> bool {
         self.readers.retain(|reader| reader.strong_count() > 0);
         let read = self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
@@ -91,7 +91,7 @@ impl Store {
         true
     }
 
-    /// Enforces the size limit of the history and frees some memory. Called at the end of every command.
+    /// Enforces the history size limit and frees some memory. Called at the end of every command.
     pub(crate) fn finish_command(&mut self, changes: u32) {
         self.limit_history();
         self.free_memory(CLEANUP_BATCH + 2 * changes as usize);

@@ -51,7 +51,7 @@ impl Store {
             Command::Do(operation) => {
                 operation.check()?;
                 let planned = self.plan(operation);
-                // If a write and a read are both invalid, etcd reports the write.
+                // If both a write and a read are invalid, etcd reports the write error.
                 planned.try_for_each(&mut |one| {
                     if let Planned::Put(put) = one { self.check_put(put) } else { Ok(()) }
                 })?;

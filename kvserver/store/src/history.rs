@@ -3,8 +3,8 @@
 use crate::{Bytes, Revision};
 use std::collections::VecDeque;
 
-/// The default size limit of the history in bytes. It keeps memory bounded if no client compacts: above the limit, the
-/// oldest revisions are compacted. Each change counts as the size of its key and value plus 64 bytes.
+/// The default history size limit in bytes. It keeps memory bounded if no client compacts: above the limit, the oldest
+/// revisions are compacted. Each change counts as the size of its key and value plus 64 bytes.
 pub const DEFAULT_HISTORY_BYTES: u64 = 128 << 20;
 /// The bytes charged for each change in addition to its key and value.
 const CHANGE_OVERHEAD: usize = 64;
@@ -19,8 +19,8 @@ pub(crate) struct Change {
 
 /// All changes, in order.
 ///
-/// Invariant: which revisions are compacted depends only on the commands. Compacted changes may linger in memory,
-/// because it is freed in small steps.
+/// Invariant: the commands alone determine which revisions are compacted. Compacted changes may linger in memory,
+/// because memory is freed incrementally.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) all: VecDeque<Change>,

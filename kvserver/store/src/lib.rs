@@ -1,6 +1,6 @@
-//! The versioned store, with the data model of etcd: every write has a revision, old revisions can be read and watched
-//! until they are compacted, transactions compare and change several keys atomically, and a lease deletes its keys
-//! together when it expires.
+//! The versioned store, which follows etcd's data model: every write has a revision, old revisions can be read and
+//! watched until they are compacted, transactions compare and change several keys atomically, and a lease's keys are
+//! all deleted together when it expires.
 //!
 //! ```text
 //! command of the log ─▶ Store::execute ─▶ answer

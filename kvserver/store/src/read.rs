@@ -1,4 +1,4 @@
-//! Reads, and the conditions of transactions.
+//! Reads and transaction conditions.
 
 use crate::versions::Versions;
 use crate::{
@@ -44,7 +44,7 @@ impl Store {
         }
     }
 
-    /// If this revision falls into a gap, so that only an earlier cluster could have used it, returns the first
+    /// If this revision falls in a gap, meaning that only an earlier cluster could have used it, returns the first
     /// revision after the gap.
     pub(crate) fn gap_end(&self, revision: Revision) -> Option<Revision> {
         let gap = self.gaps.iter().find(|(last, first)| (last + 1..*first).contains(&revision));

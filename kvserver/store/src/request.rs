@@ -88,7 +88,7 @@ pub struct Read {
 }
 
 impl Read {
-    /// Reads the current pairs of these keys.
+    /// Returns a read of the current pairs for these keys.
     pub fn of(keys: Keys) -> Read {
         Read {
             keys,
@@ -108,11 +108,11 @@ impl Read {
 pub enum Field {
     /// The key.
     Key,
-    /// The number of writes since the key's creation.
+    /// The number of writes since the key was created.
     Version,
-    /// The revision of the key's creation.
+    /// The revision at which the key was created.
     Created,
-    /// The revision of the key's last change.
+    /// The revision at which the key was last modified.
     Modified,
     /// The value.
     Value,
@@ -231,8 +231,8 @@ pub enum Command {
     },
     /// Revokes a lease and deletes its keys.
     Revoke(LeaseId),
-    /// Grants a lease with a negative ID. This is a separate command because [`Command::Grant`] refuses negative IDs in
-    /// earlier versions, whose logs may contain such commands.
+    /// Grants a lease with a negative ID. This is a separate command because earlier versions refuse a
+    /// [`Command::Grant`] with a negative ID, and their logs may contain such commands.
     GrantNegative {
         /// Its ID.
         lease: LeaseId,

@@ -1,5 +1,5 @@
-//! Snapshots of the whole store at one revision. They are read in parts while commands are executed, without a second
-//! copy in memory.
+//! Snapshots of the whole store at one revision. They are read in parts while commands continue to execute, without a
+//! second copy in memory.
 //!
 //! Invariant: the encoded snapshot depends only on the commands, byte for byte. Compacted versions that are still in
 //! memory are left out.
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The metadata before the keys.
+/// The metadata that precedes the keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The revision of the last write.
@@ -109,7 +109,7 @@ pub struct StoreBuilder {
 }
 
 impl StoreBuilder {
-    /// Starts with the metadata. `history` is the size limit of the history, as in [`Store::with_history`].
+    /// Creates a builder from the metadata. `history` is the history size limit, as in [`Store::with_history`].
     pub fn new(head: Head, history: u64) -> StoreBuilder {
         let mut store = Store::with_history(history);
         (store.revision, store.compacted, store.gaps) = (head.revision, head.compacted, head.gaps);

@@ -14,12 +14,11 @@ pub struct Store {
     pub(crate) revision: Revision,
     /// The oldest revision that can be read.
     pub(crate) compacted: Revision,
-    /// The gaps in the history, one for each time the store was restored from a backup, as the last revision before the
-    /// gap and the first one after it. Earlier clusters may have used the revisions in between, which this store does
-    /// not have.
+    /// The gaps in the history, one per restore from a backup. Each is stored as the last revision before the gap and
+    /// the first one after it. Earlier clusters may have used the revisions in between, which this store does not have.
     pub(crate) gaps: Vec<(Revision, Revision)>,
     pub(crate) keys: BTreeMap<Bytes, Versions>,
-    /// The number of existing keys. The map also contains deleted keys whose history is still visible.
+    /// The number of live keys. The map also contains deleted keys whose history is still visible.
     pub(crate) count: u64,
     /// The total size of all versions of all keys.
     pub(crate) bytes: u64,
@@ -44,8 +43,8 @@ impl Default for Store {
 }
 
 impl Store {
-    /// Creates an empty store with this size limit for its history, in bytes. All servers of a cluster must use the
-    /// same limit.
+    /// Creates an empty store with the given history size limit, in bytes. All servers in a cluster must use the same
+    /// limit.
     pub fn with_history(bytes: u64) -> Store {
         Store {
             revision: 1,

@@ -4,7 +4,7 @@ use crate::{Bytes, Keys, Operation, Refusal, Txn};
 use std::collections::BTreeSet;
 
 /// The maximum number of conditions in a transaction, and of operations in each of its branches. A nested transaction
-/// can use only what its parent leaves unused.
+/// can use only the remainder of its parent's allowance.
 pub const MAX_OPERATIONS: usize = 128;
 
 impl Operation {
@@ -49,7 +49,7 @@ impl<'a> Changes<'a> {
     fn overlaps(written: &BTreeSet<&Bytes>, deleted: &[&Keys]) -> bool {
         deleted.iter().any(|keys| match keys {
             Keys::One(key) => written.contains(key),
-            // If the first written key at or after the start of the range is outside the range, all of them are.
+            // If the first written key at or after the start of the range is outside the range, so are all the others.
             keys => written.range::<&Bytes, _>(keys.first()..).next().is_some_and(|key| keys.contains(key)),
         })
     }

@@ -61,7 +61,7 @@ impl Versions {
         self.older.push(std::mem::replace(&mut self.last, next));
     }
 
-    /// Returns the number of versions up to this revision, inclusive.
+    /// Returns the number of versions up to and including this revision.
     fn count_up_to(&self, revision: Revision) -> usize {
         if self.last.modified <= revision {
             return self.older.len() + 1;

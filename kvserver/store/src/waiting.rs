@@ -1,9 +1,9 @@
-//! Tracks waiters for changes to keys.
+//! Tracks waiters for key changes.
 
 use crate::{Bytes, Keys};
 use std::collections::BTreeMap;
 
-/// The lowest value of the threshold for removing abandoned waiters.
+/// The minimum threshold for removing abandoned waiters.
 const MIN_CLEANUP: usize = 64;
 
 /// The waiters, each for a key or a range. A waiter is removed when it is notified.

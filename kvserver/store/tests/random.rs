@@ -1,4 +1,4 @@
-//! Random commands over a few keys, so that they often affect the same key.
+//! Random commands over a small key space, so that they often touch the same key.
 
 use fastrand::Rng;
 use kv_store::*;

@@ -1,4 +1,4 @@
-//! Snapshots that are read while commands are executed.
+//! Snapshots that are read while commands continue to execute.
 
 use crate::random::command;
 use fastrand::Rng;

@@ -24,7 +24,7 @@ pub(crate) fn check_value(what: &str, got: &str, wanted: &str) -> ScenarioResult
     Err(unmet(
         "the course's design",
         format!("`{what}` returned {}.", quote_truncated(got)),
-        format!("It should return {}; nothing else has been written since.", quote_truncated(wanted)),
+        format!("It should have returned {}; nothing else has been written since.", quote_truncated(wanted)),
         Vec::new(),
     )
     .losing_data())
@@ -44,7 +44,7 @@ pub(crate) fn describe(response: Option<&Response>) -> String {
                 Refusal::Busy => "because too many requests are waiting",
                 Refusal::NotCoordinator => "by a server that is not the coordinator",
             };
-            format!("refused {why}{}", if *taken { ", although it may still be executed" } else { "" })
+            format!("refused {why}{}", if *taken { ", but may still be executed" } else { "" })
         }
     }
 }

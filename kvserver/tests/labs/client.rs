@@ -1,5 +1,5 @@
-//! A client for scenarios. The scenario waits for its operations, but its code runs on the client's node, so that a
-//! panic or an endless loop is attributed to the client.
+//! A client for scenarios. The scenario awaits the client's operations, but the client's code runs on its own node, so
+//! that a panic or an infinite loop is attributed to the client.
 
 use kvclient::protocol::{KvCall, KvEnd, KvOutcome, SERVICE};
 use kvclient::{KvClient, KvError, Patience};

@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tracecheck::Witness;
 
-/// The interval between checks of a condition, in virtual milliseconds.
+/// The polling interval for conditions, in virtual milliseconds.
 const POLL_MS: u64 = 10;
 /// The name of the Raft service on the servers.
 const RAFT: &str = "raft";
@@ -128,7 +128,7 @@ impl Cluster {
         self.sim.isolate(server, &self.all());
     }
 
-    /// Ends all faults: repairs the network, and resumes or restarts the servers.
+    /// Heals all faults: repairs the network, and resumes or restarts the servers.
     pub(crate) fn heal_all(&self) {
         self.sim.links(&Link::reliable());
         self.sim.heal_all(&self.all());
@@ -172,7 +172,7 @@ impl Cluster {
         }
         Err(unmet(
             "§5.2",
-            format!("{} did not agree on a coordinator among them within 5 s.", list(among)),
+            format!("{} did not agree on a coordinator among themselves within 5 s.", list(among)),
             "They can reach each other and form a quorum, so they should elect one.",
             self.witnesses(among),
         ))
@@ -186,9 +186,9 @@ impl Cluster {
             let note = match state {
                 None => "is down".to_owned(),
                 Some(state) => match state.leader_id {
-                    Some(leader) if leader == *server => format!("is the coordinator of term {}", state.term),
-                    Some(leader) => format!("considers {leader} the coordinator of term {}", state.term),
-                    None => format!("knows no coordinator in term {}", state.term),
+                    Some(leader) if leader == *server => format!("is the coordinator in term {}", state.term),
+                    Some(leader) => format!("considers {leader} the coordinator in term {}", state.term),
+                    None => format!("does not know of a coordinator in term {}", state.term),
                 },
             };
             Some(Witness { at, note })
@@ -198,8 +198,8 @@ impl Cluster {
 
     // ---- The controller ------------------------------------------------------------------------------
 
-    /// Acts as the run's controller: polls the servers until all have joined and know a coordinator, then records that
-    /// the system is ready.
+    /// Acts as the run's controller: polls the servers until all of them have joined and know of a coordinator, then
+    /// records that the system is ready.
     pub(crate) async fn await_ready(&self) -> ScenarioResult {
         let recorder = self.sim.controller();
         let mut told = BTreeSet::new();
@@ -220,7 +220,7 @@ impl Cluster {
         }
         Err(unmet(
             "the course's design, SystemReady",
-            "Not every server had joined and knew a coordinator within 10 s.",
+            "Some servers had not joined or found a coordinator within 10 s.",
             "All servers are running, and the network has no faults.",
             self.witnesses(&self.all()),
         ))

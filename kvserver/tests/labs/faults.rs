@@ -1,4 +1,4 @@
-//! Random faults, chosen by the seed, that are injected while clients are running.
+//! Random faults, determined by the seed and injected while clients are running.
 
 use crate::cluster::Cluster;
 use labrpc::schema::Node;
@@ -18,7 +18,7 @@ pub(crate) enum Fault {
     Crash,
     /// The coordinator is paused.
     Pause,
-    /// Every link of one server becomes slow.
+    /// All links to and from one server become slow.
     Slow,
 }
 
@@ -27,7 +27,7 @@ pub(crate) const ALL: &[Fault] =
     &[Fault::Partition, Fault::OneWay, Fault::Bridge, Fault::Crash, Fault::Pause, Fault::Slow];
 
 impl Cluster {
-    /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally ends them all.
+    /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally heals them all.
     pub(crate) async fn inject_faults(&self, faults: &[Fault], rounds: u32) {
         let mut chance = self.sim.stream("faults");
         for _ in 0..rounds {
@@ -35,7 +35,8 @@ impl Cluster {
             self.inject(fault, &mut chance);
             self.sleep_ms(chance.draw(300..=1_300)).await;
             if chance.chance(500) {
-                // In half of the rounds the faults end here. In the others, the next fault is added on top of them.
+                // In half of the rounds the faults are healed here. In the rest, the next fault is added on top of
+                // them.
                 self.heal_all();
                 self.sleep_ms(chance.draw(0..=300)).await;
             }

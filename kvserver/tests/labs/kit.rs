@@ -17,8 +17,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     vec![("kit_what_nobody_can_take_is_refused_at_once".to_owned(), Box::new(refusals) as _)]
 }
 
-/// Requests that are too large, or that their sender is not allowed to make, fail immediately. Other requests still
-/// succeed.
+/// Oversized or unauthorized requests fail immediately. Other requests still succeed.
 fn refusals() -> Result<(), String> {
     let run = simulate(1, Setup::new("kit_refusals", 3), async |cluster| {
         let mut client = cluster.client(Server(1));

@@ -29,28 +29,28 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab1_01_basic", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
             "One client runs get, put, append, compare-and-swap and delete on a reliable network.", true, basic),
         scenario("lab1_02_many_clients", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
-            "Ten clients work concurrently. Their results must be linearizable.", true, many_clients),
+            "Ten clients run concurrently. Their results must be linearizable.", true, many_clients),
         scenario("lab1_03_unreliable", 15, &["K3", "K5", "K6", "K7"],
             "Requests and replies are lost or delayed. Every operation is retried until it succeeds, and \
              takes effect exactly once.", true, unreliable),
         scenario("lab1_04_lost_reply", 15, &["K5", "K6", "K7"],
-            "The server executes a write, but its reply is lost. The retry must get the same result, \
-             without a second execution.", true, lost_reply),
+            "The server executes a write, but its reply is lost. The retry must get the same result without being \
+             executed again.", true, lost_reply),
         scenario("lab1_05_repeated", 10, &["K5", "K6"],
             "Half of the requests arrive twice. Every operation must take effect only once.", true, repeated),
         scenario("lab1_06_late", 10, &["K5", "K6"],
             "Duplicates of requests arrive after their client has moved on to its next operation. They must \
              have no effect.", true, late),
         scenario("lab1_07_unknown", 10, &["K1", "K2"],
-            "The server stops answering, temporarily or permanently. The client retries, and reports an \
-             unknown outcome if the operation may have been executed.", true, unknown),
+            "The server stops responding, temporarily or permanently. The client retries, and reports an unknown \
+             outcome if the operation may have been executed.", true, unknown),
         scenario("lab1_08_memory", 10, &[],
-            "After 100,000 clients, the server stores at most 200 bytes for each.", false, memory),
+            "After serving 100,000 clients, the server stores at most 200 bytes per client.", false, memory),
         scenario("lab1_09_others_write", 5, &["K5", "K6", "K7"],
-            "A failed compare-and-swap, a delete and a put are sent again after another client has written. \
-             None of them may be executed twice.", true, retries::others_write),
+            "A failed compare-and-swap, a delete and a put are retried after another client has written. None of \
+             them may be executed twice.", true, retries::others_write),
         scenario("lab1_10_refused", 5, &["K1", "K2"],
-            "The server refuses every request immediately. The client retries with delays, and finally \
+            "The server refuses every request immediately. The client pauses between retries, and eventually \
              reports that the operation did not take effect.", true, retries::refused),
     ]
 }
@@ -74,7 +74,7 @@ fn basic(seed: u64) -> Run {
     })
 }
 
-/// Checks that a key that was never written has the empty value, and that a key with the empty value uses no memory.
+/// Checks that a key that was never written reads as empty, and that a key with an empty value uses no memory.
 async fn check_empty_values(lone: &LoneWorld, client: &mut Client) -> ScenarioResult {
     const KEY: &str = "a-key-that-nobody-wrote-before";
     ok("cas from the empty value", client.cas(KEY, "", "b").await)?;
@@ -114,8 +114,7 @@ fn unreliable(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design",
                 format!("Five clients completed {} operations in 4 s.", work.done()),
-                "They should complete at least 20, even though one request in ten and one reply in ten is \
-                 lost.",
+                "They should complete at least 20, even though 10% of requests and 10% of replies are lost.",
                 Vec::new(),
             ));
         }
@@ -201,8 +200,8 @@ fn unknown(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design",
                 format!("The server was unreachable, but the result of the client's put was: {said}."),
-                "The client should report an unknown outcome, because the server may have executed a \
-                 request that was sent.",
+                "The client should report an unknown outcome, because once a request has been sent, the server may \
+                 have executed it.",
                 Vec::new(),
             )
             .losing_data());
@@ -211,8 +210,7 @@ fn unknown(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design",
                 format!("The client gave up on its put after {waited} ms."),
-                "It should keep trying until `patience.operation` (5,000 ms) has passed, and not much \
-                 longer.",
+                "It should keep retrying until `patience.operation` (5,000 ms) has elapsed, but not much longer.",
                 Vec::new(),
             ));
         }
@@ -245,10 +243,10 @@ async fn one_lost_reply(lone: &LoneWorld) -> ScenarioResult {
     if result.is_err() {
         return Err(unmet(
             "the course's design",
-            "The reply to a put was lost. The client gave up after 60 s, although the network was working \
-             again after 1 s.",
-            "It should have retried after 4 s: `patience.attempt` limits the wait for one reply, \
-             `patience.operation` the whole operation.",
+            "The reply to a put was lost. The client gave up after 60 s, even though the network recovered after 1 \
+             s.",
+            "It should have retried after 4 s: `patience.attempt` limits the wait for a single reply, while \
+             `patience.operation` limits the whole operation.",
             Vec::new(),
         ));
     }
@@ -278,9 +276,9 @@ async fn lost_reply_then_refusals(lone: &LoneWorld) -> ScenarioResult {
     if !matches!(client.put("a", "4").await, Err(KvError::Unknown { .. })) {
         return Err(unmet(
             "the course's design",
-            "The first request of a put was never answered and the later ones were refused. The client did \
-             not report an unknown outcome.",
-            "It should, because the first request may have been executed.",
+            "The first attempt at a put got no response, and the retries were refused. The client did not report an \
+             unknown outcome.",
+            "It should have, because the first attempt may have been executed.",
             first.get().map(|at| Witness { at, note: "never answered".to_owned() }).into_iter().collect(),
         )
         .losing_data());
@@ -324,12 +322,12 @@ fn memory(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "After {CLIENTS} clients the server's state is {} bytes, or {each} per client.",
+                "After serving {CLIENTS} clients, the server's state is {} bytes, or {each} per client.",
                 lone.server.bytes()
             ),
             format!(
                 "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each client's last \
-                 write, and no values."
+                 write, and do not store values in the session."
             ),
             Vec::new(),
         ))

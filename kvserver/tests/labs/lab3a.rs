@@ -28,46 +28,45 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         scenario("lab3a_01_basic", 2, "the course's design", &["C1", "K1", "K2", "K3", "K4", "K5", "K6", "K7"],
-            "A client uses each server in turn, and reads through the others what it wrote.", true, basic),
+            "Clients write through each server in turn, and read the results back through the others.", true, basic),
         scenario("lab3a_02_five_clients", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Five clients work on a reliable network, each through a different server.", true, five_clients),
+            "Five clients run on a reliable network, each using a different server.", true, five_clients),
         scenario("lab3a_03_unreliable", 2, "the course's design", &["K4", "K5", "K6", "K7"],
             "Requests, forwarded requests and replies are lost or delayed. Every operation takes effect \
              exactly once.", true, unreliable),
         scenario("lab3a_04_one_key", 2, "the course's design", &["K4", "K5", "K6"],
-            "Five clients append to one key and read it, on a network that loses messages.", true, one_key),
+            "Five clients append to and read a single key on a lossy network.", true, one_key),
         scenario("lab3a_05_unavailable", 3, "the course's design", &["K4", "K6"],
-            "A client's server is cut off from the other servers. It reports this within 4 s; the client \
-             switches to another server, and later notices that the first one is back.", true, waiting::unavailable),
+            "A client's server is cut off from the other servers, and reports that within 4 s. The client switches \
+             to another server, and later notices that the first one is back.", true, waiting::unavailable),
         scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
-            "Servers in a minority never report success. Within 3 s of reconnecting they serve requests \
-             again.", true, waiting::minority),
+            "Servers in a minority partition never report success. They serve requests again within 3 s of \
+             reconnecting.", true, waiting::minority),
         scenario("lab3a_07_single_shot", 2, "the course's design", &["K4"],
-            "A request arrives while there is no coordinator. It waits, and is answered after the election.", true, waiting::single_shot),
+            "A request arrives while there is no coordinator. It waits, and completes after the election.", true, waiting::single_shot),
         scenario("lab3a_08_no_quorum", 2, "the course's design", &["K4"],
             "Without a quorum, a server refuses reads and writes within 4 s.", true, waiting::no_quorum),
         scenario("lab3a_09_partitions", 2, "the course's design", &["K4", "K5", "K6"],
             "Five servers and five clients, with partitions of all kinds.", true, partitions),
         scenario("lab3a_10_crash_all", 3, "§5.6", &["K4", "K5", "K6"],
-            "All servers crash and restart three times while clients work. No confirmed write is lost.", true, crash_all),
+            "All servers crash and restart three times while clients are running. No acknowledged write is lost.", true, crash_all),
         scenario("lab3a_11_coordinator_changes", 2, "the course's design", &["K3", "K4", "K5"],
-            "The coordinator is cut off while requests wait for it. Its successor answers them, and each \
-             takes effect exactly once.", true, waiting::coordinator_changes),
+            "The coordinator is cut off while requests are pending. Its successor completes them, and each takes \
+             effect exactly once.", true, waiting::coordinator_changes),
         scenario("lab3a_12_no_loops", 2, "the course's design", &["K3"],
             "A forwarded request reaches a server that is not the coordinator. The server refuses it \
              instead of forwarding it again.", true, waiting::no_loops),
         scenario("lab3a_13_paused_coordinator", 3, "thesis §6.4", &["K4", "K6"],
-            "A paused coordinator resumes after another one has been elected. It still considers itself the \
-             coordinator, but must not answer reads from its outdated state.", true, paused_coordinator),
+            "A paused coordinator resumes after a new one has been elected. It still considers itself the \
+             coordinator, but must not serve reads from its stale state.", true, paused_coordinator),
         scenario("lab3a_14_bounded_queue", 2, "the course's design", &["K3"],
-            "Without a coordinator, a server queues requests up to its limit and refuses further ones \
-             immediately.", true, waiting::bounded_queue),
+            "Without a coordinator, a server queues requests up to its limit and immediately refuses the rest.", true, waiting::bounded_queue),
         scenario("lab3a_15_joins", 2, "the course's design", &["S2", "K4"],
-            "A restarted server announces itself and is brought up to date within 60 ms, even if no client \
-             writes.", true, joins),
+            "A restarted server announces itself and is brought up to date within 60 ms, even if no client is \
+             writing.", true, joins),
         scenario("lab3a_16_speed", 2, "the course's design", &["K4"],
-            "One client runs a thousand operations, one at a time, through a server that is not the \
-             coordinator. They take at most 33 ms each on average.", false, speed),
+            "One client runs a thousand sequential operations through a server that is not the coordinator. The \
+             average latency is at most 33 ms.", false, speed),
         scenario("lab3a_17_crashes", 2, "§5.6", &["K4", "K5", "K6"],
             "Servers crash and restart in quick succession.", true, crashes),
         scenario("lab3a_18_one_way", 2, "the course's design", &["K4", "K6"],
@@ -75,40 +74,39 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_19_pauses", 2, "thesis §6.4", &["K4", "K6"],
             "Coordinators are paused, and links are slow.", true, pauses),
         scenario("lab3a_20_everything", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Fifteen clients, seven servers and random keys, with partitions, crashes and pauses. All \
-             results are linearizable, and every operation completes in the end.", true, everything),
+            "Fifteen clients, seven servers and random keys, with partitions, crashes and pauses. All results are \
+             linearizable, and every operation eventually completes.", true, everything),
         scenario("lab3a_21_handed_on", 2, "the course's design", &["K3", "K4", "K5"],
-            "Requests wait at a deposed coordinator, and at a server that forwarded them to a paused one. \
-             The next coordinator answers them.", true, waiting::handed_on),
+            "Requests are pending at a deposed coordinator, and at a server that forwarded them to a paused \
+             coordinator. The next coordinator completes them.", true, waiting::handed_on),
         scenario("lab3a_22_lost_answer", 2, "the course's design", &["K6"],
             "A forwarded write is executed, but the reply to the forwarding server is lost. That server \
              must not report that the write failed.", true, waiting::lost_answer),
         scenario("lab3a_23_no_flood", 2, "the course's design", &["K4"],
-            "Idle servers exchange no key/value messages. While there is no quorum for 10 s, a client keeps \
-             retrying, with delays, until it succeeds.", true, clients::no_flood),
+            "Idle servers exchange no key/value messages. During 10 s without a quorum, a client keeps retrying, \
+             pausing between attempts, until it succeeds.", true, clients::no_flood),
         scenario("lab3a_24_passed_over", 2, "the course's design", &["K4"],
-            "A client skips a server that it knows to be cut off, and stays with a server that answers.", true, clients::passed_over),
+            "A client skips a server that it knows is cut off, and sticks with one that responds.", true, clients::passed_over),
         scenario("lab3a_25_out_of_time", 2, "the course's design", &["K4", "K6"],
-            "Requests time out while a coordinator loses its quorum. Those that may still take effect must \
-             not be reported as failed.", true, timeouts::out_of_time),
+            "Requests time out while a coordinator is losing its quorum. Any that might still take effect must not \
+             be reported as failed.", true, timeouts::out_of_time),
         scenario("lab3a_26_same_index", 2, "§5.3", &["K4", "K5"],
-            "A paused coordinator's log entries are replaced by its successor. It must not answer its \
-             requests with the results of the entries that took their place.", true, timeouts::same_index),
+            "A paused coordinator's log entries are overwritten by its successor. The old coordinator must not \
+             respond to its pending requests with the results of the new entries.", true, timeouts::same_index),
         scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
-            "A server receives more requests than it may queue. Its clients retry, and do not treat it as \
-             cut off.", true, clients::busy),
+            "A server receives more requests than it can queue. Its clients retry, and do not treat it as cut off.", true, clients::busy),
         scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
             "Two clients read concurrently, and no other request follows. Both reads complete quickly.", true, clients::two_reads),
         scenario("lab3a_29_alone", 1, "§5.3", &["K4", "K5"],
-            "The only server of a cluster answers its clients immediately.", true, small_clusters::alone),
+            "A single-server cluster responds to clients immediately.", true, small_clusters::alone),
         scenario("lab3a_30_waits", 1, "the course's design", &["K4"],
-            "A server that starts before the others waits for them without calling them constantly.", true, small_clusters::waits_for_others),
+            "A server that starts before the others waits for them without flooding them with calls.", true, small_clusters::waits_for_others),
         scenario("lab3a_31_read_anywhere", 1, "thesis §6.4", &["K4"],
-            "A server that is not the leader is asked for a read. It immediately returns the leader's ID.", true, small_clusters::read_anywhere),
+            "A server that is not the leader receives a read request. It immediately returns the leader's ID.", true, small_clusters::read_anywhere),
         scenario("lab3a_32_two_servers", 0, "the course's design", &["K4"],
-            "There are two servers, and a client cannot reach one of them. It uses the other.", true, small_clusters::two_servers),
+            "A client can reach only one of two servers, and uses that one.", true, small_clusters::two_servers),
         scenario("lab3a_33_far_apart", 0, "the course's design", &["K4"],
-            "Messages take up to 15 ms. A forwarded request is answered without a second attempt.", true, small_clusters::far_apart),
+            "Messages take up to 15 ms. A forwarded request completes without being retried.", true, small_clusters::far_apart),
     ]
 }
 
@@ -137,7 +135,7 @@ fn five_clients(seed: u64) -> Run {
         cluster.await_ready().await?;
         let work = Workload::start(&cluster, 5, Mix::default());
         cluster.sleep_ms(1_500).await;
-        // No messages are lost here, so an operation takes only as long as a few messages.
+        // No messages are lost here, so an operation takes only a few message delays.
         work.finish(1_000).await
     })
 }
@@ -153,8 +151,8 @@ fn one_key(seed: u64) -> Run {
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 5, mix, &[], 0, 2_500).await)
 }
 
-/// Runs clients during the faults and for `calm_ms` afterwards; then all of them must finish. The rules that the
-/// scenario must exercise ensure that the clients did some work.
+/// Runs clients during the faults and for `calm_ms` afterwards; then all of them must finish. The scenario must
+/// exercise certain rules, which ensures that the clients did some work.
 async fn run_workload(
     cluster: &Cluster,
     clients: u32,
@@ -223,8 +221,8 @@ fn crash_all(seed: u64) -> Run {
     })
 }
 
-/// The time within which a restarted server must be up to date, in virtual milliseconds. It is shorter than the
-/// interval at which the coordinator retries on its own.
+/// The deadline for a restarted server to catch up, in virtual milliseconds. It is shorter than the coordinator's own
+/// retry interval.
 const JOIN_MS: u64 = 60;
 
 fn joins(seed: u64) -> Run {
@@ -255,8 +253,8 @@ fn joins(seed: u64) -> Run {
                         commit(late),
                         commit(coordinator)
                     ),
-                    "A server that starts should announce itself, and the coordinator should send it the \
-                     missing entries immediately, not with its next retry.",
+                    "A server should announce itself on startup, and the coordinator should send it the missing \
+                     entries immediately rather than on its next retry.",
                     cluster.witnesses(&all),
                 ));
             }
@@ -287,9 +285,9 @@ fn speed(seed: u64) -> Run {
         }
         Err(unmet(
             "the course's design",
-            format!("A thousand operations took {} ms each on average.", each / 1_000),
-            "They should take at most 33 ms. Forward and replicate an operation when it arrives, not with \
-             the next heartbeat.",
+            format!("A thousand operations took an average of {} ms each.", each / 1_000),
+            "They should take at most 33 ms. Forward and replicate an operation as soon as it arrives, not on the \
+             next heartbeat.",
             Vec::new(),
         ))
     })

@@ -33,23 +33,22 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3b_03_recovery", 5, "§7", &["K5", "L12"],
             "All servers restart from their snapshots without losing data.", true, recovery),
         scenario("lab3b_04_laggard", 5, "§7", &["K5", "L10"],
-            "A server that missed entries no longer in the log receives the snapshot, and serves requests \
+            "A server that missed entries that have since been compacted receives the snapshot, and serves requests \
              from it.", true, laggard),
         scenario("lab3b_05_executed_once", 5, "§7", &["K5", "K6"],
             "A write is executed but its reply is lost; then a snapshot is taken and all servers restart. \
              The retry must not execute the write again.", true, executed_once),
         scenario("lab3b_06_unreliable", 4, "§7", &["K5", "K6", "L10"],
-            "Servers take snapshots and crash, on a network that loses messages.", true, unreliable),
+            "Servers take snapshots and crash on a lossy network.", true, unreliable),
         scenario("lab3b_07_everything", 5, "§7", &["K4", "K5", "K6", "L10"],
-            "Fifteen clients and seven servers, with all kinds of faults and with snapshots.", true, everything),
+            "Fifteen clients and seven servers, with snapshots and every kind of fault.", true, everything),
         scenario("lab3b_08_large", 4, "§7", &["K5", "L10"],
-            "While clients write, a server that was cut off receives a snapshot of 20,000 bytes in forty \
-             messages.", true, large),
+            "While clients are writing, a server that was cut off receives a 20,000-byte snapshot in forty messages.", true, large),
         scenario("lab3b_09_cut_at_its_end", 2, "thesis §6.4", &["K4", "L10"],
-            "A snapshot covers the whole log, and no client writes. Reads must still be answered.", true, cut_at_its_end),
+            "A snapshot covers the whole log, and no client is writing. Reads must still be served.", true, cut_at_its_end),
         scenario("lab3b_10_many_sessions", 2, "§7", &["K5", "L12"],
-            "Ten clients repeat their writes after the servers have restarted from snapshots. None of the \
-             writes may be executed again.", true, many_sessions),
+            "Ten clients retry their writes after the servers have restarted from snapshots. None of the writes may \
+             be executed again.", true, many_sessions),
     ]
 }
 
@@ -93,7 +92,7 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     }
     Err(unmet(
         "§7",
-        format!("The log of {server} is {bytes} bytes."),
+        format!("{server}'s log is {bytes} bytes."),
         format!(
             "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes.",
             8 * LOG_BYTES
@@ -146,7 +145,7 @@ fn small(seed: u64) -> Run {
     })
 }
 
-/// Appends `count` values to a key and returns the key's value. A hundred values exceed the log's limit.
+/// Appends `count` values to a key and returns the key's value. A hundred values exceed the log size limit.
 async fn fill(cluster: &Cluster, through: Server, count: u32) -> Result<String, scenario::Expectation> {
     let mut client = cluster.client(through);
     let mut held = ok("get a", client.get("a").await)?;
@@ -240,7 +239,7 @@ fn executed_once(seed: u64) -> Run {
     })
 }
 
-/// Sends a request to one server after another until it succeeds, then stops the client.
+/// Sends a request to each server in turn until it succeeds, then stops the client.
 async fn retry_until_done(cluster: &Cluster, raw: RawClient, request: &Request) {
     let mut response = None;
     for server in cluster.all().iter().cycle().take(9) {
@@ -259,7 +258,7 @@ fn unreliable(seed: u64) -> Run {
     simulate(seed, setup, async |cluster| run_workload(&cluster, 5, &[Fault::Crash], 6).await)
 }
 
-/// The time, in virtual milliseconds, that clients need without faults to write several times the log's limit.
+/// The fault-free time, in virtual milliseconds, that clients need to write several times the log size limit.
 const SNAPSHOT_TIMEOUT_MS: u64 = 20_000;
 
 async fn run_workload(cluster: &Cluster, clients: u32, faults: &[Fault], rounds: u32) -> ScenarioResult {
@@ -317,12 +316,12 @@ fn large(seed: u64) -> Run {
             return Err(unmet(
                 "§7",
                 format!(
-                    "{late} was reconnected 1.5 s ago, but has committed only {} of the {missed} entries \
-                     that were committed by then.",
+                    "{late} was reconnected 1.5 s ago, but has committed only {} of the {missed} entries that were \
+                     committed at that time.",
                     commit(late)
                 ),
-                "The transfer of a snapshot should finish before the next one replaces it. This is why a \
-                 log may grow to the size of the last snapshot.",
+                "A snapshot transfer should finish before the next snapshot replaces it. That is why the log is \
+                 allowed to grow to the size of the last snapshot.",
                 cluster.witnesses(&[late]),
             ));
         }
@@ -334,7 +333,7 @@ fn cut_at_its_end(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_09_cut_at_its_end", 3), async |cluster| {
         cluster.await_ready().await?;
         let all = cluster.all();
-        // This value exceeds the log's limit, so it is moved to a snapshot and the log becomes empty.
+        // This value exceeds the log size limit, so it is compacted into a snapshot and the log becomes empty.
         let value = "x".repeat(9 * LOG_BYTES as usize);
         let mut client = cluster.client(all[0]);
         ok("put a", client.put("a", &value).await)?;
@@ -378,11 +377,11 @@ fn many_sessions(seed: u64) -> Run {
         Err(unmet(
             "§7, §8",
             format!(
-                "Ten clients appended 0 to 9, and sent their requests again after a restart; `get b` \
+                "Ten clients appended the values 0 to 9, and retried their requests after a restart; `get b` \
                  returned {found:?}."
             ),
-            "Each value should occur once: it was appended before the restart, and the snapshot should \
-             contain the last operation of each client.",
+            "Each value should appear exactly once: it was appended before the restart, and the snapshot should \
+             contain each client's last operation.",
             cluster.witnesses(&all),
         )
         .losing_data())

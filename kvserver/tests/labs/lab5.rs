@@ -1,4 +1,4 @@
-//! Lab 5: recovery of a log after a power failure or disk corruption, and tests of the student's own servers as
+//! Lab 5: log recovery after a power failure or disk corruption, and tests that run the student's own servers as
 //! processes.
 
 mod disk;
@@ -26,12 +26,12 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A log spans several segments, and the oldest ones have been deleted. Recovery returns \
              everything that is left.", whole),
         scenario("lab5_02_cut", 20,
-            "The power fails at any moment, possibly in the middle of a write. Recovery returns every \
-             confirmed batch and no partial one.", cut),
+            "The power fails at an arbitrary point, possibly in the middle of a write. Recovery returns every \
+             acknowledged batch and no partial batches.", cut),
         scenario("lab5_03_sectors", 15,
             "The power fails, and only some sectors of the last write have reached the disk.", sectors),
         scenario("lab5_04_used_before", 10,
-            "Segment files are reused, so old batches follow the end of the log. Recovery must ignore them.", used_before),
+            "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", used_before),
         scenario("lab5_05_missing_segment", 10,
             "A segment in the middle of the log is missing. Recovery must report damage instead of ending \
              the log there.", missing_segment),
@@ -39,8 +39,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A single bit on the disk has flipped. Either no data is affected, or recovery reports the \
              damaged batch.", rot),
         scenario("lab5_07_leftovers", 15,
-            "A server that does not wait for its disk loses a batch in the middle of the log. The batches \
-             after it must never reappear.", leftovers),
+            "A server that does not sync its writes loses a batch in the middle of the log. The batches after it \
+             must never reappear.", leftovers),
     ]
 }
 

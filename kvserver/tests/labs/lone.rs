@@ -42,8 +42,8 @@ impl LoneWorld {
         self.sim.serve(SERVER.into(), SERVICE, Rc::new(Served::new(SERVER.into(), last, recorded.serve())));
     }
 
-    /// Stops executing requests: the server never answers the first one, and refuses all others. Returns a cell that is
-    /// set to the first request's position in the trace when it arrives.
+    /// Stops executing requests: the server never responds to the first one, and refuses the rest. Returns a cell that
+    /// is set to the first request's position in the trace when that request arrives.
     pub(crate) fn ignore_first_then_refuse(&self) -> Rc<Cell<Option<Stamp>>> {
         let first: Rc<Cell<Option<Stamp>>> = Rc::default();
         self.set_handlers(RefusingServer { host: self.host.clone(), first: first.clone() });

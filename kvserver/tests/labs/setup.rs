@@ -17,7 +17,7 @@ pub(crate) struct Setup {
     pub(crate) link: Link,
     pub(crate) options: Options,
     pub(crate) limits: Limits,
-    /// The maximum number of snapshot bytes in a message.
+    /// The maximum number of snapshot bytes per message.
     pub(crate) max_chunk: usize,
     /// A non-voting server that the test simulates.
     pub(crate) scripted: Option<Server>,

@@ -14,7 +14,7 @@ pub(crate) struct Unanswered(BTreeMap<Op, PendingOp>);
 /// An operation whose client is still waiting for a response.
 #[derive(Default)]
 struct PendingOp {
-    /// The servers that received it and have not answered, in the order of arrival.
+    /// The servers that have received the operation but not responded, in order of arrival.
     waits_at: Vec<(Server, Stamp)>,
     /// The log index at which each server executed it.
     executed: BTreeMap<Server, Index>,
@@ -46,7 +46,7 @@ impl Unanswered {
         }
     }
 
-    /// Describes the failure if a server has not answered an operation. Blames the last server that received the
+    /// Describes the failure if a server has not responded to an operation. Blames the last server that received the
     /// operation, because the others are waiting for its reply.
     pub(crate) fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
         let owes =
@@ -59,12 +59,12 @@ impl Unanswered {
             String::new()
         };
         let (known, should) = match executed.get(&server) {
-            Some(index) => (format!("executed {op} as entry {index}"), "answered after executing it"),
-            None => (format!("received {op}"), "executed or forwarded it, and answered"),
+            Some(index) => (format!("executed {op} as entry {index}"), "responded after executing it"),
+            None => (format!("received {op}"), "executed or forwarded it, and responded"),
         };
         Some(unmet(
             "the course's design",
-            format!("{server} {known}, but did not answer it within {within_ms} ms.{others}"),
+            format!("{server} {known}, but did not respond within {within_ms} ms.{others}"),
             format!("All servers are running and can reach each other: {server} should have {should}."),
             vec![Witness { at, note: format!("{op}, not answered") }],
         ))

@@ -128,8 +128,8 @@ impl Workload {
         Err(unmet(
             "the course's design",
             format!(
-                "The clients had {within_ms} ms to finish their last operations, and {} of them had no \
-                 response by then.",
+                "The clients had {within_ms} ms to finish their last operations, but {} of them received no \
+                 response in that time.",
                 self.working.get()
             ),
             "All servers are running and can reach each other, so every operation should succeed.",

@@ -8,7 +8,7 @@ struct CountingAllocator;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// The system allocator is only called with at least this much stack left, although it needs only a few hundred bytes.
+/// The minimum free stack space for calling the system allocator, even though it needs only a few hundred bytes.
 const MIN_STACK_BYTES: usize = 32 << 10;
 
 /// Runs `act`, which calls the system allocator, and adds `bytes` to the count.

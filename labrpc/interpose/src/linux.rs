@@ -1,5 +1,5 @@
-//! Linux with the GNU C library. The linker prefers the functions defined here to those of the same name in the
-//! library.
+//! Linux with the GNU C library. The linker prefers the functions defined here over the library's functions of the same
+//! name.
 
 use crate::kernel::{EPOCH, FATAL_SIGNALS, UPTIME, futex_deadline};
 use crate::state::{Misuse, STATE, State, Stuck, draw, note_misuse, park_forever, with_blocking_allowed};
@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Size of the stack on which signals are handled, including those caused by a stack overflow.
+/// Size of the stack for handling signals, including those caused by a stack overflow.
 const SIGNAL_STACK_BYTES: usize = 1 << 20;
 
 /// Returns the address of the C library's original function. Every version of the GNU C library has the functions used
@@ -24,7 +24,7 @@ fn library_function(name: &std::ffi::CStr) -> usize {
 
 /// The C library's original function. Unsafe, because the given type must match the function's signature.
 ///
-/// The address is not protected by a lock, because locks themselves wait with these functions. If two threads look it
+/// The address is not protected by a lock, because locks themselves use these functions to wait. If two threads look it
 /// up at the same time, both find the same address.
 macro_rules! real {
     ($name:literal as $kind:ty) => {{
@@ -127,7 +127,7 @@ unsafe extern "C" fn pthread_create(
     unsafe { real!(c"pthread_create" as Real)(thread, attributes, start, argument) }
 }
 
-/// The standard library waits for locks with this function, and some crates obtain random bytes from it. The C
+/// The standard library uses this function to wait for locks, and some crates use it to get random bytes. The C
 /// library's version is variadic, but the kernel reads at most six arguments.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
@@ -159,7 +159,7 @@ unsafe extern "C" fn syscall(
         STATE.with(|state| {
             state.now.set(state.now.get().max(futex_deadline(b as c_int, time, state.now.get())))
         });
-        // SAFETY: this is the thread's own error number.
+        // SAFETY: this is the thread's own `errno`.
         unsafe { *libc::__errno_location() = libc::ETIMEDOUT };
         return -1;
     }
@@ -170,7 +170,7 @@ unsafe extern "C" fn syscall(
     loop {
         // SAFETY: the caller provides the futex word, and `limit` is a local variable.
         let woken = unsafe { real(number, a, wait, c, &raw const limit as c_long, 0, 0) };
-        // SAFETY: this is the thread's own error number.
+        // SAFETY: this is the thread's own `errno`.
         if woken == 0 || unsafe { *libc::__errno_location() } != libc::ETIMEDOUT {
             return woken;
         }
@@ -202,8 +202,8 @@ unsafe extern "C" fn pause() -> c_int {
     unsafe { real!(c"pause" as unsafe extern "C" fn() -> c_int)() }
 }
 
-/// Terminates the program. Works even after a protected thread has tried to exit, when the standard library would wait
-/// for that thread forever.
+/// Terminates the program. Works even after a protected thread has tried to exit, in which case the standard library
+/// would wait for that thread forever.
 pub fn end_program(code: u8) -> ! {
     // Ignore errors: the reader may already be gone.
     let _ = std::io::stdout().flush();
@@ -234,7 +234,7 @@ impl ThreadMonitor {
         (found == 0).then_some(ThreadMonitor { clock, thread: c_long::from(thread) })
     }
 
-    /// Returns the CPU time that the thread has used, or `None` once it has ended.
+    /// Returns the CPU time that the thread has used, or `None` once it has exited.
     pub fn cpu_time(&self) -> Option<Duration> {
         // SAFETY: an all-zero `timespec` is valid.
         let mut time: timespec = unsafe { zeroed() };
@@ -246,7 +246,7 @@ impl ThreadMonitor {
     /// Reports the thread as stuck in a loop, and parks it forever. Does nothing if the thread is not protected. This
     /// can take several attempts, because the thread may be inside the allocator.
     pub fn stop_loop(&self) {
-        // SAFETY: a thread that is not protected ignores the signal, and one that has ended does not receive it.
+        // SAFETY: an unprotected thread ignores the signal, and a thread that has exited does not receive it.
         unsafe { libc::syscall(libc::SYS_tgkill, libc::getpid(), self.thread as c_int, libc::SIGURG) };
     }
 }
@@ -347,7 +347,7 @@ pub fn fork() -> std::io::Result<bool> {
     if process < 0 { Err(std::io::Error::last_os_error()) } else { Ok(process == 0) }
 }
 
-/// Returns whether crates that look up `getrandom` by name find this crate's function.
+/// Returns whether crates that look up `getrandom` by name get this crate's implementation.
 pub(crate) fn random_bytes_are_ours() -> bool {
     // SAFETY: the name is null-terminated.
     let found = unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"getrandom".as_ptr()) };

@@ -41,7 +41,7 @@ pub fn protect(seed: u64, limits: Limits, on_stuck: OnStuck) -> ProtectionGuard 
     ProtectionGuard(PhantomData)
 }
 
-/// What this process can protect a run from.
+/// The isolation guarantees that this process can give a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Guarantee {
     /// `Instant` and `SystemTime` report virtual time.

@@ -12,7 +12,7 @@ pub enum Misuse {
     Sleep(Duration),
     /// Starts a thread.
     Thread,
-    /// Blocks the thread until another one acts or a timeout expires.
+    /// Blocks the thread until another thread wakes it or a timeout expires.
     Wait,
 }
 

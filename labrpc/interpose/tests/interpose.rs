@@ -1,4 +1,4 @@
-//! Tests of protected threads, and of threads that must not be affected.
+//! Tests that protected threads behave as intended, and that other threads are unaffected.
 
 use labrpc_interpose::{
     Guarantee, Limits, Misuse, Stuck, ThreadMonitor, forbid_blocking, protect, set_now, take_misuse,
@@ -198,7 +198,7 @@ fn concurrent_backtraces() {
                 forbid_blocking(false);
                 to.send(take_misuse().map(|(what, _)| what)).expect("the receiver exists");
             });
-            // A stuck thread never answers.
+            // A stuck thread never responds.
             while !STUCK.load(Ordering::SeqCst) {
                 if let Ok(told) = from.recv_timeout(Duration::from_millis(20)) {
                     return told;
@@ -233,7 +233,7 @@ fn waiting() {
     assert_eq!(noticed, (true, Some(Misuse::Wait)));
 }
 
-/// Covers the first thread that terminates the program, and a later one, for which the standard library would wait.
+/// Covers both the first thread to terminate the program and a later one, which the standard library would block.
 fn process_exit() {
     for _ in 0..2 {
         let (why, at) = run_until_stuck(|| std::process::exit(0));
@@ -301,7 +301,7 @@ fn recurse_after_frames(frames: u64) -> u64 {
     if std::hint::black_box(frames) == 0 { holding(1) } else { recurse_after_frames(frames - 1) + 1 }
 }
 
-/// Where the stack overflows depends on where the recursion starts; in some of these runs, that is inside the
+/// Where the stack overflows depends on where the recursion starts; in some of these runs, it overflows inside the
 /// allocator.
 fn overflow_in_allocator() {
     for frames in 0..32 {

@@ -7,8 +7,8 @@
 //! - *rpc*: a call through a tarpc client, [`labrpc::End`], the simulated network and the tarpc service.
 //! - *judged*: the same, with every send and receive recorded and all rules of `tracecheck` enabled.
 //!
-//! The last two also run on a *protected* thread (`labrpc-interpose`), as all runs of the labs do. The benchmark
-//! measures the thread's CPU time where the system provides it.
+//! The last two also run on a *protected* thread (`labrpc-interpose`), as all lab runs do. The benchmark measures the
+//! thread's CPU time where the system provides it.
 //!
 //! Run it with `cargo bench -p labrpc-sim`. Goals: rpc reaches at least 30% of the throughput of bare, and judged at
 //! least 50% of rpc.
@@ -28,7 +28,7 @@ const CALLS: u64 = 1_000;
 const ROUNDS: usize = 50;
 const DELAY_NS: (u64, u64) = (1_000_000, 5_000_000);
 
-/// As large as an AppendEntries message with one small entry.
+/// The same size as an AppendEntries message with one small entry.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Message {
     term: u64,
@@ -44,7 +44,7 @@ impl Message {
     }
 }
 
-/// Answers each message with its commit index.
+/// Replies to each message with its commit index.
 #[tarpc::service]
 pub trait Service {
     /// Sends one message.

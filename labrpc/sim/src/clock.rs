@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-/// An action scheduled for an instant.
+/// An action scheduled for a given instant.
 pub(crate) enum Action {
     /// Wakes a sleeper.
     Wake(Rc<Sleeper>),

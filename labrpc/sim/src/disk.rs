@@ -23,9 +23,9 @@ pub(crate) struct SimDisk {
     clock: Rc<Clock>,
     random: RefCell<Stream>,
     records: RefCell<VecDeque<(u64, Vec<u8>)>>,
-    /// Number of the last written record.
+    /// Sequence number of the last written record.
     written: Cell<u64>,
-    /// Number of the last durable record.
+    /// Sequence number of the last durable record.
     durable: Cell<u64>,
     /// Records numbered below the first value are dropped once `durable` reaches the second.
     forget: Cell<(u64, u64)>,
@@ -63,7 +63,7 @@ impl SimDisk {
         self.crash_at.set(Some(point));
     }
 
-    /// Makes the next crash preserve exactly this many unsynced records, or all if there are fewer.
+    /// Makes the next crash preserve exactly this many unsynced records, or all of them if there are fewer.
     pub(crate) fn keep(&self, records: u64) {
         self.keep.set(Some(records));
     }

@@ -135,7 +135,7 @@ impl Executor {
         self.paused.borrow_mut().insert(node)
     }
 
-    /// Runs a paused node's tasks again. Returns false if it was not paused.
+    /// Resumes a paused node's tasks. Returns false if it was not paused.
     pub(crate) fn resume(&self, node: Node) -> bool {
         if !self.paused.borrow_mut().remove(&node) {
             return false;
@@ -146,7 +146,7 @@ impl Executor {
         true
     }
 
-    /// Puts a pending task back, unless it was dropped while it ran.
+    /// Puts a pending task back, unless it was dropped while running.
     pub(crate) fn put_back(&self, running: RunningTask) {
         let mut tasks = self.tasks.borrow_mut();
         if let Some(task) =
@@ -156,7 +156,7 @@ impl Executor {
         }
     }
 
-    /// Removes a task that has ended.
+    /// Removes a finished task.
     pub(crate) fn remove(&self, running: RunningTask) {
         let mut tasks = self.tasks.borrow_mut();
         let slot = running.wake.slot;
@@ -209,7 +209,7 @@ impl Executor {
         places.iter().find(written).or(places.first()).cloned().unwrap_or_default()
     }
 
-    /// Returns the number of tasks of each node.
+    /// Returns the number of tasks per node.
     pub(crate) fn tasks_by_node(&self) -> BTreeMap<Node, usize> {
         let mut counts = BTreeMap::new();
         for task in self.tasks.borrow().slots.iter().flatten() {

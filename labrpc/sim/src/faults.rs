@@ -1,7 +1,7 @@
 //! Fault injection and healing, for use by tests.
 //!
-//! Invariant: every call that injects a fault first requests a number ([`FaultCounter::next_fault`]), so that the run's
-//! [`Plan`](crate::Plan) can skip the fault. Calls that heal a fault are not numbered.
+//! Invariant: every call that injects a fault first obtains a fault number ([`FaultCounter::next_fault`]), so that the
+//! run's [`Plan`](crate::Plan) can skip the fault. Calls that heal a fault are not numbered.
 //!
 //! [`FaultCounter::next_fault`]: crate::plan::FaultCounter::next_fault
 
@@ -119,7 +119,7 @@ impl Sim {
         changes
     }
 
-    /// Limits communication to servers in the same group. Servers in no group are isolated.
+    /// Allows communication only between servers in the same group. Servers that are not in any group are isolated.
     pub fn partition(&self, servers: &[Server], groups: &[&[Server]]) {
         let shown = |group: &&[Server]| group.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
         let alone = servers.iter().filter(|server| !groups.iter().any(|group| group.contains(server)));

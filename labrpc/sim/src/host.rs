@@ -1,4 +1,4 @@
-//! The simulated world as a node's code sees it: [`labrpc::Host`] and the functions of `tokio`.
+//! The simulated world as a node's code sees it: [`labrpc::Host`] and the `tokio` functions.
 
 use crate::clock::Clock;
 use crate::executor::Executor;
@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::world::Refused;
 
-/// The clock and the tasks of one incarnation.
+/// One incarnation's clock and tasks.
 #[derive(Clone)]
 pub(crate) struct Runtime {
     pub(crate) clock: Rc<Clock>,

@@ -1,11 +1,11 @@
-//! One incarnation of a node, from a start to the next crash.
+//! One incarnation of a node, from startup to the next crash.
 
 use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Identifies an incarnation. Everything that acts for a node holds a clone: its tasks, disk and calls. Once the
-/// incarnation has ended, none of them has any effect.
+/// Identifies an incarnation. Everything that acts on a node's behalf holds a clone: its tasks, disk and calls. Once
+/// the incarnation has ended, none of them has any effect.
 #[derive(Clone)]
 pub(crate) struct Incarnation {
     pub(crate) node: Node,

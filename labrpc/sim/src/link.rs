@@ -27,14 +27,14 @@ pub struct Link {
     /// Number of replies per 1,000 that get an extra delay, and the range of that delay in nanoseconds. This reorders
     /// replies.
     pub late_replies: (u16, RangeInclusive<u64>),
-    /// Time in nanoseconds after which a caller learns that its call failed.
+    /// Time in nanoseconds before a caller learns that its call failed.
     pub failure_ns: RangeInclusive<u64>,
-    /// Whether the link is cut, so that no message passes.
+    /// Whether the link is cut, so that no messages get through.
     pub cut: bool,
 }
 
 impl Link {
-    /// Returns a link with 1–2 ms of delay each way that loses nothing. Callers learn of a failed call after 0–100 ms.
+    /// Returns a lossless link with 1–2 ms of delay each way. Callers learn of a failed call after 0–100 ms.
     pub fn reliable() -> Self {
         Link {
             delay_ns: MS..=2 * MS,
@@ -91,7 +91,7 @@ pub(crate) struct Links {
     /// Links with custom settings; all others use `default`.
     changed: RefCell<BTreeMap<(Node, Node), Link>>,
     default: RefCell<Link>,
-    /// When each direction will have sent its queued messages; only used if `bytes_per_s` limits it.
+    /// When each direction will finish sending its queued messages; used only if `bytes_per_s` is set.
     busy_until: RefCell<BTreeMap<(Node, Node), u64>>,
 }
 
@@ -119,7 +119,7 @@ impl Links {
     }
 
     /// Queues a message on the link, behind all earlier messages. Returns the number of nanoseconds until its last byte
-    /// has been sent.
+    /// is sent.
     pub(crate) fn enqueue(&self, from: Node, to: Node, bytes: usize, now: u64) -> u64 {
         let Some(rate) = self.read(from, to, |link| link.bytes_per_s) else { return 0 };
         let mut busy = self.busy_until.borrow_mut();

@@ -10,20 +10,19 @@ use std::sync::{LazyLock, OnceLock};
 /// user's own.
 const KIT_DIRS: [&str; 4] = ["labrpc/", "labs/scenario/src/", "tracecheck/", "labs/src/"];
 
-/// Returns whether a file is one that students write. The path is relative to the workspace root.
+/// Returns whether a file is student-written. The path is relative to the workspace root.
 pub type IsStudentFile = fn(&str) -> bool;
 
 static IS_STUDENT_FILE: OnceLock<IsStudentFile> = OnceLock::new();
 
-/// Makes [`find_location`] prefer files that students write over files that came with the course.
+/// Makes [`find_location`] prefer student-written files over files that came with the course.
 pub fn prefer_student_files(is_student_file: IsStudentFile) {
     let _ = IS_STUDENT_FILE.set(is_student_file);
 }
 
 /// Returns the root of the workspace under test, with a trailing slash.
 ///
-/// This crate may have been built in another copy of the course, so its own location at build time is only the
-/// fallback.
+/// This crate may have been built in another copy of the course, so its own build-time location is only a fallback.
 fn root() -> &'static str {
     const CRATE_DIR: &str = "labrpc/sim/";
     static ROOT: LazyLock<String> = LazyLock::new(|| {
@@ -74,7 +73,7 @@ pub fn is_user_file(file: &str) -> bool {
     user_location(&format!("{file}:1:1")).is_some()
 }
 
-/// Returns whether this `file:line` location is in a file that students write.
+/// Returns whether this `file:line` location is in a student-written file.
 pub(crate) fn is_student_location(place: &str) -> bool {
     let file = place.rsplit_once(':').map_or(place, |(file, _)| file);
     IS_STUDENT_FILE.get().is_some_and(|is_student_file| is_student_file(file))
@@ -109,8 +108,8 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
     text.lines().filter_map(frame).collect()
 }
 
-/// Returns file and line of a frame such as `/path/file.rs:7:9`, if the file is in the workspace and not part of the
-/// kit.
+/// Returns the file and line of a frame such as `/path/file.rs:7:9`, if the file is in the workspace and not part of
+/// the kit.
 fn user_location(frame: &str) -> Option<(String, String)> {
     let frame = frame.replace('\\', "/");
     // The build may have made paths relative to the workspace.

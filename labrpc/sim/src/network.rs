@@ -62,7 +62,7 @@ impl Network {
         *self.counters.borrow()
     }
 
-    /// Returns the traffic of requests from `node` to `service`.
+    /// Returns the request traffic from `node` to `service`.
     pub(crate) fn sent_by(&self, node: Node, service: &'static str) -> Counters {
         self.sent.borrow().get(&(node, service)).copied().unwrap_or_default()
     }
@@ -76,7 +76,7 @@ impl Network {
         per_mille > 0 && self.random.borrow_mut().chance(per_mille)
     }
 
-    /// Chooses the delay of a message at random.
+    /// Picks a random delay for a message.
     fn delay(&self, range: &RangeInclusive<u64>) -> u64 {
         let drawn = self.draw(range);
         if self.faults.plan().prompt { *range.start() } else { drawn }
@@ -145,7 +145,7 @@ impl Wire for SimWire {
     }
 }
 
-/// A call in progress: the request to the server, and the reply.
+/// An in-flight call: the request to the server, and the reply.
 struct Call {
     wire: SimWire,
     slot: Rc<Slot>,
@@ -250,8 +250,8 @@ impl Call {
         self.slot.fill(response.map_err(RpcError::Server));
     }
 
-    /// Returns the minimum delay, for a message whose loss the plan skips. Draws as many random numbers as a loss does,
-    /// so that the rest of the run changes as little as possible.
+    /// Returns the minimum delay, for a message that would have been dropped but that the plan delivers. Draws the same
+    /// number of random values as a drop would, so that the rest of the run changes as little as possible.
     fn delay_without_loss(&self, delay: &RangeInclusive<u64>) -> u64 {
         self.draw_time_to_failure();
         *delay.start()
@@ -287,7 +287,7 @@ impl Call {
     }
 }
 
-/// Held by the task that serves a request. If the task is dropped before it answers, the call fails.
+/// Held by the task that serves a request. If the task is dropped before it replies, the call fails.
 struct ReplyGuard(Option<Rc<Call>>);
 
 impl Drop for ReplyGuard {

@@ -23,7 +23,7 @@ pub(crate) struct Nodes {
     /// Records crashes.
     recorder: Recorder,
     states: RefCell<BTreeMap<Node, NodeState>>,
-    /// Whether any ended incarnation still has tasks to drop.
+    /// Whether any dead incarnation still has tasks to drop.
     dead_tasks: Cell<bool>,
     /// An unsupported tokio call made by a node or by the test, if any.
     pub(crate) refused: Rc<RefusedCall>,
@@ -169,7 +169,7 @@ impl Nodes {
         self.read(node, |state| state.tokio.clone()).unwrap_or_else(|| self.test.clone())
     }
 
-    /// Returns the node's latest incarnation, or an already ended one if the node was never started.
+    /// Returns the node's latest incarnation, or a dead one if the node was never started.
     pub(crate) fn incarnation(&self, node: Node) -> Incarnation {
         if node == Node::Run {
             return self.test.runtime.incarnation.clone();
@@ -181,8 +181,8 @@ impl Nodes {
         })
     }
 
-    /// Removes all nodes. Handlers may hold calls that hold the network, so the run's memory would otherwise never be
-    /// freed.
+    /// Removes all nodes. Handlers can hold calls that in turn hold the network, so the run's memory would otherwise
+    /// leak.
     pub(crate) fn clear(&self) {
         let states = std::mem::take(&mut *self.states.borrow_mut());
         states.values().for_each(|state| state.incarnation.end());

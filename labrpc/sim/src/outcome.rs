@@ -18,13 +18,13 @@ pub enum Outcome {
 /// Why a run could not continue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Abort {
-    /// A function was called that the student has not implemented yet.
+    /// The run called a function that the student has not implemented yet.
     NotImplemented(NotImplemented),
     /// A node's code panicked.
     Panic {
         /// The node that was running.
         node: Node,
-        /// When, in virtual nanoseconds since the start of the run.
+        /// The time, in virtual nanoseconds since the start of the run.
         t_ns: u64,
         /// The panic's message.
         message: String,
@@ -35,16 +35,16 @@ pub enum Abort {
     Misused {
         /// The node that was running.
         node: Node,
-        /// When, in virtual nanoseconds since the start of the run.
+        /// The time, in virtual nanoseconds since the start of the run.
         t_ns: u64,
-        /// What it did.
+        /// What the code did.
         what: Misuse,
         /// File and line in the user's own code, if known.
         place: Option<String>,
     },
     /// No further event is possible, but the test is still waiting. The message lists the nodes that are waiting.
     Deadlock(String),
-    /// Tasks keep waking each other while no virtual time passes. The message gives the location.
+    /// Tasks keep waking each other without virtual time advancing. The message gives the location.
     Livelock(String),
     /// The run's virtual time limit was reached, but the test is still waiting.
     TimeUp(String),

@@ -18,7 +18,7 @@ pub(crate) enum CaughtPanic {
     Panic { message: String, place: String },
 }
 
-/// Runs `f` and catches its panic.
+/// Runs `f` and catches any panic.
 pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

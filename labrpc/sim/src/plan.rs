@@ -1,12 +1,13 @@
-//! Plans: which faults, losses and clients are left out of a run. Shrinking a failing run means finding such a plan.
+//! Plans: which faults, losses and clients are left out of a run. Shrinking a failing run means searching for such a
+//! plan.
 //!
-//! A plan removes events from the run with the same seed, without the scenario knowing. A suppressed event still draws
-//! as many random numbers as before, so that the rest of the run changes as little as possible. Rejected: replaying a
-//! list of faults instead of the scenario's code, because faults depend on which server is the leader; using fewer
-//! seeds, which does not shrink a run.
+//! A plan removes events from the run that the same seed would otherwise produce, without the scenario knowing. A
+//! suppressed event still draws as many random numbers as before, so that the rest of the run changes as little as
+//! possible. Rejected: replaying a list of faults instead of the scenario's code, because faults depend on which server
+//! is the leader; using fewer seeds, which does not shrink a run.
 //!
-//! Invariants: the default plan changes nothing. Any other plan produces a run that the same test could have had under
-//! better conditions. Healing is never left out.
+//! Invariants: the default plan changes nothing. Any other plan yields a run that the same test could have produced
+//! under better conditions. Healing is never left out.
 
 use crate::clock::Clock;
 use crate::link::{Link, MS};
@@ -30,10 +31,10 @@ pub struct Plan {
     /// duplicated or delayed. Losses are numbered from 1 in chronological order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<BTreeSet<u64>>,
-    /// Whether every message gets the minimum delay of its link.
+    /// Whether every message gets its link's minimum delay.
     #[serde(skip_serializing_if = "is_false")]
     pub prompt: bool,
-    /// These clients never run.
+    /// The clients that never run.
     #[serde(rename = "rest", skip_serializing_if = "BTreeSet::is_empty")]
     pub idle_clients: BTreeSet<u32>,
     /// Maximum duration of a single wait by the test, in virtual milliseconds.
@@ -58,7 +59,7 @@ impl Plan {
 pub struct Fault {
     /// The fault's number.
     pub number: u64,
-    /// When, in virtual nanoseconds since the start of the run.
+    /// The time, in virtual nanoseconds since the start of the run.
     pub t_ns: u64,
     /// A short description, such as `crash s2`.
     pub what: String,
@@ -80,7 +81,7 @@ pub struct FaultLog {
 pub struct Loss {
     /// The loss's number.
     pub number: u64,
-    /// When, in virtual nanoseconds since the start of the run.
+    /// The time, in virtual nanoseconds since the start of the run.
     pub t_ns: u64,
     /// The sender.
     pub from: Node,
@@ -187,16 +188,16 @@ pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String
     note(after.cut && !before.cut, "cut".to_owned());
     note(
         after.lose_requests > before.lose_requests,
-        format!("loses {} of 1000 requests", after.lose_requests),
+        format!("loses {} in 1000 requests", after.lose_requests),
     );
-    note(after.lose_replies > before.lose_replies, format!("loses {} of 1000 replies", after.lose_replies));
+    note(after.lose_replies > before.lose_replies, format!("loses {} in 1000 replies", after.lose_replies));
     note(
         after.duplicate_requests > before.duplicate_requests,
-        format!("duplicates {} of 1000 requests", after.duplicate_requests),
+        format!("duplicates {} in 1000 requests", after.duplicate_requests),
     );
     note(
         after.late_replies.0 > before.late_replies.0,
-        format!("delays {} of 1000 replies by {}", after.late_replies.0, ms(&after.late_replies.1)),
+        format!("delays {} in 1000 replies by {}", after.late_replies.0, ms(&after.late_replies.1)),
     );
     note(after.delay_ns.end() > before.delay_ns.end(), format!("takes {}", ms(&after.delay_ns)));
     note(

@@ -42,7 +42,7 @@ pub(crate) fn end_line() {
     }
 }
 
-/// Captures printed text, unless this thread is not running a simulation.
+/// Captures printed text if this thread is running a simulation.
 fn capture(text: Arguments<'_>) -> bool {
     let wanted = |printer: &Printer| printer.recorder.is_some() && printer.lines <= MAX_LINES;
     match PRINTER.with_borrow(|printer| printer.as_ref().map(wanted)) {

@@ -18,7 +18,7 @@ impl Stream {
         Stream(Pcg64Mcg::seed_from_u64(xxh3_64_with_seed(label.as_bytes(), seed)))
     }
 
-    /// Returns a random integer from the range, including both ends.
+    /// Returns a random integer from the inclusive range.
     ///
     /// # Panics
     /// Panics if the range is empty.

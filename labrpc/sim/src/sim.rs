@@ -52,7 +52,7 @@ impl Sim {
         (outcome, finished)
     }
 
-    /// Returns the records of a run that is stuck, or `None` if it got stuck while accessing them.
+    /// Returns the records of a stuck run, or `None` if it got stuck while accessing them.
     pub fn salvage(&self) -> Option<FinishedTrace> {
         printed::end_line();
         self.world.trace.salvage()
@@ -70,9 +70,9 @@ impl Sim {
         self.world.clock.sleep_until(self.world.clock.now() + time).await;
     }
 
-    /// Runs `code` on behalf of `node`, although the test awaits it in its own task. A panic, blocking call or infinite
-    /// loop is therefore attributed to the node, along with its location. Rejected: a separate task for each such call,
-    /// which would end later than the call and change every run.
+    /// Runs `code` on behalf of `node`, even though the test awaits it in its own task. A panic, blocking call or
+    /// infinite loop is therefore attributed to the node, along with its location. Rejected: a separate task for each
+    /// such call, which would finish later than the call and change every run.
     pub async fn on<T>(&self, node: Node, code: impl Future<Output = T>) -> T {
         let mut code = std::pin::pin!(code);
         std::future::poll_fn(|cx| self.world.run_as(node, || code.as_mut().poll(cx))).await
@@ -90,9 +90,9 @@ impl Sim {
 
     /// Starts a node, or the next incarnation of one that is down.
     ///
-    /// If the plan skipped the node's last crash, the node is still running although the test assumes that it is down.
-    /// In that case, it crashes now and keeps everything it wrote. Rejected: refusing to start it; making every
-    /// scenario check.
+    /// If the plan skipped the node's last crash, the node is still running even though the test assumes it is down. In
+    /// that case, it crashes now and keeps everything it wrote. Rejected: refusing to start it; making every scenario
+    /// check for this case.
     ///
     /// # Panics
     /// Panics if the node is running for any other reason, which is a bug in the test.
@@ -149,7 +149,7 @@ impl Sim {
         self.world.network.counters()
     }
 
-    /// Returns the traffic of a node's requests to one service so far.
+    /// Returns a node's request traffic to one service so far.
     pub fn sent_by(&self, node: Node, service: &'static str) -> Counters {
         self.world.network.sent_by(node, service)
     }

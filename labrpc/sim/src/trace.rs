@@ -57,7 +57,7 @@ impl Trace {
         FinishedTrace { records: std::mem::take(&mut *self.records.borrow_mut()) }
     }
 
-    /// Returns the records of a run that is stuck, or `None` if it got stuck while accessing them.
+    /// Returns the records of a stuck run, or `None` if it got stuck while accessing them.
     pub(crate) fn salvage(&self) -> Option<FinishedTrace> {
         Some(FinishedTrace { records: std::mem::take(&mut *self.records.try_borrow_mut().ok()?) })
     }

@@ -24,16 +24,18 @@ const MAX_POLLS_PER_INSTANT: u64 = 100_000;
 /// Number of extra polls used to find out which code is waking the tasks.
 const CAPTURED_POLLS: u64 = 100;
 
-/// Settings of a run.
+/// Settings for a run.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Whether to store the records. Disabled only to measure the cost of recording.
     pub record: bool,
-    /// Whether to write vector clocks into the records. They are computed independently of the judge's, which is slow.
+    /// Whether to write vector clocks into the records. They are computed independently of the judge's clocks, and
+    /// doing so is slow.
     pub clocks: bool,
     /// Virtual time after which the run ends with [`Abort::TimeUp`].
     pub limit: Duration,
-    /// The first `equal_draws` random numbers are the same on all nodes: with 1, all first timers are equal.
+    /// The first `equal_draws` random numbers are the same on all nodes: with a value of 1, every node's first timer is
+    /// the same.
     pub equal_draws: u32,
     /// What is left out of the run.
     pub plan: Plan,
@@ -55,11 +57,11 @@ pub(crate) struct World {
     pub(crate) nodes: Rc<Nodes>,
     pub(crate) network: Rc<Network>,
     pub(crate) faults: Rc<FaultCounter>,
-    /// Records faults of nodes and links.
+    /// Records node and link faults.
     pub(crate) fault_recorder: Recorder,
     /// Records the test's actions.
     pub(crate) test_recorder: Recorder,
-    /// A misuse committed by a node while it was running on the test's turn.
+    /// A misuse by a node's code while it was running during the test's turn.
     misused: Cell<Option<MisuseReport>>,
 }
 
@@ -224,15 +226,15 @@ impl World {
         let whose = node.map_or_else(|| "tasks".to_owned(), |node| format!("tasks of {node}"));
         let place = place.map_or_else(String::new, |place| format!(", at {place}"));
         Abort::Livelock(format!(
-            "At {} {whose} were woken {MAX_POLLS_PER_INSTANT} times although no time passed: some code is polling \
-             in a loop instead of waiting for a message or a timer{place}.",
+            "At {} {whose} were woken {MAX_POLLS_PER_INSTANT} times even though no time passed: some code is \
+             polling in a loop instead of waiting for a message or a timer{place}.",
             self.seconds()
         ))
     }
 
     fn time_up(&self) -> Abort {
         Abort::TimeUp(format!(
-            "The test did not finish within the run's {} s of virtual time.",
+            "The test did not finish within the run's limit of {} s of virtual time.",
             self.limit.as_secs()
         ))
     }

@@ -1,13 +1,13 @@
 //! A node's disk, stored in a directory with the files `journal`, `incarnation` and `lock`.
 //!
 //! To replace a file, a new one is written under a temporary name, synced and renamed, and then the directory is
-//! synced. Only the journal is also appended to.
+//! synced. The journal is the only file that is also appended to.
 //!
 //! Invariants
 //! - The journal is synced when the disk is opened, so that everything read at that time is durable.
 //! - After the first failure, nothing is written and every later sync fails, because the state of the file is unknown
 //!   after a failed sync.
-//! - If the file `incarnation` exists, so does the journal.
+//! - If the `incarnation` file exists, so does the journal.
 //! - Two processes never use the directory at the same time.
 //!
 //! Writing and dropping old records block the thread; a sync does not.
@@ -33,9 +33,8 @@ pub enum OpenError {
     Locked(PathBuf),
     /// The files are damaged in a way that a crash cannot cause.
     #[error(
-        "{}, byte {offset}: {what}. A crash cannot cause this damage, and continuing without durable data \
-         could break promises that the server made: replace it with a new server that has an empty \
-         directory", file.display()
+        "{}, byte {offset}: {what}. A crash cannot cause this damage, and continuing after losing durable data \
+         could break promises that the server made. Replace the server with a new one that has an empty directory", file.display()
     )]
     Damaged {
         /// The file.
@@ -124,7 +123,7 @@ impl FileDisk {
         Ok(FileDisk(Rc::new(Inner { folder, incarnation, state: RefCell::new(state), _lock: lock })))
     }
 
-    /// Returns the node's current incarnation: 1 at the first start, incremented at every restart.
+    /// Returns the node's current incarnation: 1 on the first start, incremented on every restart.
     pub fn incarnation(&self) -> u32 {
         self.0.incarnation
     }
@@ -231,7 +230,7 @@ impl State {
         self.failed.as_ref().map_or(Ok(()), |(kind, why)| Err(io::Error::new(*kind, why.clone())))
     }
 
-    /// Drops old records if they are due, by rewriting the journal without them.
+    /// Drops old records, if that is due, by rewriting the journal without them.
     fn compact(&mut self, folder: &Path) -> io::Result<()> {
         let Some((below, _)) = self.forget.take_if(|(_, once)| *once <= self.durable) else { return Ok(()) };
         let dropped = self.positions.partition_point(|place| place.number < below);

@@ -5,7 +5,7 @@
 //! number covered by a completed sync at the time of writing (8), a checksum of these 20 bytes and the record (8), the
 //! record. The checksums are xxh3.
 //!
-//! Invariant: a synced record is either returned, or its loss is reported as an error. An invalid frame is treated as a
+//! Invariant: either a synced record is returned, or its loss is reported as an error. An invalid frame is treated as a
 //! torn tail left by a crash, unless a later frame shows that it was already durable.
 
 use std::hash::Hasher;
@@ -119,7 +119,7 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
         Some((later, ..)) => Err(Damage {
             offset: at as u64,
             what: format!(
-                "record {next} is damaged, although it was durable when record {later} was written"
+                "record {next} is damaged, even though it was durable when record {later} was written"
             ),
         }),
     }

@@ -4,7 +4,7 @@
 //! - At most one connection attempt is in progress at a time, and all calls wait for it.
 //! - After the n-th consecutive failure, the backoff is 20 ms · 2ⁿ⁻¹, capped at 500 ms. A peer that accepts a
 //!   connection and closes it without replying also counts as a failure.
-//! - A socket closes when its last call and its last [`Connection`] are gone.
+//! - A socket closes once its last call and its last [`Connection`] have been dropped.
 
 use super::exchange::Exchange;
 use super::{Connector, Options, PlainConnector, with_nodelay};
@@ -46,14 +46,14 @@ struct Shared<Resp> {
     options: Options,
     connector: Rc<dyn Connector>,
     state: RefCell<State<Resp>>,
-    /// Number of failures since the last answer.
+    /// Number of failures since the last reply.
     failures: Cell<u32>,
 }
 
 type Attempt<Resp> = SharedFuture<LocalBoxFuture<'static, Result<Rc<Socket<Resp>>, Unreachable>>>;
 
 enum State<Resp> {
-    /// The next call connects.
+    /// The next call opens the connection.
     Idle,
     /// The first call that sees the attempt finish updates the state.
     Connecting(Attempt<Resp>),
@@ -70,13 +70,13 @@ struct Socket<Resp> {
     calls: Rc<Exchange<Packet<Resp>>>,
     dispatch: JoinHandle<()>,
     opened: Instant,
-    /// Number of answers received.
+    /// Number of replies received.
     answers: Cell<u64>,
 }
 
 impl<Resp> Drop for Socket<Resp> {
     fn drop(&mut self) {
-        // No call is waiting for a reply any more. Without the abort, the task would keep sending, for up to 15 minutes
+        // No call is waiting for a reply any more. Without the abort, the task would keep sending for up to 15 minutes
         // if the peer is gone.
         self.dispatch.abort();
     }
@@ -113,14 +113,13 @@ where
     Req: Serialize + RequestName + 'static,
     Resp: DeserializeOwned + 'static,
 {
-    /// Sends a request and waits for the answer, within [`Options::call_timeout`]. Dropping the future abandons the
-    /// call.
+    /// Sends a request and waits up to [`Options::call_timeout`] for the reply. Dropping the future abandons the call.
     ///
     /// # Errors
     /// - [`RpcError::Send`]: not sent, because there is no connection ([`Unreachable`]) or the request is larger than
     ///   [`Options::max_frame_bytes`].
-    /// - [`RpcError::DeadlineExceeded`]: no answer in time.
-    /// - [`RpcError::Shutdown`], [`RpcError::Channel`]: the connection failed before the answer arrived.
+    /// - [`RpcError::DeadlineExceeded`]: no reply arrived in time.
+    /// - [`RpcError::Shutdown`], [`RpcError::Channel`]: the connection failed before the reply arrived.
     /// - [`RpcError::Server`]: the server returned an error, for example because its handler panicked.
     ///
     /// # Panics
@@ -243,7 +242,7 @@ async fn connect<Resp: DeserializeOwned + 'static>(
     let running = calls.clone();
     let dispatch = spawn_local(async move {
         let error = running.run(stream).await;
-        // Calls in flight learn that the connection has failed.
+        // In-flight calls are notified that the connection has failed.
         tracing::debug!(%address, %error, "the connection failed");
     });
     Ok(Rc::new(Socket { calls, dispatch, opened: Instant::now(), answers: Cell::new(0) }))

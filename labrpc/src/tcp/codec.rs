@@ -63,8 +63,8 @@ impl<T> ToClient<T> {
     }
 }
 
-/// Appends the answer to call `id`. If it cannot be sent, the caller receives an error instead: returning an error here
-/// would close the connection, and fail every other call.
+/// Appends the reply to call `id`. If the reply cannot be sent, the caller receives an error instead: returning an
+/// error here would close the connection and fail every other call.
 pub(super) fn encode_answer<T: Serialize>(
     id: u64,
     answer: Result<T, ServerError>,

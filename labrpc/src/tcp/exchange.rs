@@ -1,7 +1,7 @@
 //! The calls in flight on one connection.
 //!
 //! Each call queues its frame and waits. A single task writes everything that was queued since it last ran, and passes
-//! each answer to its caller, so many calls share a system call.
+//! each reply to its caller, so many calls share one system call.
 
 use super::Stream;
 use super::codec::{ToClient, ToServer};
@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, oneshot};
 /// Receives the reply to a call.
 type Caller<Resp> = oneshot::Sender<Result<Resp, ServerError>>;
 
-/// The calls of one connection.
+/// The calls on one connection.
 pub(super) struct Exchange<Resp> {
     most: usize,
     /// One permit for each additional call that can be in flight.
@@ -55,7 +55,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         }
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its reply.
     pub(super) async fn call<Req: Serialize>(&self, request: &Req) -> Result<Resp, RpcError> {
         let _place = self.permits.acquire().await.map_err(|_| RpcError::Shutdown)?;
         let id = self.next.replace(self.next.get() + 1);
@@ -70,7 +70,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         Ok(answer.await.map_err(|_| RpcError::Shutdown)??)
     }
 
-    /// Writes requests and reads answers until the stream fails.
+    /// Writes requests and reads replies until the stream fails.
     pub(super) async fn run(&self, stream: Box<dyn Stream>) -> io::Error {
         let mut frames = Frames::new(stream, self.most);
         let error = poll_fn(|cx| self.poll(&mut frames, cx)).await;

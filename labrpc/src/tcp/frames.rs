@@ -1,8 +1,7 @@
-//! Messages on a byte stream. Each is a frame: its length in 4 bytes, big-endian, then the message in postcard's
-//! format.
+//! Messages on a byte stream. Each is a frame: a 4-byte big-endian length, followed by the postcard-encoded message.
 //!
 //! Invariants
-//! - Memory grows with the bytes received, not with the length that a peer announces.
+//! - Memory use grows with the bytes received, not with the length that a peer declares.
 //! - A received message is accepted or rejected as a whole. No input can cause a panic.
 //! - Messages are written in order, as many bytes at a time as the socket accepts.
 
@@ -66,7 +65,7 @@ impl Frames {
             self.end -= self.begin;
             self.begin = 0;
         }
-        // Grow to at most twice the bytes received: an announced length is no guarantee that the data will arrive.
+        // Grow to at most twice the bytes received: a declared length is no guarantee that the data will arrive.
         let room = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
         if self.read.len() < room || (self.end < MIN_READ_BYTES && self.read.len() > 16 * MIN_READ_BYTES) {
             self.read.resize(room, 0);

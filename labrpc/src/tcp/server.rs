@@ -1,7 +1,7 @@
 //! The server's side: accepts connections, and runs each connection's handlers in that connection's task.
 //!
 //! Invariants
-//! - Every task ends when its [`Server`] does; nothing else ends a handler that has started.
+//! - Every task ends when its [`Server`] does; nothing else cancels a handler once it has started.
 //! - Connections share no tasks, so an error closes only one socket.
 
 use super::codec::{self, ToServer};
@@ -64,7 +64,7 @@ impl Listener {
     }
 
     /// Sets the maximum size of a message in bytes, in either direction: 16 MiB by default, at most 2³² - 1. A peer
-    /// that announces a larger request is disconnected; a larger response becomes an error for its caller.
+    /// that declares a larger request is disconnected; a larger response is replaced by an error to the caller.
     #[must_use]
     pub fn max_frame_bytes(mut self, bytes: usize) -> Self {
         self.max_frame_bytes = bytes;
@@ -72,8 +72,8 @@ impl Listener {
     }
 }
 
-/// A running server. Dropping it stops the server: it accepts no connections, closes the open ones, and drops their
-/// handlers.
+/// A running server. Dropping it stops the server: it stops accepting connections, closes the open ones, and drops
+/// their handlers.
 #[derive(Debug)]
 #[must_use = "dropping a server stops it"]
 pub struct Server {
@@ -129,7 +129,7 @@ pub fn serve_sockets(
     Server { address, stop }
 }
 
-/// Runs `work` until it ends. Returns `None` if the server is stopped first.
+/// Runs `work` to completion. Returns `None` if the server is stopped first.
 async fn until_stopped<T>(mut stopped: watch::Receiver<()>, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         // Polled first, so that a stopped server does nothing more.

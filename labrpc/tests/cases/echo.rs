@@ -15,7 +15,7 @@ use tokio::net::TcpSocket;
 use tokio::sync::Semaphore;
 use tokio::task::LocalSet;
 
-/// Far more time than any machine needs: reaching this timeout means that something hangs.
+/// Far more time than any machine needs: reaching this timeout means that something is hanging.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) const CLIENT: Node = Node::Client(7);
@@ -48,7 +48,7 @@ pub(super) struct EchoState {
     pub(super) gate: Semaphore,
     /// A permit for every `wait` that has completed.
     pub(super) finished: Semaphore,
-    /// Number of `wait`s that were dropped before they completed.
+    /// Number of `wait` calls that were dropped before they completed.
     pub(super) dropped: Cell<u32>,
     /// The last request.
     pub(super) incoming: RefCell<Option<Incoming>>,
@@ -73,7 +73,7 @@ impl std::ops::Deref for EchoServer {
     }
 }
 
-/// Counts a `wait` as dropped, unless it completes and forgets this value.
+/// Counts a `wait` as dropped, unless the call completes and forgets this guard.
 struct DropCounter(EchoServer);
 
 impl Drop for DropCounter {
@@ -166,12 +166,12 @@ pub(super) fn client<E: Stub<Req = EchoRequest, Resp = EchoResponse>>(end: E) ->
     EchoClient::from(end)
 }
 
-/// Waits for `count` permits of the semaphore, and removes them.
+/// Waits for `count` semaphore permits and consumes them.
 pub(super) async fn consume_permits(semaphore: &Semaphore, count: u32) {
     semaphore.acquire_many(count).await.expect("no test closes a semaphore").forget();
 }
 
-/// Repeats a call until it succeeds.
+/// Retries a call until it succeeds.
 pub(super) async fn until_ok<T>(mut call: impl AsyncFnMut() -> Result<T, RpcError>) -> T {
     loop {
         match call().await {
@@ -197,7 +197,7 @@ pub(super) fn any_port() -> SocketAddr {
     ([127, 0, 0, 1], 0).into()
 }
 
-/// Runs a test in the same way as a node: on one thread, with local tasks.
+/// Runs a test the way a node runs: on one thread, with local tasks.
 pub(super) fn run_local<T>(test: impl Future<Output = T>) -> T {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");

@@ -1,4 +1,4 @@
-//! Tests that the client's end behaves in the same way over the simulated network and over TCP.
+//! Tests that the client's end behaves the same over the simulated network as over TCP.
 
 use super::echo::*;
 use labrpc::{End, Handler, LocalBoxFuture, Packet, Wire, context};

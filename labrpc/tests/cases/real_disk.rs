@@ -1,4 +1,5 @@
-//! Tests the file-backed disk: synced records survive, a prefix of the others may survive, and damage is reported.
+//! Tests the file-backed disk: synced records survive, a prefix of the unsynced ones may survive, and damage is
+//! reported.
 
 use labrpc::Disk;
 use labrpc::real::{FileDisk, OpenError, run};
@@ -55,7 +56,7 @@ fn write_records(folder: &Path, count: u64, each: bool) {
 fn expect_open_error(folder: &Path, file: &str) -> OpenError {
     let error = FileDisk::open(folder).expect_err("the file is damaged");
     let text = error.to_string();
-    assert!(text.contains(file) && text.contains("replace it with a new server"), "{text}");
+    assert!(text.contains(file) && text.contains("Replace the server with a new one"), "{text}");
     error
 }
 
@@ -120,7 +121,10 @@ fn damage_to_durable_records_is_detected_at_any_byte() {
     damaged[HEADER_BYTES as usize] ^= 1;
     fs::write(&journal, &damaged).expect("the file can be written");
     let text = expect_open_error(folder.path(), "journal").to_string();
-    assert!(text.contains("byte 24: record 1 is damaged, although it was durable when record 2"), "{text}");
+    assert!(
+        text.contains("byte 24: record 1 is damaged, even though it was durable when record 2"),
+        "{text}"
+    );
 }
 
 #[test]

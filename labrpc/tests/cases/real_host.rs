@@ -1,4 +1,4 @@
-//! Tests the real host: its clock, its tasks, and the destination of its records.
+//! Tests the real host: its clock, its tasks, and where its records go.
 
 use labrpc::real::{FileDisk, HostOptions, RealHost, run};
 use labrpc::schema::{Event, Header, Line, Node, RunId, SCHEMA, Server, Stamp, read_line};

@@ -1,4 +1,4 @@
-//! Tests calls over TCP between peers that behave correctly.
+//! Tests TCP calls between well-behaved peers.
 
 use super::echo::*;
 use super::peer::Peer;

@@ -1,4 +1,4 @@
-//! Tests that peers which violate the protocol only affect their own connection.
+//! Tests that a peer that violates the protocol affects only its own connection.
 
 use super::echo::*;
 use labrpc::{Packet, context, encode};

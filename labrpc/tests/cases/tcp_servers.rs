@@ -1,4 +1,4 @@
-//! Tests servers that are absent, come and go, or do not answer.
+//! Tests servers that are down, come and go, or do not respond.
 
 use super::echo::*;
 use super::peer::Peer;
@@ -19,7 +19,7 @@ fn a_dead_port_is_a_clear_error_until_a_server_listens() {
     run_local(async {
         let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
-        // The timeouts are longer than the test may take, so they cannot cause the error.
+        // The timeouts exceed the test's own time limit, so they cannot be the cause of the error.
         let error = unreachable(client.echo(context(), String::new()).await.expect_err(
             "nothing listens \
             there",
@@ -50,7 +50,7 @@ fn calls_fail_fast_during_backoff() {
                 break;
             }
             last = Some(error.why);
-            // A loop that is always ready would block the test's own timeout.
+            // A loop that never yields would keep the test's own timeout from firing.
             tokio::task::yield_now().await;
         }
     });

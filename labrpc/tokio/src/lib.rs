@@ -1,10 +1,11 @@
 //! The parts of tokio that the labs need, for code that runs both in a simulation and on a real system.
 //!
-//! Students' crates depend on this crate under the name `tokio`, and contain ordinary async Rust. On a real system, it
-//! calls the real tokio. In a simulation, it uses the node whose task is being polled ([`world`]): time is virtual,
-//! tasks end when their node crashes, and [`select!`] takes its order from the seed. A run is therefore determined by
-//! its seed on any platform. Rejected: forbidding tokio's functions, which students know; tokio's own seeded runtime,
-//! which needs `--cfg tokio_unstable`; a runtime for each node on a paused clock, which needs tokio's internals.
+//! Students' crates depend on this crate under the name `tokio`, and contain ordinary async Rust. On a real system,
+//! this crate calls the real tokio. In a simulation, it uses the node whose task is being polled ([`world`]): time is
+//! virtual, tasks end when their node crashes, and [`select!`] derives its polling order from the seed. A run is
+//! therefore determined by its seed on any platform. Rejected: forbidding tokio's functions, which students already
+//! know; tokio's own seeded runtime, which needs `--cfg tokio_unstable`; a runtime for each node on a paused clock,
+//! which needs tokio's internals.
 //!
 //! Anything that needs no time, threads or randomness comes straight from tokio: channels, locks, [`join!`], and the
 //! body of [`select!`]. The latter is an internal interface, hence the pinned version in `Cargo.toml`.
@@ -50,8 +51,8 @@ pub mod inner {
     pub use real::select;
 }
 
-/// Waits for several branches at once, and continues with the first one that completes. Syntax and rules are those of
-/// tokio's `select!`.
+/// Waits on several branches at once, and continues with the first one that completes. The syntax and rules are the
+/// same as for tokio's `select!`.
 ///
 /// Every poll starts with a randomly chosen branch. In a simulation, the node chooses it ([`world::Node::choose`]), so
 /// it is determined by the seed. With `biased;`, branches are polled in the order in which they are written.

@@ -1,7 +1,7 @@
 //! Channels, locks and signals. They are tokio's own, except for [`watch`] and [`Barrier`].
 //!
-//! tokio distributes the receivers of a `watch` over eight lists at random, so the order in which they wake does not
-//! depend on the seed. Its `Barrier` uses a `watch`.
+//! tokio randomly distributes a `watch`'s receivers across eight lists, so their wake-up order is not determined by the
+//! seed. tokio's `Barrier` is built on a `watch`.
 
 mod barrier;
 pub mod watch;

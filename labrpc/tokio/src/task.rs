@@ -1,4 +1,5 @@
-//! Spawning, awaiting and aborting tasks. See tokio's documentation, and the [crate's](crate) for the differences.
+//! Spawning, awaiting and aborting tasks. See tokio's documentation, and the [crate documentation](crate) for the
+//! differences.
 //!
 //! This module does not run tasks itself; the simulation or the real tokio does.
 

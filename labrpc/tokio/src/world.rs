@@ -25,7 +25,7 @@ pub trait Node {
     /// Runs `task` concurrently until it ends or the node crashes, which drops it.
     fn spawn(&self, task: LocalBoxFuture<'static, ()>);
 
-    /// Returns a number below `among`, which is at least 1, determined by the seed.
+    /// Returns a seed-determined number below `among`. `among` is at least 1.
     fn choose(&self, among: u32) -> u32;
 
     /// Records that the code called a function that cannot be simulated, and where. The run ends after this poll.
@@ -65,9 +65,9 @@ pub(crate) fn present() -> Option<Rc<dyn Node>> {
     PRESENT.with(|present| present.borrow().clone())
 }
 
-/// Gives a thread's tasks the cooperative budget that tokio assigns to each poll: after 128 immediate results, all
-/// tokio functions return pending, so that other tasks can run. Only a runtime can assign a budget, so this type holds
-/// an otherwise idle one.
+/// Gives a thread's tasks the cooperative budget that tokio assigns to each poll: after 128 immediately ready results,
+/// all tokio functions return pending, so that other tasks can run. Only a runtime can assign a budget, so this type
+/// holds an otherwise idle runtime.
 #[derive(Debug)]
 pub struct Budget(real::runtime::Runtime);
 

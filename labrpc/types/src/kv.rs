@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 pub struct Op {
     /// The client, numbered from 1.
     pub client_id: u32,
-    /// The number of the operation within the client: 1, 2, 3 …
+    /// The operation's sequence number for this client: 1, 2, 3 …
     pub op_id: u64,
 }
 
@@ -21,15 +21,15 @@ impl fmt::Display for Op {
     }
 }
 
-/// Returns the two ranges of client IDs that a production server may assign: one for clients and one for itself. It
-/// uses its own IDs for operations from programs without a session.
+/// Returns the two ranges of client IDs that a production server may assign: one for clients and one for itself. The
+/// server uses its own IDs for operations from programs that have no session.
 pub fn client_ids(server: u8) -> [RangeInclusive<u32>; 2] {
     const HALF: u32 = 1 << 23;
     let first = u32::from(server) * 2 * HALF;
     [first, first + HALF].map(|first| first..=first + (HALF - 1))
 }
 
-/// An operation on one key. A key that was never written, or that was deleted, has the empty value.
+/// An operation on one key. A key that was never written, or that was deleted, reads as the empty value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum KvCall {
@@ -102,7 +102,7 @@ impl KvCall {
         }
     }
 
-    /// Returns whether the operation only reads.
+    /// Returns whether the operation is read-only.
     pub fn is_get(&self) -> bool {
         matches!(self, KvCall::Get { .. })
     }

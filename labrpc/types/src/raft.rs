@@ -27,7 +27,7 @@ pub enum Role {
     Leader,
 }
 
-/// A timer of a server.
+/// One of a server's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Timer {
@@ -35,11 +35,11 @@ pub enum Timer {
     Election,
     /// Fires when a leader must send heartbeats.
     Heartbeat,
-    /// Fires when a leader must check that it still receives replies from a quorum.
+    /// Fires when a leader must check that it is still receiving replies from a quorum.
     Quorum,
-    /// Fires when new servers have had an election timeout to catch up (lab 4A).
+    /// Fires once new servers have been given one election timeout to catch up (lab 4A).
     CatchUp,
-    /// Fires when the successor in a leadership transfer was not elected in time (lab 4A).
+    /// Fires if the target of a leadership transfer has not been elected in time (lab 4A).
     Transfer,
 }
 
@@ -60,7 +60,7 @@ impl Timer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Durability {
-    /// Immediately. Such servers must not crash (labs 2A and 2B).
+    /// Immediately. Servers that use this mode must not crash (labs 2A and 2B).
     Assumed,
     /// Once a disk sync has completed.
     Real,

@@ -35,7 +35,7 @@ fn colour(kind: Kind) -> RGBColor {
     }
 }
 
-/// The measurements of each time slot.
+/// The measurements for each time slot.
 struct Columns {
     seconds: f64,
     done: Vec<u32>,

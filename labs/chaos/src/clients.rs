@@ -2,8 +2,8 @@
 //!
 //! Invariants
 //! - Every value is written only once, so that a read reveals which write it observed.
-//! - Each key is replaced by a new one after a few hundred operations. The number of concurrent operations per key
-//!   stays small enough to check, no matter how long the run is.
+//! - Each key is replaced by a new one after a few hundred operations. This keeps the number of concurrent operations
+//!   per key small enough to check, no matter how long the run is.
 
 use crate::phase::Phase;
 use crate::recording::{ClientLog, Recording};
@@ -35,13 +35,13 @@ use tokio::time::sleep;
 const ACTIVE_KEYS: usize = 4;
 /// Number of operations per key.
 const OPERATIONS_PER_KEY: u32 = 300;
-/// Number of operations on the initial keys. It is small, so that some keys become read-only early, which is the best
-/// way to reveal lost writes.
+/// Number of operations on the initial keys. It is kept small so that some keys become read-only early, which is the
+/// best way to expose lost writes.
 const OPERATIONS_PER_INITIAL_KEY: u32 = 20;
 /// Interval at which the servers' status is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The configuration of the clients' workload.
+/// The client workload configuration.
 #[derive(Clone)]
 pub(crate) struct Workload {
     /// The servers' addresses.

@@ -41,7 +41,7 @@ struct Arguments {
     /// Comma-separated fault kinds [default: all that this machine supports, except lost-majority]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     faults: Vec<Kind>,
-    /// Network between the servers [default: hosts, if this machine supports them]
+    /// Network between the servers [default: hosts, if this machine supports it]
     #[arg(long, value_name = "NETWORK")]
     network: Option<NetworkMode>,
     /// New directory for the run's files [default: target/raftlab/chaos/SEED, emptied for each run].
@@ -159,7 +159,7 @@ fn choose_network(arguments: &Arguments) -> Result<bool, String> {
             println!("{proxies}. Separate hosts are not available: {why}.");
             Ok(false)
         }
-        (Err(why), Some(_)) => Err(format!("separate hosts are not available here: {why}")),
+        (Err(why), Some(_)) => Err(format!("separate hosts are not available on this machine: {why}")),
     }
 }
 
@@ -172,7 +172,7 @@ fn select_faults(asked: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>
         match (check_fault_supported(*kind, folder, hosts), asked) {
             (Ok(()), _) => possible.push(*kind),
             (Err(why), []) => println!("Skipping {kind}: {why}."),
-            (Err(why), _) => return Err(format!("{kind} is not available here: {why}")),
+            (Err(why), _) => return Err(format!("{kind} is not available on this machine: {why}")),
         }
     }
     Ok(possible)
@@ -204,7 +204,7 @@ fn create_run_folder(arguments: &Arguments) -> Result<PathBuf, String> {
 fn print_report(report: &Report) {
     let done = report.timings.iter().filter(|(_, _, done)| *done).count();
     println!(
-        "\n{done} operations succeeded, {} have an unknown outcome, {} failed.",
+        "\n{done} operations succeeded, {} had an unknown outcome, {} failed.",
         report.unknown,
         report.timings.len() - done - report.unknown
     );

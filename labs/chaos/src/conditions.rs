@@ -42,7 +42,7 @@ impl Conditions {
 /// after the last server.
 pub(crate) struct NetworkConditions {
     places: usize,
-    /// For each direction: the effect of each fault, by the fault's number.
+    /// For each direction: the effect of each fault, keyed by fault number.
     faults: Mutex<Vec<Vec<(usize, Conditions)>>>,
     now: Vec<watch::Sender<Conditions>>,
 }

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 /// Copies a folder while its server may be running, so the copy can be inconsistent.
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     remove(to)?;
-    // Files that are deleted in the meantime are not an error.
+    // It is not an error if files are deleted during the copy.
     let mut copying = Command::new("cp");
     copying.args(["-r", "--sparse=always"]).arg(from).arg(to).stderr(Stdio::null()).status()?;
     Ok(())

@@ -1,5 +1,5 @@
-//! Disaster recovery: after a majority has lost its disks, no server is allowed to answer until an operator recovers
-//! the cluster from a surviving server's data.
+//! Disaster recovery: after a majority of the servers lose their disks, no server may serve requests until an operator
+//! recovers the cluster from a surviving server's data.
 
 use crate::finding::{Finding, append_final_reads, check_linearizable};
 use crate::missed_writes::missed_writes;
@@ -17,10 +17,10 @@ use std::io;
 use std::time::{Duration, Instant};
 use tracecheck::linear::{Budget, Verdict, check};
 
-/// How long a server of the old cluster tries to rejoin.
+/// How long a server from the old cluster tries to rejoin.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What was observed after the loss.
+/// What was observed after the disks were lost.
 pub(crate) struct Disaster {
     /// When the last of these disks was lost, in nanoseconds since the clients started.
     since: u64,
@@ -37,7 +37,7 @@ struct Recovery {
     survivor_state: (AppliedState, u64),
     /// The output of `kvserver recover`.
     output: String,
-    /// A server that returned with its old data, and what it did if it was admitted.
+    /// A server that came back with its old data, and what it did if it was admitted.
     old_member: (Id, Option<String>),
 }
 
@@ -46,8 +46,8 @@ impl Disaster {
         Disaster { since, recovered: None, after: None }
     }
 
-    /// Recovers the cluster as described in the operators' manual: starts from the server with the most data, and then
-    /// lets the others join. Returns the new cluster's name; the inner error explains why the recovery failed.
+    /// Recovers the cluster as described in the operators' manual: starts from the server with the longest log, and
+    /// then lets the others join. Returns the new cluster's name; the inner error explains why the recovery failed.
     pub(crate) fn recover(
         &mut self,
         stage: &mut Testbed,
@@ -198,8 +198,8 @@ impl Recovery {
 
     fn check_old_member_rejected(&self) -> Finding {
         match &self.old_member {
-            (id, None) => Finding::passed(format!("{id} returned with its old disk and was not admitted")),
-            (id, Some(what)) => Finding::failed(format!("{id} returned with its old disk, and {what}"), ""),
+            (id, None) => Finding::passed(format!("{id} came back with its old disk and was not admitted")),
+            (id, Some(what)) => Finding::failed(format!("{id} came back with its old disk, and {what}"), ""),
         }
     }
 }

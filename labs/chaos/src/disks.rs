@@ -15,10 +15,10 @@ use std::process::{Command, Stdio};
 
 /// The root of the cgroup hierarchy that throttles block I/O.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup/blkio";
-/// Prefix of a cgroup's name. The ID of the process that created the cgroup follows it.
+/// Prefix of a cgroup's name. It is followed by the ID of the process that created the cgroup.
 const CGROUP_PREFIX: &str = "raftlab-chaos-";
 const WRITE_IOPS_FILE: &str = "blkio.throttle.write_iops_device";
-/// A server needs about 200 MiB: three segments of its log, and snapshots.
+/// A server needs about 200 MiB: three log segments, plus snapshots.
 const SMALL_DISK_SIZE: &str = "320m";
 
 /// A cgroup that throttles disk writes.
@@ -32,7 +32,7 @@ impl DiskThrottle {
     /// Creates a cgroup for the disk that contains this folder.
     pub(crate) fn new(folder: &Path) -> io::Result<DiskThrottle> {
         let number = folder.metadata()?.dev();
-        // Extract the numbers in the same way as the C library.
+        // Extract the device numbers the same way the C library does.
         let (major, minor) =
             (number >> 8 & 0xfff | number >> 32 & !0xfff, number & 0xff | number >> 12 & !0xff);
         let device = Path::new("/sys/dev/block").join(format!("{major}:{minor}")).canonicalize()?;

@@ -1,7 +1,7 @@
 //! Faults and when they happen: a schedule that is determined by the seed.
 //!
-//! Invariant: the same seed, duration, number of servers and fault kinds give the same schedule. Only the identity of
-//! the leader at a given moment depends on the run.
+//! Invariant: the same seed, duration, number of servers and fault kinds give the same schedule. The only thing that
+//! varies between runs is which server is the leader at a given moment.
 
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng};
@@ -40,7 +40,8 @@ pub enum Kind {
     Rolling,
     /// Remove a server from the cluster, and add it again.
     Members,
-    /// Erase the disks of a minority. The servers restart with empty disks, and are then replaced by new ones.
+    /// Erase the disks of a minority of the servers. Those servers restart with empty disks, and are then replaced by
+    /// new ones.
     LostDisk,
     /// Start a copy of a server's data directory while the original is running. Half of the time, use a disk clone,
     /// which cannot detect that it is a copy.
@@ -49,8 +50,8 @@ pub enum Kind {
     OutdatedCopy,
     /// Damage a server's newest snapshot, and replace the server if it cannot start without it.
     DamagedSnapshot,
-    /// Erase the disks of a majority, as the last fault. The cluster stops until it is recovered from another server's
-    /// data. Not enabled by default.
+    /// As the last fault, erase the disks of a majority of the servers. The cluster is unavailable until it is
+    /// recovered from a surviving server's data. Not enabled by default.
     LostMajority,
 }
 
@@ -115,7 +116,7 @@ impl Kind {
     }
 }
 
-/// Time for each server in a rolling restart.
+/// Time allotted to each server in a rolling restart.
 pub(crate) const ROLLING_STEP_MS: u64 = 1_500;
 /// Quiet period before the first fault, during which the servers elect their first leader.
 const WARM_UP_MS: u64 = 1_000;

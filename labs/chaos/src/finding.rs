@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::linear::{Budget, History, Verdict, check};
 use tracecheck::schema::{KvCall, KvOutcome};
 
-/// Width of a table of operations.
+/// Width of an operation table.
 const WIDTH: usize = 100;
 
 /// The result of a check.
@@ -25,7 +25,7 @@ pub enum Finding {
         /// The events that prove it.
         proof: String,
     },
-    /// Something took longer than allowed. On a busy machine, this can happen to correct servers.
+    /// Something took longer than allowed. On a busy machine, this can happen even to correct servers.
     TimedOut {
         /// What took too long.
         sentence: String,
@@ -51,8 +51,8 @@ impl Finding {
     }
 }
 
-/// Checks that the history observed by a cluster's clients is linearizable, including the final read of every key if it
-/// is known.
+/// Checks that the history observed by a cluster's clients is linearizable, including the final read of every key if
+/// available.
 pub(crate) fn check_linearizable(
     seen: &History,
     last: Option<&BTreeMap<String, String>>,

@@ -20,9 +20,9 @@ use std::process::{self, Command, Stdio};
 use std::sync::Arc;
 use std::thread;
 
-/// The port of every server on its host.
+/// The port that every server listens on within its host.
 const PORT: u16 = 7000;
-/// Burst size of a slow connection: a few packets.
+/// Burst size for a rate-limited connection: a few packets.
 const BURST_BYTES: u32 = 6000;
 
 /// The network namespace of one host.
@@ -31,7 +31,7 @@ pub(crate) struct Host(Arc<File>);
 
 impl Host {
     fn new() -> io::Result<Host> {
-        // Entering a namespace affects the whole thread, and the calling thread must stay in its own.
+        // Entering a namespace affects the whole thread, and the calling thread must stay in its original namespace.
         run_on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             Ok(Host(Arc::new(File::open("/proc/thread-self/ns/net")?)))

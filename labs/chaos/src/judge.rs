@@ -1,7 +1,7 @@
 //! Checks a run, and reports what passed, what failed, and what was inconclusive.
 //!
 //! Invariants
-//! - A server bug is proven by events, never by how long something took.
+//! - A server bug is proven only by events, never by timing.
 //! - An inconclusive check does not count as passed.
 
 use crate::fault::Kind;
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// If this process went unscheduled for this long, the machine was too busy for reliable timing verdicts.
 const MAX_UNSCHEDULED: Duration = Duration::from_secs(2);
 
-/// The effect of a kind of fault on the clients.
+/// The impact of one kind of fault on the clients.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultImpact {
     /// How many faults of this kind happened.
@@ -38,7 +38,7 @@ pub struct Report {
     pub timings: Vec<(u64, u64, bool)>,
     /// Number of operations with an unknown outcome.
     pub unknown: usize,
-    /// The effects on the clients, by kind of fault.
+    /// The impact on the clients, by fault kind.
     pub impact: BTreeMap<&'static str, FaultImpact>,
     /// For each slot: the current server's name, and the memory use in bytes at the start and at the end.
     pub memory: Vec<(String, u64, u64)>,
@@ -59,9 +59,9 @@ fn check_final_state(back: &FinalState, unscheduled: Duration) -> Vec<Finding> {
             Finding::passed(format!("every server holds the same {} keys as of entry {index}", state.len()))
         }
         Err(Mismatch::State(how)) => Finding::failed(format!("the servers' states differ: {how}"), ""),
-        Err(Mismatch::Lagging(how)) => {
-            Finding::inconclusive(format!("the servers did not reach the same entry in time: {how}"))
-        }
+        Err(Mismatch::Lagging(how)) => Finding::inconclusive(format!(
+            "the servers did not converge on the same log entry in time: {how}"
+        )),
     });
     findings.push(match after {
         Some(time) => Finding::passed(format!(
@@ -192,7 +192,7 @@ mod tests {
     use tracecheck::linear::History;
     use tracecheck::schema::{KvCall, KvOutcome};
 
-    /// Returns a run in which a client put `a` into the key `k`, and afterwards every server holds `held`.
+    /// Returns a run in which a client writes `a` to key `k`, and every server ends up holding `held`.
     fn sample_run(held: &str) -> RunData {
         let mut history = History::new();
         let put = KvCall::Put { key: "k".to_owned(), value: "a".to_owned() };

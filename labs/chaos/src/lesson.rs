@@ -1,10 +1,10 @@
-//! Two lessons on real servers. They show which data is lost when a membership change skips a step, and that the
-//! complete procedure loses nothing.
+//! Two lessons that run on real servers. They show what data is lost when a membership change skips a step, and that
+//! the full procedure loses nothing.
 //!
 //! Nothing here depends on chance: a server that must miss an event is stopped while it happens, and each step waits
 //! until the previous one has taken effect.
 //!
-//! Rejected: paused servers, because messages to them would wait in their sockets.
+//! Rejected: pausing servers, because messages sent to them would queue up in their sockets.
 
 use crate::conditions::Conditions;
 use crate::network::Network;
@@ -54,9 +54,9 @@ impl Lesson {
 /// The result of a lesson.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Whether the write that was reported as successful still exists.
+    /// Whether the acknowledged write still exists.
     pub kept: bool,
-    /// The broken rules: a sentence for each, and the events that prove it.
+    /// The violated rules, each with a one-sentence description and the events that prove the violation.
     pub broken: Vec<(String, String)>,
     /// How many rules held, and how often they were checked.
     pub held: (usize, u64),
@@ -85,7 +85,7 @@ pub fn run_lesson(
     Ok(Outcome { kept, broken, held })
 }
 
-/// The servers of a lesson, by number.
+/// The lesson's servers, indexed by number.
 struct LessonCluster<'a> {
     program: PathBuf,
     cluster: String,
@@ -110,7 +110,7 @@ impl LessonCluster<'_> {
             is_done.then_some(())
         })?;
         self.write(1, "x")?;
-        self.narrate("s1 and s4 stop, and s2 restarts. It knows only about s1, s2 and s3");
+        self.narrate("s1 and s4 stop, and s2 restarts. s2 only knows about s1, s2 and s3");
         self.power_off(&[1, 4]);
         self.start(2, &[])?;
         match self.put(2, "y", "written", ELECTION_TIME) {
@@ -129,7 +129,7 @@ impl LessonCluster<'_> {
     fn early_vote(&mut self) -> Result<bool, String> {
         self.bootstrap()?;
         self.narrate(
-            "The cluster receives some data. s4 and s5 are added one at a time, over slow connections",
+            "Some data is written to the cluster. s4 and s5 are added one at a time, over slow connections",
         );
         let page = "x".repeat(PAGES.1);
         for number in 0..PAGES.0 {
@@ -142,7 +142,7 @@ impl LessonCluster<'_> {
         // well.
         self.transfer_leadership(2)?;
         self.add_stopped_learner(5, 3)?;
-        self.narrate("s4 and s5 stop before they have received the data, and so does s3");
+        self.narrate("s4 and s5 stop before they have received the data. s3 also stops");
         self.power_off(&[3]);
         self.write(2, "x")?;
         self.narrate("s1 and s2 stop; s3, s4 and s5 restart with fast connections");

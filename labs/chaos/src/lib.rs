@@ -1,7 +1,7 @@
 //! Real servers under faults, and a checker: `cargo labs chaos`.
 //!
-//! [`play`] starts `kvserver` processes on this machine, and clients that read and write. A seeded schedule kills,
-//! pauses, isolates and slows down servers. [`Report`] then shows whether any data was lost.
+//! [`play`] starts `kvserver` processes on this machine, along with clients that read and write. A seeded schedule
+//! kills, pauses, isolates and slows down servers. [`Report`] then shows whether any data was lost.
 //!
 //! ```text
 //! seed ─▶ fault (schedule) ─▶ stage ─▶ servers: processes
@@ -15,7 +15,7 @@
 //!
 //! Invariants
 //! - Nothing outlives a run: no process, no port, no network.
-//! - No verdict about correctness depends on real time.
+//! - Correctness verdicts never depend on wall-clock time.
 
 #![cfg(target_os = "linux")]
 

@@ -21,7 +21,7 @@ pub(crate) enum Action {
     RestoreCopy,
 }
 
-/// The steps of a loss: when they happen, in thousandths of the fault's duration, and which servers they affect.
+/// The steps of a disk loss: when they happen, in thousandths of the fault's duration, and which servers they affect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskLoss {
     pub(crate) steps: Vec<(u64, Action, usize)>,

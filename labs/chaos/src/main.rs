@@ -1,7 +1,7 @@
 //! `cargo labs chaos`.
 //!
-//! Exit codes: 0 all checks passed, 1 a check failed or something took too long, 2 the command could not run, 3 a check
-//! was inconclusive.
+//! Exit codes: 0 all checks passed, 1 a check failed or something timed out, 2 the command could not run, 3 a check was
+//! inconclusive.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Detects reads that miss an acknowledged write: they return nothing, or an older value, although a newer write had
+//! Detects reads that miss an acknowledged write: they return nothing or a stale value, even though a newer write had
 //! already succeeded.
 //!
 //! The linearizability check also rejects such a history, but what users want to know first is whether data was lost.
@@ -81,10 +81,7 @@ fn find_missed_write(read: &Operation, all: &[Operation]) -> Option<(u64, String
     let (key, writer, call) = (read.call.key(), missing.client, &missing.call);
     Some((
         read.invoked,
-        format!(
-            "{reader} of {key} found {what}, although c{writer}'s `{call}` had \
-        succeeded"
-        ),
+        format!("{reader} of {key} found {what}, even though c{writer}'s `{call}` had succeeded"),
     ))
 }
 

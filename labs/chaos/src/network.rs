@@ -25,7 +25,7 @@ enum Topology {
 impl Network {
     /// Creates a network for `count` servers.
     pub(crate) fn open(count: usize, hosts: bool, seed: u64) -> io::Result<Network> {
-        // The clients have an additional slot.
+        // The clients get an extra slot.
         let conditions = NetworkConditions::new(count + 1);
         if hosts {
             let servers = (0..count).map(Hosts::address).collect();
@@ -36,7 +36,7 @@ impl Network {
         Ok(Network { servers, conditions, between: Topology::Relays(lines, sockets) })
     }
 
-    /// Returns the address at which one server reaches the other.
+    /// Returns the address that server `from` uses to reach server `to`.
     pub(crate) fn address(&self, from: usize, to: usize) -> SocketAddr {
         match &self.between {
             Topology::Hosts(_) => self.servers[to],
@@ -53,7 +53,7 @@ impl Network {
         }
     }
 
-    /// Applies a fault's network conditions in these directions.
+    /// Applies a fault's network conditions to the given directed links.
     pub(crate) fn begin(
         &self,
         fault: usize,

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// The network conditions caused by a fault.
 #[derive(Debug, PartialEq)]
 pub(crate) struct NetworkFault {
-    /// The affected directions from one server to another. The index after the last server stands for the clients.
+    /// The affected directed links between servers. The index after the last server represents the clients.
     pub(crate) links: Vec<(usize, usize)>,
     pub(crate) conditions: Conditions,
     pub(crate) text: String,
@@ -33,10 +33,10 @@ impl NetworkFault {
                 let ways = all.flat_map(|other| [to(other), from(other)]).collect();
                 (ways, cut, format!("disconnect {}'s host", name(victim)))
             }
-            // Both can still reach the others, which may then disagree with them about which servers are alive.
+            // Both servers can still reach the rest of the cluster, so the servers may disagree about who is alive.
             Kind::Cut if draw % 4 == 1 => {
                 let other = another(draw / 4);
-                let text = format!("cut {} off from {} only", name(victim), name(other));
+                let text = format!("cut the link between {} and {}", name(victim), name(other));
                 (vec![to(other), from(other)], cut, text)
             }
             Kind::Cut => {

@@ -2,7 +2,7 @@
 //!
 //! Invariants
 //! - The lines of the file are in real-time order, because all clients share one thread.
-//! - In a traced run, the file contains every record of the clients, like the servers' traces; otherwise only requests
+//! - In a traced run, the file contains all client records, like a server trace; otherwise it contains only requests
 //!   and responses.
 
 use labrpc::schema::{Event, Header, Node, Op, Record, Stamp};
@@ -25,7 +25,7 @@ pub(crate) struct OperationTiming {
     pub(crate) done: bool,
 }
 
-/// Everything that was recorded about the clients.
+/// All recorded client activity.
 #[derive(Default)]
 pub(crate) struct ClientLog {
     pub(crate) history: History,
@@ -70,7 +70,7 @@ impl Recording {
     /// Closes the file, and returns what was recorded.
     ///
     /// # Errors
-    /// Returns an error if something could not be written.
+    /// Returns an error if a write failed.
     pub(crate) fn finish(&self) -> io::Result<ClientLog> {
         let records = self.state.borrow().records;
         let at = Stamp { node: Node::Run, inc: 1, seq: 1 };

@@ -2,10 +2,10 @@
 //! network conditions.
 //!
 //! The relays carry TCP streams, so bytes are never lost or reordered: a simulated loss delays the data and everything
-//! after it. A cut appears as silence, even to servers that are trying to connect.
+//! after it. A cut link is simply silent, even for servers that are trying to connect.
 //!
-//! Invariant: bytes from one server to another are subject to the conditions of that direction, whichever server opened
-//! the connection.
+//! Invariant: bytes from one server to another are subject to the conditions for that direction, regardless of which
+//! server opened the connection.
 
 use crate::conditions::{Conditions, NetworkConditions};
 use rand::{RngExt, SeedableRng};
@@ -25,23 +25,23 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// Maximum number of bytes per read.
 const CHUNK_BYTES: usize = 16 << 10;
-/// Maximum number of chunks in transit. Beyond that, the sender has to wait, as on a real connection.
+/// Maximum number of chunks in flight. Beyond that, the sender blocks, as it would on a real connection.
 const MAX_CHUNKS_IN_TRANSIT: usize = 256;
-/// TCP's first retransmission timeout; it doubles each time.
+/// TCP's initial retransmission timeout, which doubles on each retry.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 /// After a cut is healed, TCP may wait up to this much longer, because of its retransmission backoff.
 const MAX_DELAY_AFTER_CUT: Duration = Duration::from_secs(1);
 
 /// All active relays. Dropping them closes every port and connection.
 pub(crate) struct Relays {
-    /// The address at which each server reaches each other one.
+    /// For each pair of servers, the address that the first uses to reach the second.
     addresses: Vec<Vec<SocketAddr>>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Relays {
-    /// Opens the relays between servers at these addresses.
+    /// Opens relays between the servers at the given addresses.
     pub(crate) fn open(
         servers: &[SocketAddr],
         conditions: &NetworkConditions,
@@ -78,7 +78,7 @@ impl Relays {
         Ok(Relays { addresses, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// Returns the address at which one server reaches the other.
+    /// Returns the address that server `from` uses to reach server `to`.
     pub(crate) fn address(&self, from: usize, to: usize) -> SocketAddr {
         self.addresses[from][to]
     }
@@ -123,7 +123,7 @@ async fn relay_connection(
     mut back: ConditionsReceiver,
     random: Random,
 ) {
-    // TCP's first packets are also subject to the network conditions.
+    // The TCP handshake is also subject to the network conditions.
     if wait_until_open(&mut there, &random).await.is_none()
         || wait_until_open(&mut back, &random).await.is_none()
     {
@@ -166,7 +166,7 @@ async fn forward(
     let (send, mut underway) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS_IN_TRANSIT);
     let reading = async move {
         let mut piece = vec![0; CHUNK_BYTES];
-        // The end of the stream is delayed like its bytes, because the channel closes after them.
+        // EOF is delayed along with the data, because the channel closes only after the last chunk.
         while let Ok(count @ 1..) = reads.read(&mut piece).await {
             if send.send((Instant::now(), piece[..count].to_vec())).await.is_err() {
                 return;

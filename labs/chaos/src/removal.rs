@@ -25,7 +25,7 @@ pub(crate) struct TemporaryRemoval {
 }
 
 impl TemporaryRemoval {
-    /// Removes the server. Requests are sent from `host`.
+    /// Starts removing the server. Requests are sent from `host`.
     pub(crate) fn begin(
         cluster: &str,
         servers: &[SocketAddr],

@@ -1,6 +1,6 @@
 //! A run: starts the cluster and the clients, carries out the schedule, and waits until the cluster has recovered.
 //!
-//! Invariant: when [`run`] returns, for any reason, it leaves no processes or open ports behind.
+//! Invariant: no matter why [`run`] returns, it leaves no processes or open ports behind.
 
 use crate::clients::{Workload, lock, run_clients};
 use crate::disaster::Disaster;
@@ -38,12 +38,12 @@ pub struct Plan {
     pub clients: u32,
     /// Total operations per second across all clients.
     pub rate: u32,
-    /// The kinds of faults.
+    /// The kinds of faults to inject.
     pub faults: Vec<Kind>,
     /// Whether each server has its own host, so that faults affect packets. Otherwise they affect the traffic relayed
     /// between ports.
     pub hosts: bool,
-    /// The folder for all files of the run. It exists and is empty.
+    /// The run's output folder. It must exist and be empty.
     pub folder: PathBuf,
     /// The path to the `kvserver` binary.
     pub program: PathBuf,
@@ -51,38 +51,38 @@ pub struct Plan {
     pub traced: bool,
 }
 
-/// A fault that happened.
+/// A fault that was injected.
 #[derive(Clone, Debug)]
 pub struct InjectedFault {
     /// The kind of fault.
     pub kind: Kind,
     /// A description that names the affected servers.
     pub text: String,
-    /// When it started, measured from the start of the clients.
+    /// When the fault began, relative to when the clients started.
     pub from: Duration,
     /// When it ended.
     pub to: Duration,
 }
 
-/// The data of a run, ready to be checked.
+/// The data collected during a run, ready to be checked.
 pub(crate) struct RunData {
     /// What the clients observed, up to the moment when a majority lost its disks, if that happened.
     pub(crate) recorded: ClientLog,
-    /// The state of the cluster after the last fault, or the reason why it could not be recovered.
+    /// The state of the cluster after the last fault, or the reason it could not be recovered.
     pub(crate) final_state: Result<FinalState, String>,
     /// What was observed after a majority had lost its disks.
     pub(crate) disaster: Option<Disaster>,
     pub(crate) happened: Vec<InjectedFault>,
-    /// Number of faults that were skipped, because no server was eligible.
+    /// Number of faults skipped because no server was eligible.
     pub(crate) skipped: usize,
     /// Server failures, one sentence each.
     pub(crate) failures: Vec<String>,
     /// Servers that did not stop in time, one sentence each.
     pub(crate) slow_shutdowns: Vec<String>,
-    /// The longest time for which this process was not scheduled. A machine that is this busy delays the servers as
-    /// well.
+    /// The longest this process went without being scheduled. A machine that busy delays the servers as well.
     pub(crate) unscheduled: Duration,
-    /// For each slot: the final server's name, and the memory use in bytes at the start and at its lowest near the end.
+    /// For each slot: the name of the last server to occupy it, its initial memory usage, and its lowest memory usage
+    /// near the end of the run, in bytes.
     pub(crate) memory: Vec<(String, u64, u64)>,
     pub(crate) header: Header,
 }
@@ -99,8 +99,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the last fault waits for its preconditions to be met.
 const LAST_FAULT_TIMEOUT_MS: u64 = 20_000;
 
-/// Prepares slow and full disks. If both are requested, the first server has a real disk, which can be slowed down, and
-/// the second one a small disk.
+/// Sets up the slow-disk and full-disk faults. If both are requested, servers alternate between a real disk, which can
+/// be throttled, and a small disk.
 fn prepare_disks(plan: &Plan) -> io::Result<(Option<DiskThrottle>, BTreeMap<usize, SmallDisk>)> {
     let (slow, full) = (plan.faults.contains(&Kind::SlowDisk), plan.faults.contains(&Kind::FullDisk));
     let mut small = BTreeMap::new();
@@ -333,7 +333,7 @@ fn wait_for_recovery(
     Ok((recorded, FinalState { settled, recovery_time: after }))
 }
 
-/// Carries out the schedule. Returns the faults that happened, and the number of skipped ones.
+/// Executes the schedule. Returns the injected faults and the number of faults skipped.
 fn run_schedule(
     stage: &mut Testbed,
     planned: &[PlannedFault],

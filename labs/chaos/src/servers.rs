@@ -43,12 +43,12 @@ pub(crate) struct Server {
     /// Its current id.
     pub(crate) id: Id,
     listen: SocketAddr,
-    /// The address at which it reaches the server in each slot.
+    /// The addresses it uses to reach its peers, indexed by slot.
     peer_addresses: Vec<SocketAddr>,
     came: JoinMode,
     /// Whether it runs on a copy of another server's folder.
     is_copy: bool,
-    /// Whether it runs under its old id although its disk was lost, so that it has forgotten everything.
+    /// Whether it has lost its disk, and therefore all its state, but still runs under its old ID.
     pub(crate) lost_data: bool,
     /// Whether it replaced another server and has not been seen as a voter yet.
     pub(crate) is_joining: bool,
@@ -70,7 +70,7 @@ enum JoinMode {
     Later { instead_of: Option<Id> },
 }
 
-/// The clock that a process starts with: the normal one, or one that is a number of seconds ahead.
+/// The clock a process starts with: either the system clock or one set some number of seconds ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clock {
     Usual,
@@ -110,8 +110,8 @@ impl Server {
         }
     }
 
-    /// Creates a duplicate of this server that uses a copy of its folder and a different port. The copy can be a disk
-    /// clone, which cannot detect that it is a copy.
+    /// Creates a duplicate of this server that uses a copy of its folder and a different port. With `is_clone`, the
+    /// duplicate simulates a disk clone and cannot detect that it is a copy.
     pub(crate) fn copy(&self, common: &SharedSettings, is_clone: bool) -> io::Result<Server> {
         let listen = match &self.host {
             Some(_) => SocketAddr::new(self.listen.ip(), self.listen.port() + 1),
@@ -121,7 +121,7 @@ impl Server {
         reached[self.slot] = listen;
         // Use a slot beyond the last one, which belongs to no server.
         let place = self.slot + reached.len();
-        // The copy writes no trace, like a server that has lost its disk.
+        // The copy is marked as having lost its disk so that it writes no trace.
         let mut copy = Server::new(place, listen, reached, self.host.clone());
         (copy.came, copy.id, copy.is_copy, copy.lost_data) = (self.came, self.id, true, true);
         fs::create_dir_all(copy.disk(common))?;
@@ -162,7 +162,7 @@ impl Server {
         rename(&self.disk(common).join(self.name()), &self.saved_data_path(common))
     }
 
-    /// Restores the data that it had before its disk was lost. The server must not be running.
+    /// Restores the data that the server had before it lost its disk. The server must not be running.
     pub(crate) fn restore_disk(&mut self, common: &SharedSettings) -> io::Result<()> {
         let data = self.disk(common).join(self.name());
         if data.exists() {
@@ -218,8 +218,8 @@ impl Server {
         command
     }
 
-    /// Turns this server into a single-member cluster. It must not be running. Returns the output of the command, or
-    /// why it failed.
+    /// Turns this server into a single-member cluster. The server must not be running. Returns the command's output, or
+    /// the reason it failed.
     pub(crate) fn recover(&self, common: &SharedSettings) -> io::Result<Result<String, String>> {
         let mut command = self.command(common, Clock::Usual, "recover");
         let mut run = || command.arg("--yes").stdin(Stdio::null()).output();
@@ -345,12 +345,12 @@ pub(crate) fn disk(folder: &Path, place: usize) -> PathBuf {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Fails if the process has already ended.
+        // This fails if the process has already exited.
         let _ = self.kill();
     }
 }
 
-/// Returns the last lines of a log that contain errors, or the last line.
+/// Returns the last few error lines in a log, or its last line if there are none.
 pub(crate) fn last_errors(log: &Path) -> String {
     let Ok(file) = File::open(log) else { return String::new() };
     let lines: Vec<String> = BufReader::new(file).lines().map_while(Result::ok).collect();

@@ -16,7 +16,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The final checks made after the clients have finished.
 #[derive(Debug)]
 pub(crate) struct FinalReads {
-    /// What the clients of the store observed.
+    /// What the store clients observed.
     pub(crate) store: Option<store_clients::Observations>,
     /// The number of keys that could not be read, with the last error.
     pub(crate) unread: Option<(usize, String)>,
@@ -74,7 +74,10 @@ async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
         };
         if held.0 != before.0 {
             let (one, two) = (before.0, held.0);
-            let why = format!("{other} has applied the log up to {one}, {number} up to {two}");
+            let why = format!(
+                "{other} has applied the log up to index {one}, but {number} has applied it up to \
+                index {two}"
+            );
             return Err(Mismatch::Lagging(why));
         }
         if let Some(why) = difference((*other, &before.1), (number, &held.1)) {
@@ -96,7 +99,7 @@ fn difference(
     Some(format!("{key} holds {} on {one}, but {} on {other}", value(held), value(holds)))
 }
 
-/// Reads all of a server's data at one index.
+/// Reads all of a server's data as of a single index.
 pub(crate) async fn read(node: &NodeClient) -> Result<AppliedState, String> {
     let (mut all, mut after, mut index) = (BTreeMap::new(), None, None);
     loop {

@@ -2,7 +2,7 @@
 //!
 //! Invariants
 //! - When a fault ends, its changes are reverted, even if other faults overlap it.
-//! - A server that is down because of a fault is not affected by another one.
+//! - A server that is down because of one fault is not hit by a second fault.
 //! - A disk is lost only while every server is a voter, so the affected servers are a minority.
 
 use crate::clients::{ClusterStatus, lock};
@@ -33,9 +33,9 @@ pub(crate) struct ActiveFault {
     all: bool,
     /// A description of the fault.
     pub(crate) text: String,
-    /// The server that a rolling restart has reached.
+    /// The server whose turn it is in a rolling restart.
     turn: Option<usize>,
-    /// The lost disks, and what else happens at the same time.
+    /// The disk loss, including what happens to the other servers in the meantime.
     loss: DiskLoss,
     /// The number of completed steps.
     done: usize,
@@ -53,9 +53,9 @@ pub(crate) struct Testbed {
     pub(crate) throttle: Option<DiskThrottle>,
     /// The disks that can be filled, by server.
     pub(crate) small_disks: BTreeMap<usize, SmallDisk>,
-    /// Copies that run alongside their original servers, by the fault's number.
+    /// Copies that run alongside their original servers, keyed by fault number.
     pub(crate) copies: BTreeMap<usize, Server>,
-    /// Servers that are currently removed from the cluster, by the fault's number.
+    /// Servers that are currently removed from the cluster, keyed by fault number.
     pub(crate) removals: BTreeMap<usize, TemporaryRemoval>,
     /// The highest server ID used so far.
     pub(crate) last_id: u8,
@@ -140,7 +140,7 @@ impl Testbed {
         self.servers.iter().map(Server::name).collect()
     }
 
-    /// Returns whether a server has lost its disk, or has not become a voter again since then.
+    /// Returns whether any server has lost its disk and has not yet rejoined as a voter.
     fn has_unrecovered_disk_loss(&self) -> bool {
         self.servers.iter().any(|server| server.lost_data || server.is_joining)
             || self.active.iter().any(|active| !active.loss.steps.is_empty())
@@ -226,7 +226,7 @@ impl Testbed {
                 copy.start(&self.common, Clock::Usual)?;
                 self.copies.insert(number, copy);
                 let what = if is_clone { "clone the disk" } else { "copy the folder" };
-                Ok(format!("{what} of {name}, and start the copy as well"))
+                Ok(format!("{what} of {name}, and run the copy alongside the original"))
             }
             Kind::DamagedSnapshot => {
                 self.servers[victim].kill()?;
@@ -283,7 +283,7 @@ impl Testbed {
                 // It may have stopped because of the full disk.
                 self.servers[victim].start(&self.common, Clock::Usual)
             }
-            // A server that has not stopped by now is out of time, so kill it.
+            // A server that has not stopped by now has timed out, so kill it.
             Kind::Rolling => self.servers.iter_mut().try_for_each(|server| {
                 if server.stop_requested {
                     server.kill()?
@@ -330,7 +330,7 @@ impl Testbed {
                 matches!(active.planned.kind, Kind::FullDisk | Kind::DamagedSnapshot)
                     && active.victim == number
             };
-            // A server that has lost its disk may stop, because the cluster does not admit it.
+            // A server that has lost its disk may exit because the cluster refuses to admit it.
             if server.lost_data || self.active.iter().any(may_end) {
                 continue;
             }
@@ -383,7 +383,7 @@ impl Testbed {
         let server = &mut self.servers[place];
         server.kill()?;
         server.lost_data = true;
-        // For a small disk, this folder is the mount point, which remains.
+        // On a small disk, this folder is the mount point, so delete only its contents.
         for entry in fs::read_dir(server.disk(&self.common))? {
             fs::remove_dir_all(entry?.path())?;
         }
@@ -409,7 +409,7 @@ impl Testbed {
             let name = server.name();
             match server.shut_down()? {
                 Shutdown::Orderly => {}
-                // The cluster did not admit it.
+                // The cluster refused to admit this server.
                 Shutdown::Failed(_) if server.lost_data => {}
                 Shutdown::Failed(status) => {
                     let said = last_errors(&server.log(&self.common));

@@ -1,4 +1,4 @@
-//! Clients that use features of the store: transactions, watches, and a lock based on a lease.
+//! Clients that exercise the store's transactions and watches, and a lease-based lock.
 //!
 //! Invariants
 //! - Each transaction writes the same value to two keys, so that a partial transaction is detected.
@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// Number of clients that write, that compete for the lock, and that watch.
+/// Number of writers, lock contenders and watchers.
 const WRITERS: u64 = 2;
 const LOCK_CLIENTS: u64 = 3;
 const WATCHERS: usize = 2;
@@ -43,7 +43,7 @@ pub(crate) struct Observations {
     written: Vec<(Revision, String)>,
     /// The events that each watcher received: revision, key and value.
     received: Vec<Vec<(Revision, String, String)>>,
-    /// The revision before which each watcher has received everything.
+    /// For each watcher, the next expected revision. All earlier revisions have been received.
     next_revision: Vec<Revision>,
     /// The periods in which a client held the lock.
     held: Vec<(Instant, Instant)>,
@@ -53,7 +53,7 @@ pub(crate) struct Observations {
 
 type SharedObservations = Rc<RefCell<Observations>>;
 
-/// The keys of the transactions and of the lock, which no other clients use.
+/// The keys used for the transactions and the lock. No other clients use them.
 #[derive(Clone)]
 struct KeyNames {
     transactions: String,
@@ -249,8 +249,8 @@ impl Observations {
             return vec![Finding::inconclusive("no transaction succeeded, so the watches were not tested")];
         }
         vec![Finding::passed(format!(
-            "{} transactions had unique revisions, {} watchers received every change once and in order, and \
-             the lock was held {} times, by one client at a time",
+            "{} transactions had unique revisions, {} watchers received every change exactly once and in order, and \
+             the lock was acquired {} times, never by two clients at once",
             self.written.len(),
             self.received.len(),
             self.held.len()

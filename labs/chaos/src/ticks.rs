@@ -10,7 +10,7 @@ pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval of the main loop.
 const TICK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Why a run ended without a result to check.
+/// The reason a run ended without producing a result.
 #[derive(Debug)]
 pub enum RunError {
     /// The user interrupted the run.

@@ -1,4 +1,4 @@
-//! Reads the traces of all servers, incarnations and clients as one run, and checks them against the rules.
+//! Merges the traces from all servers, incarnations and clients into one run, and checks it against the rules.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,7 +13,7 @@ use tracecheck::{Offline, Verdict, explain_violation};
 pub(crate) struct RuleResults {
     /// How many rules were exercised and held, and how often they were checked in total.
     pub(crate) held: (usize, u64),
-    /// The broken rules: a sentence for each, and the events that prove it.
+    /// The violated rules, each with a one-sentence description and the events that prove the violation.
     pub(crate) broken: Vec<(String, String)>,
     /// The inconclusive rules, with the reason.
     pub(crate) inconclusive: Vec<String>,
@@ -22,7 +22,7 @@ pub(crate) struct RuleResults {
 /// Checks the traces in a folder.
 ///
 /// # Errors
-/// Returns an error that names the trace that cannot be read.
+/// Returns an error naming the file if a trace cannot be read.
 pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults, String> {
     let mut records = Vec::new();
     for path in files(folder)? {
@@ -84,7 +84,7 @@ fn read(path: &Path, common: &Header, records: &mut Vec<Record>) -> Result<(), S
         Err(why) if why.is_cut() || why.line == 0 => return Ok(()),
         Err(why) => return Err(failed(&why)),
     };
-    // Only some of the traces contain servers that joined later.
+    // Servers that joined later appear in only some of the traces.
     if (Header { servers: common.servers.clone(), ..header }) != *common {
         return Err(failed(
             &"its header differs from the clients' trace; it may be left over from an earlier \
@@ -93,7 +93,7 @@ fn read(path: &Path, common: &Header, records: &mut Vec<Record>) -> Result<(), S
     }
     while let Some(next) = reader.next_record() {
         match next {
-            // The merged run has its own end.
+            // The merged run gets its own `RunEnd` event.
             Ok((_, record)) if matches!(record.event, Event::RunEnd { .. }) => {}
             Ok((_, record)) => records.push(record),
             Err(why) if why.is_cut() => break,

@@ -29,7 +29,7 @@ fn kvserver() -> PathBuf {
     program
 }
 
-/// Performs a run of this duration, and asserts that no check failed and that all faults happened.
+/// Performs a run of the given duration, and asserts that no check failed and that all faults were injected.
 fn run(seconds: u64, faults: &[Kind]) {
     let folder = tempfile::tempdir().expect("a folder");
     let plan = Plan {
@@ -108,7 +108,7 @@ fn no_server_outlives_a_run_that_is_stopped_or_killed() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut run = start(folder.path());
         wait("three servers are running", || processes(folder.path(), run.id()).len() == 3);
-        // Enough time for one of them to be paused.
+        // Wait long enough for one of the servers to be paused.
         thread::sleep(Duration::from_secs(3));
         let sent =
             Command::new("kill").args([signal, &run.id().to_string()]).status().expect("`kill` is installed");

@@ -20,8 +20,8 @@ fn main() -> ExitCode {
     let mut arguments = env::args_os().skip(1).peekable();
     let package = arguments.next().unwrap_or_default();
     let is_of_kit = arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
-    // `cargo labs chaos` is a separate program, because the code of real servers would slow down every student's first
-    // build.
+    // `cargo labs chaos` is a separate binary, because compiling the real-server code would slow down every student's
+    // first build.
     let is_chaos = package == "labs" && arguments.next_if(|first| first == "chaos").is_some();
     let is_quiz = package == "labs" && arguments.next_if(|first| first == "quiz").is_some();
     let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
@@ -54,7 +54,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Builds the programs of these packages. Returns false if the build failed; cargo has already printed the reason.
+/// Builds the binaries in the given packages. Returns false if the build failed; cargo has already printed the reason.
 fn build(packages: &[&str]) -> io::Result<bool> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--bins", "--color", if io::stderr().is_terminal() { "always" } else { "auto" }]);

@@ -1,4 +1,4 @@
-# Lessons on Kubernetes, in a separate namespace. Reuses the operator's manifests with the custom resource RaftLesson:
+# Lessons on Kubernetes, in a separate namespace. Reuses the operator's manifests with the RaftLesson custom resource:
 #   kubectl create namespace lessons
 #   kubectl apply --kustomize labs/lesson/kubernetes
 #   kubectl apply --namespace lessons --filename labs/lesson/kubernetes/lesson.yaml
@@ -23,7 +23,7 @@ patches:
         value:
           type: string
           enum: [unsafe-early-vote, unsafe-no-joint]
-          description: The step that membership changes omit, which causes data loss.
+          description: The safety step to skip during membership changes. Skipping it causes data loss.
           # The data in the volumes is tied to the mode.
           x-kubernetes-validations: [{rule: self == oldSelf, message: the mode of a lesson cannot be changed}]
   - target: {kind: Role}

@@ -1,4 +1,4 @@
-# A cluster of three servers that lose data on purpose.
+# A three-server cluster that loses data on purpose.
 apiVersion: raftlab.io/v1
 kind: RaftLesson
 metadata: {name: lesson}

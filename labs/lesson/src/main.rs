@@ -84,6 +84,6 @@ fn print(outcome: &Outcome) {
         proof.lines().for_each(|line| println!("        {line}"));
     }
     if outcome.broken.is_empty() {
-        println!("The traces violate none of the {} rules that these steps exercise.", outcome.held.0);
+        println!("The traces satisfy all {} rules exercised by these steps.", outcome.held.0);
     }
 }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const LESSON: &str = "unsafe-no-joint";
 
-/// Returns the path of the normal server program.
+/// Returns the path to the regular server binary.
 fn normal_binary() -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_kvserver-lesson")).with_file_name("kvserver");
     assert!(
@@ -70,16 +70,16 @@ fn data_directories_cannot_switch_between_lessons_and_normal_use() {
     );
     assert_fails_with(
         &mut run(&normal_binary(), "run", LESSON, &taught),
-        "is for lessons and deliberately loses data",
+        "is for teaching and deliberately loses data",
     );
-    assert_fails_with(run(&normal_binary(), "recover", LESSON, &taught).arg("--yes"), "is for lessons");
+    assert_fails_with(run(&normal_binary(), "recover", LESSON, &taught).arg("--yes"), "is for teaching");
     assert_fails_with(
         &mut run(&lesson_binary(), "run", "unsafe-early-vote", &taught),
         "belongs to the cluster",
     );
     assert_fails_with(&mut run(&lesson_binary(), "run", LESSON, &kept), "belongs to the cluster \"kv\"");
     assert_fails_with(&mut run(&lesson_binary(), "run", "kv", &kept), "Choose a name that starts with");
-    assert_fails_with(run(&lesson_binary(), "recover", "kv", &kept).arg("--yes"), "is for lessons");
+    assert_fails_with(run(&lesson_binary(), "recover", "kv", &kept).arg("--yes"), "is for teaching");
     // The data directory is unchanged.
     drop(start(&normal_binary(), "kv", &address, &kept));
 }
@@ -92,7 +92,7 @@ fn no_server_joins_a_cluster_of_the_other_kind() {
         let _running = start(&here, theirs, &at[0], &running);
         let mut newcomer = server(&program, "run", own, &at[1], &folder);
         newcomer.arg(format!("--cluster-join={}", at[0]));
-        assert_fails_with(&mut newcomer, &format!("the caller expected the cluster `{own}`"));
+        assert_fails_with(&mut newcomer, &format!("the caller expected cluster `{own}`"));
     };
     // Each attempt takes ten seconds.
     thread::scope(|scope| {

@@ -7,8 +7,8 @@ use labs::error::CliError;
 use labs::run::Suite;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The maximum number of compiler runs. Several are needed, because the borrow checker runs only after all types are
-/// correct, and reports errors in one function only after others are fixed.
+/// The maximum number of compiler runs. Several are needed, because the borrow checker runs only after type checking
+/// succeeds, and reports errors in some functions only after others are fixed.
 const MAX_ROUNDS: usize = 12;
 
 /// Returns the mutants that compile, in order, and the test suites of the single program that contains them all.
@@ -33,9 +33,10 @@ pub fn build(
             spinner.finish_and_clear();
             return match built {
                 BuildOutcome::Suites(suites) => Ok((mutants, suites)),
-                BuildOutcome::CompileError(said) => {
-                    Err(CliError::failed(format!("the mutants do not compile in one program:\n{said}")))
-                }
+                BuildOutcome::CompileError(said) => Err(CliError::failed(format!(
+                    "the mutants fail to compile when combined into one \
+                        program:\n{said}"
+                ))),
             };
         }
         let mut refused = BTreeSet::new();
@@ -63,7 +64,7 @@ fn texts(programs: &BTreeMap<String, Program>) -> BTreeMap<String, String> {
     programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect()
 }
 
-/// Returns the source files with all of these mutants, numbered from 1.
+/// Returns the source files with all the given mutants combined, numbered from 1.
 fn combine_mutants(
     sources: &Sources,
     mutants: &[GeneratedMutant],

@@ -1,8 +1,8 @@
 //! Generates mutants, which are small bugs in any solution, and builds all of them as one program.
 //!
 //! - [`find`] reads a file and returns every possible small change to its functions, each as a single text edit.
-//! - [`program`] writes each function with all of its changed bodies. An environment variable selects one of them when
-//!   the program starts, so a thousand mutants need only one build.
+//! - [`program`] emits each function with all of its mutated bodies. An environment variable selects one of them at
+//!   startup, so a thousand mutants need only one build.
 //! - [`compile`] builds this program in a copy of the workspace ([`tree`]), which shares all unchanged packages with
 //!   the course ([`sharing`]).
 //!
@@ -61,13 +61,13 @@ pub enum Kind {
     Swapped,
     /// The function returns early.
     Return,
-    /// A number is one too high or one too low.
+    /// A number is off by one.
     OffByOne,
     /// An operator, method or range is replaced.
     Operator,
     /// A variable, field or variant is replaced.
     Name,
-    /// A match arm has the body of a neighbouring arm.
+    /// A match arm's body is replaced with that of an adjacent arm.
     Arm,
     /// A call is removed from a method chain.
     Call,
@@ -91,7 +91,7 @@ impl Kind {
     }
 }
 
-/// A small change in a file.
+/// A small change to a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mutant {
     /// The kind of change.
@@ -107,7 +107,7 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// Returns the whole file with this change.
+    /// Returns the whole file with this change applied.
     pub fn apply(&self, text: &str) -> String {
         [&text[..self.at.start], &self.new, &text[self.at.end..]].concat()
     }

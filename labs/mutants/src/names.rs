@@ -13,7 +13,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// Adds the types of a file. A file that is not valid Rust adds none.
+    /// Adds the types defined in a file. Files that are not valid Rust are ignored.
     pub fn read(&mut self, text: &str) {
         if let Ok(file) = crate::parse(text) {
             self.visit_file(&file);

@@ -12,19 +12,19 @@ use syn::visit::{self, Visit};
 /// original.
 pub const MUTANT_VAR: &str = "RAFTLAB_MUTANT";
 
-/// The environment variable with the path of a coverage file. If it is set and [`MUTANT_VAR`] is [`PROBE`], the program
-/// behaves like the original, and adds a line to the file for each block that it enters: the path of the source file
-/// and the number of the block.
+/// The environment variable that holds the path of a coverage file. If it is set and [`MUTANT_VAR`] is [`PROBE`], the
+/// program behaves like the original and appends a line to the file for each block it enters, containing the source
+/// path and the block number.
 pub const COVERAGE_VAR: &str = "RAFTLAB_REACHED";
 /// A reserved number that matches no mutant.
 pub const PROBE: usize = 1_000_000_000;
 
-/// The version of the generated code. Increment it whenever the behaviour or output of a program with the same mutants
-/// changes, so that cached programs are rebuilt.
+/// The version of the generated code. Increment it whenever the same mutants would produce a program with different
+/// behaviour or output, so that cached programs are rebuilt.
 pub const FORMAT_VERSION: u32 = 2;
 
-/// The maximum number of iterations of a loop. A correct solution never reaches it. A mutant with an infinite loop
-/// panics at this limit, always at the same point.
+/// The maximum number of loop iterations. A correct solution never reaches it. A mutant with an infinite loop panics at
+/// this limit, always at the same point.
 const MAX_ITERATIONS: u32 = 200_000;
 
 /// An alternative body of a function.
@@ -58,7 +58,7 @@ impl Program {
     }
 }
 
-/// Returns the file with these versions in addition to the original functions.
+/// Returns the file with these versions added alongside the original functions.
 ///
 /// If a `path` is given, the program can record which blocks it enters ([`COVERAGE_VAR`]), and the number of loop iterations
 /// is limited. The limit also applies to the original functions, because a mutant elsewhere may prevent them from
@@ -177,7 +177,7 @@ fn with_loop_limits(body: &str) -> String {
     out
 }
 
-/// The positions and texts to insert.
+/// The text to insert at each position.
 struct Loops(Vec<(usize, String)>);
 
 impl Loops {

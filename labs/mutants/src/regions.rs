@@ -24,7 +24,7 @@ pub struct Region {
     pub sentence: String,
     /// The name of the function.
     pub function: String,
-    /// The return type of the function, as written. `None` if it returns nothing.
+    /// The function's return type, as written. `None` if it returns nothing.
     pub output: Option<String>,
     /// The 1-based line of the marker.
     pub line: usize,
@@ -46,15 +46,15 @@ impl Region {
 pub struct MarkerError {
     /// The 1-based line number.
     pub line: usize,
-    /// What is wrong, and how to fix it.
+    /// What is wrong and how to fix it.
     pub sentence: String,
 }
 
 /// Returns the regions of a file, in order.
 ///
 /// # Errors
-/// Returns an error if the file is not valid Rust, or for the first marker that is misspelt or does not belong to
-/// exactly one function.
+/// Returns an error if the file is not valid Rust, or if a marker is malformed or does not belong to exactly one
+/// function. Only the first such marker is reported.
 pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let lines: Vec<&str> = text.lines().collect();
     let markers = lines.iter().enumerate().filter_map(|(at, line)| {
@@ -84,7 +84,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
         })?;
         if let Some(other) = regions.iter().find(|region| region.body.contains(&function.body.start)) {
             return Err(wrong(&format!(
-                "`{}` already belongs to the region in line {}; a function can have only one marker",
+                "`{}` already belongs to the region on line {}; a function can have only one marker",
                 function.name, other.line
             )));
         }
@@ -153,7 +153,7 @@ struct Function {
     output: Option<Range<usize>>,
     /// The line on which its attributes and docs start.
     first_line: usize,
-    /// The line with its name.
+    /// The line that contains the function's name.
     line: usize,
     body: Range<usize>,
 }

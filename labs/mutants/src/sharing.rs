@@ -7,8 +7,8 @@
 //! Invariants:
 //! - A package that differs from the original is built with different settings. Otherwise Cargo would mistake one for
 //!   the other.
-//! - Copies are outside the build directory. For source files inside it, Cargo records the copy's paths, and would not
-//!   notice later changes to the course.
+//! - Copies live outside the build directory. If their sources were inside it, Cargo would record the copy's paths and
+//!   miss later changes to the course.
 
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ pub fn copy_directory(root: &Path, name: &str) -> Result<PathBuf, String> {
     let made =
         std::fs::create_dir_all(&place).and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
     made.map_err(|why| {
-        format!("cannot write {}: {why}; check the free disk space and the permissions", place.display())
+        format!("cannot write {}: {why}; check free disk space and permissions", place.display())
     })?;
     Ok(place)
 }
@@ -69,7 +69,7 @@ impl ModifiedPackages {
         Ok(own.with_setting(&format!("debug={debug}")))
     }
 
-    /// Returns the same packages with one more profile setting.
+    /// Returns the same packages with an additional profile setting.
     #[must_use]
     pub fn with_setting(mut self, setting: &str) -> ModifiedPackages {
         let arguments = self
@@ -85,12 +85,12 @@ impl ModifiedPackages {
         package_of(files, path).is_some_and(|folder| self.folders.contains(&folder))
     }
 
-    /// Returns the arguments for Cargo to build the copy.
+    /// Returns the Cargo arguments for building the copy.
     pub fn arguments(&self) -> &[String] {
         &self.arguments
     }
 
-    /// Copies the modification times of the files in all other packages from the course.
+    /// Copies file modification times from the course for all unmodified packages.
     ///
     /// # Errors
     /// Returns an error message if a modification time cannot be read or set.
@@ -141,7 +141,7 @@ pub fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, String> 
     String::from_utf8_lossy(bytes).parse().map_err(|why| format!("cannot read {path}: {why}"))
 }
 
-/// Returns the package name in the manifest of this directory.
+/// Returns the package name from this directory's manifest.
 fn name(files: &Files, folder: &str) -> Result<String, String> {
     let path = format!("{folder}/{MANIFEST}");
     let manifest = parse_manifest(files, &path)?;

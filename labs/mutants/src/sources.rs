@@ -1,4 +1,4 @@
-//! The functions that students write, and their possible changes.
+//! The functions that students write, and their possible mutations.
 
 use crate::regions;
 use crate::{Body, Mutant, Names};
@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// In this part, students write scripts instead of code.
 const SCRIPT_PART: &str = "lab4b";
-/// The parts whose scenarios are in the package `raft`. The scenarios of all other parts are in `kvserver`.
+/// The parts whose scenarios are in the `raft` package. All other parts have their scenarios in `kvserver`.
 const RAFT_PARTS: [&str; 5] = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
 
 /// A generated mutant and its location.
@@ -24,7 +24,7 @@ pub struct GeneratedMutant {
     pub lab: String,
     /// Whether students write the function. Other functions in the same file come with the starter.
     pub is_student_code: bool,
-    /// The package with the scenarios that test the function.
+    /// The package whose scenarios test the function.
     pub package: String,
     /// The name of the block that encloses the change, as it appears in the coverage file.
     pub block: String,
@@ -46,8 +46,8 @@ impl GeneratedMutant {
 }
 
 impl GeneratedMutant {
-    /// Returns a key that stays the same when the surrounding code changes: the change, its line of code, and a number
-    /// if the same change is possible several times in that line.
+    /// Returns a key that is stable across edits to the surrounding code: the change, its line of code, and a counter
+    /// if the same change can be made several times on that line.
     pub fn key(&self, text: &str) -> String {
         let begin = text[..self.mutant.at.start].rfind('\n').map_or(0, |newline| newline + 1);
         let end = text[begin..].find('\n').map_or(text.len(), |length| begin + length);
@@ -166,7 +166,7 @@ impl Sources {
     }
 }
 
-/// Returns the package name in the manifest for this file.
+/// Returns the name of the package that contains this file, read from its manifest.
 fn package_of(path: &str, files: &Files) -> String {
     let folder = path.split_once("/src/").map_or(path, |(folder, _)| folder);
     let manifest = files.get(&format!("{folder}/Cargo.toml")).map(|bytes| String::from_utf8_lossy(bytes));

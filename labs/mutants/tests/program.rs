@@ -1,4 +1,4 @@
-//! Tests a program with many mutants: it runs the selected mutant, records which blocks it enters, and stops endless
+//! Tests a program with many mutants: it runs the selected mutant, records which blocks it enters, and stops infinite
 //! loops.
 
 use mutants::bodies;

@@ -6,7 +6,7 @@ use mutants::sharing::{ModifiedPackages, copy_directory, differing_files};
 use std::path::Path;
 use std::process::Command;
 
-/// Returns a course with a kit and a student's package that depends on it.
+/// Returns a course made up of a kit and a student package that depends on it.
 fn course() -> Files {
     let package =
         |name: &str, rest: &str| format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{rest}");

@@ -1,4 +1,4 @@
-//! Builds the student's code and all of its small changes into one program.
+//! Builds the student's code and all of its mutants into one program.
 
 use labs::error::CliError;
 use labs::files;
@@ -24,7 +24,7 @@ pub struct MutatedProgram {
     pub root: PathBuf,
     /// The student's source files.
     pub sources: Sources,
-    /// The changes. Their numbers start at 1.
+    /// The changes, numbered from 1.
     pub changes: Vec<GeneratedMutant>,
     /// The built programs and their tests.
     pub suites: Vec<Suite>,
@@ -36,7 +36,7 @@ pub struct MutatedProgram {
 #[derive(Debug, Serialize, Deserialize)]
 struct CachedBuild {
     code: String,
-    /// The indexes of the changes that compile, in the list of all changes.
+    /// The changes that compile, as indexes into the full list.
     kept: Vec<usize>,
     programs: Vec<(PathBuf, PathBuf)>,
 }
@@ -124,8 +124,8 @@ fn load_cached_build(
     Some((changes?, list_suites(programs.collect()).ok()?))
 }
 
-/// Selects the changes for a part. If the part has few, changes from earlier parts are added: students wrote those
-/// functions, too, and the tests of this part depend on them.
+/// Selects the changes for a part. If the part has too few, changes from earlier parts are added, because students also
+/// wrote those functions and this part's tests depend on them.
 ///
 /// Decision: a function is selected with all of its changes or not at all, because the questions compare them.
 /// Functions that students write come before provided ones. Within each group the order is random, so that the

@@ -4,17 +4,17 @@ use clap::Parser;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-/// Find and fix a small bug that is planted in a copy of your own code.
+/// Find and fix a small bug planted in a copy of your own code.
 #[derive(Debug, Parser)]
 #[command(
     name = "cargo labs hunt",
     bin_name = "cargo labs hunt",
-    after_help = "The bug compiles without warnings, and some of the part's tests fail because of it. Any fix that \
-        makes all tests pass is accepted.\n\nExamples:\n  cargo labs hunt lab2b\n  cargo labs hunt lab2b --folder \
+    after_help = "The bug compiles without warnings and makes some of the part's tests fail. Any fix that makes all \
+        tests pass is accepted.\n\nExamples:\n  cargo labs hunt lab2b\n  cargo labs hunt lab2b --folder \
         /tmp/hunt\n  cargo labs hunt lab2b --reveal"
 )]
 pub struct HuntArguments {
-    /// The part in which the bug is planted, for example `lab2b`.
+    /// The part to plant the bug in, for example `lab2b`.
     #[arg(value_name = "PART")]
     pub part: String,
     /// Write the copy to this directory, which must not exist yet [default: `hunt-PART` next to this workspace].
@@ -23,7 +23,7 @@ pub struct HuntArguments {
     /// Seed that selects the bug; reuse it to plant the same bug again [default: random].
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
-    /// Build at most this many changes to the code. This is faster, and enough for one bug.
+    /// Build at most this many code changes. A limit speeds up the build, and one bug does not need them all.
     #[arg(long, value_name = "N", hide = true)]
     pub changes: Option<usize>,
     /// Instead of planting a bug, sample this many bugs and print how hard each is to find.
@@ -39,13 +39,12 @@ pub struct HuntArguments {
 #[command(
     name = "cargo labs quiz",
     bin_name = "cargo labs quiz",
-    after_help = "The first run takes a minute or two, because it builds your code with every small change. \
-        Your answers are not stored or sent anywhere.\n\nExamples:\n  cargo labs quiz lab2b\n  cargo labs \
-        quiz lab2a --count 10\n  cargo labs quiz lab2b --script\n  cargo labs quiz lab2b --script \
-        my.script"
+    after_help = "The first run takes a minute or two because it builds many slightly modified versions of your \
+        code. Your answers are not stored or sent anywhere.\n\nExamples:\n  cargo labs quiz lab2b\n  cargo labs \
+        quiz lab2a --count 10\n  cargo labs quiz lab2b --script\n  cargo labs quiz lab2b --script my.script"
 )]
 pub struct Arguments {
-    /// The part that the questions are about, for example `lab2a`.
+    /// The part to be quizzed on, for example `lab2a`.
     #[arg(value_name = "PART")]
     pub part: String,
     /// Number of questions.
@@ -55,10 +54,10 @@ pub struct Arguments {
     /// Raft parts.
     #[arg(long)]
     pub page: bool,
-    /// Port of the page [default: any free port].
+    /// Port to serve the page on [default: any free port].
     #[arg(long, value_name = "PORT", default_value = "0", hide_default_value = true, requires = "page")]
     pub port: u16,
-    /// Print the address of the page without opening a browser.
+    /// Print the page's URL without opening a browser.
     #[arg(long, requires = "page")]
     pub no_browser: bool,
     /// Show one small change to your code, and ask for a script that makes the two versions behave differently. With
@@ -71,7 +70,7 @@ pub struct Arguments {
     /// Seed that selects the questions; reuse it to get the same questions again [default: random].
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
-    /// Build at most this many changes to the code. This is faster, and enough for a few questions.
+    /// Build at most this many code changes. A limit speeds up the build, and a short quiz does not need them all.
     #[arg(long, value_name = "N", hide = true)]
     pub changes: Option<usize>,
     /// Start at this question number, which determines the kind of question.

@@ -69,7 +69,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Asks the questions in the browser, on the page of `cargo labs step`.
+/// Asks the questions in the browser, using the `cargo labs step` page.
 fn run_in_browser(mut maker: QuestionMaker, arguments: &Arguments) -> Result<ExitCode, CliError> {
     maker.with_scripts = true;
     let mut questions = Vec::new();
@@ -80,8 +80,7 @@ fn run_in_browser(mut maker: QuestionMaker, arguments: &Arguments) -> Result<Exi
     let program = maker.code().suites.first().map(|suite| suite.binary.path().to_owned());
     if questions.is_empty() {
         return Err(CliError::usage(format!(
-            "--page has no questions for {}; run the command without --page to answer questions in the \
-             terminal",
+            "--page is not available for {}; run the command without --page to answer questions in the terminal",
             arguments.part
         )));
     }

@@ -1,4 +1,4 @@
-//! The point at which a run and the same run with a change diverge, and what the server does there.
+//! The point at which the original and mutated runs diverge, and what the server does there.
 
 use crate::run::{Step, Trace};
 use tracecheck::phrase;
@@ -10,7 +10,7 @@ const MAX_PHRASES: usize = 4;
 /// What a server does in a step, as short phrases.
 pub type Outcome = Vec<String>;
 
-/// Formats these outcomes as choices. Phrases that all of them share are left out.
+/// Formats these outcomes as choices. Phrases common to all of them are omitted.
 pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
     let is_common = |phrase: &String| outcomes.iter().all(|outcome| outcome.contains(phrase));
     let choice = |outcome: &Outcome| {
@@ -30,7 +30,7 @@ pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
 pub struct Fork {
     /// The step.
     pub step: Step,
-    /// The index of the first record in which the runs differ.
+    /// The index of the first record at which the runs differ.
     pub position: usize,
 }
 
@@ -41,7 +41,7 @@ impl Fork {
     pub fn at(records: &[Record], place: usize, other: &[Record]) -> Option<Fork> {
         let (own, other) = (records.get(place)?, other.first()?);
         let last = place.checked_sub(1).map(|last| Step::from_record(&records[last]));
-        // One run continues this step, but the other may already have left it.
+        // One run is still in this step, but the other may already have moved on.
         let goes_on =
             last.filter(|last| *last == Step::from_record(own) || *last == Step::from_record(other));
         let step = goes_on
@@ -79,8 +79,8 @@ impl Fork {
     }
 }
 
-/// Whether an event shows what a server does. The other events are details, for example that a message was sent or
-/// received, or that a write became durable.
+/// Whether an event represents a server action. All other events are low-level details, such as a message being sent or
+/// received, or a write becoming durable.
 pub fn is_action(event: &Event) -> bool {
     !matches!(
         event,

@@ -57,8 +57,8 @@ impl QuestionMaker {
         })
     }
 
-    /// Whether the code and these changes behave the same when they are rerun. A program that depends on the clock or
-    /// on hash map order has no single correct answer.
+    /// Whether the original code and these changes behave the same when rerun. If a program depends on the clock or on
+    /// hash map order, questions about it have no single correct answer.
     pub(crate) fn is_repeatable(&self, played: &ReplayedRun, changes: &[usize]) -> Result<bool, CliError> {
         let own =
             self.replay_each(&played.run, &[0], |again| again.is_same_as(&played.run.trace).then_some(()))?;

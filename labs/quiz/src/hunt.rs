@@ -1,8 +1,8 @@
 //! `cargo labs hunt`: plants a small bug in a copy of the student's code.
 //!
-//! A suitable bug is neither too easy nor too hard to find: some of the part's tests fail, but at most half of them. It
-//! breaks a rule or an expectation of a test instead of causing a panic, the debugger shows this within a limited
-//! number of steps, and the compiler prints no new warning.
+//! A suitable bug is neither too easy nor too hard to find: some of the part's tests fail, but no more than half. It
+//! violates a rule or a test expectation rather than causing a panic, the debugger shows the failure within a limited
+//! number of steps, and the compiler emits no new warnings.
 
 use crate::changed::MutatedProgram;
 use crate::cli::HuntArguments;
@@ -120,8 +120,8 @@ fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the workspace with this change to a new directory, without the Git history, build output and results of
-/// earlier runs.
+/// Writes a copy of the workspace, with this change applied, to a new directory. Git history, build artifacts and
+/// results of earlier runs are left out.
 fn plant(
     workspace: &Workspace,
     change: &GeneratedMutant,
@@ -145,12 +145,12 @@ impl QuestionMaker {
                 return Ok(planted);
             }
         }
-        Err(CliError::failed("no small change to this code is suitable as a planted bug"))
+        Err(CliError::failed("cannot plant a bug: no small change to this code is suitable"))
     }
 
     /// Returns the changes in the functions that students write for this part, in random order.
     fn candidates(&mut self) -> Result<Vec<usize>, CliError> {
-        // A test that fails without the change would be attributed to the planted bug.
+        // A test failure that occurs even without the change would be blamed on the planted bug.
         let own = self.run_all_tests(0, |_| false)?;
         if let Some(failed) = own.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
@@ -160,10 +160,7 @@ impl QuestionMaker {
             )));
         }
         if let Some(name) = self.unfinished_test(&own) {
-            return Err(CliError::usage(format!(
-                "test {name} does not finish in time with your code; fix \
-                this first"
-            )));
+            return Err(CliError::usage(format!("your code times out in test {name}; fix that first")));
         }
         let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).collect();
         self.rng.shuffle(&mut numbers);
@@ -221,7 +218,7 @@ fn broken_check(line: &RunLine) -> Option<String> {
     }
 }
 
-/// Whether the change causes no new compiler warning. A warning would reveal the line.
+/// Whether the change compiles without new warnings. A warning would give away the line.
 fn compiles_without_warnings(
     workspace: &Workspace,
     change: &GeneratedMutant,

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 
 /// The maximum number of changes to replay per run: enough to yield a few points with several possible answers.
 const MAX_CHANGES: usize = 80;
-/// The minimum number of questions per run. In a long quiz, a run provides up to one in `TARGET_RUNS` of the questions.
+/// The minimum number of questions per run. In a long quiz, each run supplies up to 1/`TARGET_RUNS` of the questions.
 const MIN_PER_RUN: usize = 3;
 const TARGET_RUNS: usize = 8;
 /// The number of runs to examine before giving up.
@@ -27,7 +27,7 @@ const MAX_RUNS: usize = 15;
 /// The maximum number of events in a run. Replaying a longer run with every change takes too long.
 const MAX_EVENTS: u64 = 4_000;
 const MAX_SCRIPT_STEPS: usize = 1_500;
-/// The environment variable that limits a run, in seconds of virtual time.
+/// The environment variable that sets a run's time limit, in seconds of virtual time.
 const TIME_LIMIT_VAR: &str = "RAFTLAB_LONGEST";
 /// A change counts as correct if it passes all tests with this many seeds.
 const SEEDS: u64 = 3;
@@ -45,7 +45,7 @@ pub(crate) enum Kind {
     WhatIf,
 }
 
-/// The order in which the question kinds are cycled through.
+/// The order in which question kinds rotate.
 const KINDS: [Kind; 5] = [Kind::OwnCode, Kind::Next, Kind::Line, Kind::WhatIf, Kind::Line];
 
 /// Creates the questions for a part.
@@ -60,7 +60,7 @@ pub struct QuestionMaker {
     pub(crate) moments: BTreeSet<Moment>,
     /// For each change tried so far, whether it passes all of the part's tests.
     accepted: BTreeMap<usize, bool>,
-    /// The kinds for which there are no more questions. For example, traces do not show what a disk does next.
+    /// The kinds that have run out of questions. For example, traces do not show what a disk does next.
     pub(crate) exhausted: BTreeSet<Kind>,
     /// The topics already asked about: source lines, and sets of choices with their numbers removed.
     pub(crate) used_topics: BTreeSet<String>,
@@ -69,9 +69,9 @@ pub struct QuestionMaker {
     pub(crate) with_scripts: bool,
     /// The changes already used in "what if" questions.
     pub(crate) used_changes: BTreeSet<usize>,
-    /// Tests for which a run was too long.
+    /// Tests that produced a run that was too long.
     long_tests: BTreeSet<String>,
-    /// The runs used for questions so far, each with the number of questions that it can still provide.
+    /// The runs used for questions so far, each with its remaining question quota.
     played: Vec<(ReplayedRun, usize)>,
     per_run: usize,
 }
@@ -138,7 +138,7 @@ impl QuestionMaker {
         }
     }
 
-    /// Whether this topic, a line or a server behaviour, has not been asked about yet. Once all other questions are
+    /// Whether this topic (a line or a server behaviour) has not been asked about yet. Once all other questions are
     /// used up, a topic can be repeated at another point in a run.
     pub(crate) fn is_new(&self, what: &str) -> bool {
         self.again || !self.used_topics.contains(what)
@@ -149,7 +149,7 @@ impl QuestionMaker {
         &self.changed
     }
 
-    /// Returns a temporary directory that is deleted together with this value.
+    /// Returns a temporary directory that is deleted when `self` is dropped.
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -166,8 +166,8 @@ impl QuestionMaker {
     }
 
     /// Calls `ask` on each run in turn, and returns its first result. `ask` also receives the number of runs examined
-    /// so far. Runs that were already replayed come first until they have provided their share of the questions,
-    /// because replaying a run with every change is slow.
+    /// so far. Replaying a run with every change is slow, so runs that were already replayed are tried first, until
+    /// their question quota is used up.
     pub(crate) fn find_in_runs<T>(
         &mut self,
         mut ask: impl FnMut(&mut Self, &ReplayedRun, usize) -> Result<Option<T>, CliError>,
@@ -217,8 +217,8 @@ impl QuestionMaker {
             return Ok(None);
         }
         Err(CliError::usage(format!(
-            "your code failed every {} test that was tried, but the quiz needs working code. To see what to do \
-             next, run `cargo labs progress`",
+            "your code failed every {} test that was tried, but the quiz needs working code. Run `cargo labs \
+             progress` to see what to do next",
             self.part
         )))
     }
@@ -314,8 +314,8 @@ impl QuestionMaker {
         Ok(seen.into_inner().expect("a worker thread panicked"))
     }
 
-    /// Runs all tests of the part with this change, each until its first failing seed. Tests that do not finish in time
-    /// have no result, and the remaining tests are skipped once `is_enough` returns true.
+    /// Runs all of the part's tests with this change, stopping each at its first failing seed. Tests that time out have
+    /// no result, and the remaining tests are skipped once `is_enough` returns true.
     pub(crate) fn run_all_tests(
         &self,
         number: usize,
@@ -355,7 +355,7 @@ impl QuestionMaker {
         names.into_iter().find(|name| !lines.iter().any(|line| line.scenario == *name))
     }
 
-    /// Whether the code passes all quick tests of the part with this change.
+    /// Whether the code passes all of the part's quick tests with this change applied.
     pub(crate) fn is_accepted(&mut self, binary: &Binary, number: usize) -> Result<bool, CliError> {
         if let Some(known) = self.accepted.get(&number) {
             return Ok(*known);

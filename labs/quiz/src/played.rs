@@ -44,9 +44,9 @@ pub(crate) struct ChangeEffect {
     pub(crate) position: usize,
     /// The step in which a server behaves differently, and what it does there, if the difference belongs to one step.
     pub(crate) fork: Option<(Fork, Outcome)>,
-    /// The first broken rule as a sentence. `None` if the run fails for another reason.
+    /// A one-sentence description of the first rule violation. `None` if the run fails for another reason.
     pub(crate) rule: Option<String>,
-    /// The first failure as a sentence, including failures of expectations that only this test has.
+    /// A one-sentence description of the first failure, including failed test-specific expectations.
     pub(crate) consequence: Option<String>,
 }
 

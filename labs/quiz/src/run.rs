@@ -10,8 +10,8 @@ use tracecheck::schema::{Line, Node, Record, read_line};
 
 /// The file name of the trace in its directory.
 const TRACE_FILE: &str = "trace.jsonl";
-/// The real-time timeout for a run. Runs normally stop at a virtual time that depends only on the seed. The timeout is
-/// long, so that a slow machine does not change the questions.
+/// The wall-clock timeout for a run. Runs normally stop at a virtual time that depends only on the seed. The timeout is
+/// generous so that the questions are the same on slow machines.
 pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum number of records to read from a changed run after it diverges from the original. No step is longer than
 /// this.
@@ -59,8 +59,8 @@ impl Trace {
         self.line.verdict == RunVerdict::Pass
     }
 
-    /// Returns the time limit for a run with a change, in seconds of virtual time. Most effects of a change are visible
-    /// by then, and a server that waits forever does not block the quiz.
+    /// Returns the time limit for a mutated run, in seconds of virtual time. Most effects of a change are visible by
+    /// then, and the limit keeps a server that waits forever from blocking the quiz.
     pub(crate) fn time_limit(&self) -> String {
         (self.line.virtual_ns * 2 / 1_000_000_000 + 20).to_string()
     }
@@ -70,7 +70,7 @@ impl Trace {
         self.text == other.text
     }
 
-    /// Returns the lines of the records, without the header.
+    /// Returns the trace's record lines, without the header.
     fn lines(&self) -> impl Iterator<Item = &str> {
         self.text.lines().skip(1)
     }
@@ -80,8 +80,7 @@ impl Trace {
         self.lines().map_while(parse_record).collect()
     }
 
-    /// Returns the position of the first record in which the other run differs, and the records of the other run from
-    /// there on.
+    /// Returns the position of the first record at which the other run differs, and that run's records from there on.
     pub fn diverges_from(&self, other: &Trace) -> Option<(usize, Vec<Record>)> {
         let differs = self.lines().zip(other.lines()).position(|(one, other)| one != other);
         let (lines, others) = (self.lines().count(), other.lines().count());

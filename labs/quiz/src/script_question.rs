@@ -40,8 +40,7 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
     let changed = MutatedProgram::open(&workspace, part, arguments.changes)?;
     if !changed.has_scripts() {
         return Err(CliError::usage(format!(
-            "{part} does not support scripts; choose a part of lab 2, or \
-            lab4a"
+            "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
         )));
     }
     let note = sharing::copy_directory(&workspace.root, "mutants")
@@ -81,9 +80,9 @@ fn ask(maker: &mut QuestionMaker, part: &str, note: &Path) -> Result<ExitCode, C
     std::fs::write(note, serde_json::to_vec(&asked).unwrap_or_default())
         .map_err(|why| CliError::failed(format!("cannot write {}: {why}", note.display())))?;
     println!(
-        "What if your code had this change?\n\n{}\nWrite a script in which a server behaves differently \
-         because of it. It can start like this:\n\n  {}\n  timeout s1\n\nraft/tests/labs/script/mod.rs \
-         describes the script language. To check your script: cargo labs quiz {part} --script FILE",
+        "What if your code had this change?\n\n{}\nWrite a script in which this change makes a server behave \
+         differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script language is described in \
+         raft/tests/labs/script/mod.rs. To check your script: cargo labs quiz {part} --script FILE",
         format_diff(maker.change(number), &code.sources),
         asked.shown_in.head.replace('\n', "\n  ")
     );

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 
 /// The maximum number of choices.
 const MAX_CHOICES: usize = 4;
-/// The number of runs to examine for broken rules only. After that, failed expectations of tests are accepted as well.
+/// The number of runs in which only rule violations are considered. After that, failed test expectations are also
+/// accepted.
 const RULE_RUNS: usize = 5;
 
 impl QuestionMaker {
@@ -22,7 +23,7 @@ impl QuestionMaker {
     }
 
     /// Creates a question about this run if different changes cause different failures. With `rules`, considers only
-    /// broken rules, not expectations that only this test has.
+    /// rule violations, not test-specific expectations.
     fn consequence_question(
         &mut self,
         played: &ReplayedRun,

@@ -17,7 +17,7 @@ const MAX_OWN_CODE_RUNS: usize = 6;
 const MAX_CHECKED: usize = 3;
 /// The maximum number of table rows before and after a question.
 const MAX_ROWS: usize = 10;
-/// The maximum number of nodes that fit into the table.
+/// The maximum number of nodes that fit in the table.
 const MAX_COLUMNS: usize = 4;
 
 /// A possible answer.
@@ -67,7 +67,7 @@ impl QuestionMaker {
         Ok(None)
     }
 
-    /// Returns the wrong answers, the best ones first. With `own`, answers of programs that pass all tests come first.
+    /// Returns the wrong answers, best first. With `own`, answers produced by programs that pass all tests come first.
     fn wrong_answers(
         &mut self,
         played: &ReplayedRun,
@@ -189,7 +189,7 @@ fn texts(all: &[Answer]) -> Vec<String> {
     choices(&all.iter().map(|answer| answer.outcome.clone()).collect::<Vec<_>>())
 }
 
-/// Whether all of these texts differ. A text that ends with "…" is compared only up to there.
+/// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
     let is_alike = |one: &String, other: &String| {
         let begin = |text: &String| text.trim_end_matches("; …").to_owned();

@@ -1,7 +1,7 @@
 //! "Which of these lines is responsible?": the student has to know the code or look it up.
 //!
-//! Decision: the choices are line numbers and do not show the code. Rejected: choices that show the code changes.
-//! Readers picked the right one from its wording, even if they did not know Raft.
+//! Decision: the choices are line numbers and do not show the code. Rejected: choices that show the code changes,
+//! because readers could pick the right one from its wording without knowing Raft.
 
 use crate::fork::Fork;
 use crate::maker::{Kind, QuestionMaker};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// The number of lines to choose from.
 const CHOICES: usize = 4;
-/// The maximum number of phrases that describe what a server does.
+/// The maximum number of phrases used to describe what a server does.
 const MAX_PHRASES: usize = 3;
 
 /// The correct line, the change to it that the explanation mentions, and the wrong lines.
@@ -49,12 +49,12 @@ impl QuestionMaker {
             let (before, rest) = played.records.split_at(fork.position);
             let (node, situation) = (fork.step.node, situation(*fork, before, rest));
             if situation.contains(&own.join("; ")) {
-                // The question would already contain the answer.
+                // The question would give away the answer.
                 continue;
             }
             let text = format!(
-                "{situation}Then {node} does the following: {}. Which of these lines is responsible for \
-                 that? A small change in that line would change what {node} does.",
+                "{situation}Then {node} does the following: {}. Which of these lines is responsible? A small change \
+                 to that line would alter what {node} does.",
                 own.join("; ")
             );
             let mut question = self.build_line_question(&played.run, right, change, wrong);
@@ -103,7 +103,7 @@ impl QuestionMaker {
         self.used_topics.insert(right.clone());
         let mut question = self.build_line_question(run, right, change, others);
         question.text = format!(
-            "Consider the following test: {} A small change in one of these lines causes this failure: \
+            "Consider the following test: {} A small change to one of these lines causes this failure: \
              {consequence} Which line is it?",
             run.test.sentence
         );
@@ -112,8 +112,8 @@ impl QuestionMaker {
 
     /// Selects the line that this change is on, plus other lines whose changes satisfy `is_wrong`.
     ///
-    /// Decision: all lines are in one function, or two each in two functions of a file. Otherwise the correct line is
-    /// often far away from the others, and can be guessed from its number.
+    /// Decision: the lines all come from one function, or from two functions in the same file, two lines each.
+    /// Otherwise the correct line is often far from the others and can be guessed from its number.
     fn select_lines(
         &mut self,
         played: &[usize],

@@ -1,4 +1,4 @@
-//! Tests how runs become questions, with artificial runs and changes.
+//! Tests question generation, using synthetic runs and changes.
 
 use mutants::sources::GeneratedMutant;
 use mutants::{Kind, Mutant};
@@ -93,8 +93,8 @@ fn a_small_part_includes_changes_of_earlier_parts() {
     let of = |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|one| one.lab == lab).count();
     let small = select_changes(all.clone(), "lab2c", usize::MAX);
     assert_eq!((of(&small, "lab2c"), of(&small, "lab2b"), of(&small, "lab3a")), (40, 110, 0));
-    // A large part has enough changes of its own. For a few questions, some of its functions are enough, each with all
-    // of its changes.
+    // A large part has enough changes of its own. A short quiz needs only some of its functions, each with all of its
+    // changes.
     assert_eq!(select_changes(all.clone(), "lab2b", usize::MAX).len(), 300);
     let few = select_changes(all, "lab2b", 45);
     assert_eq!(few.len(), 50);

@@ -13,14 +13,14 @@ fn looping_functions() -> MutexGuard<'static, BTreeSet<String>> {
     LOOPING_FUNCTIONS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns whether any such function is known.
+/// Returns whether any function is known to loop forever.
 pub(crate) fn is_any_known() -> bool {
     !looping_functions().is_empty()
 }
 
 /// Returns whether code that was stopped in these functions counts as an infinite loop. It does if the run had the full
-/// CPU limit (`whole`), if no looping function is known yet, or if one of these functions is known. In that case, all
-/// of them are remembered.
+/// CPU limit (`whole`), if no looping function is known yet, or if one of these functions is already known to loop. If
+/// so, all of these functions are recorded as looping.
 pub(crate) fn is_endless(functions: Vec<String>, whole: bool) -> bool {
     let mut known = looping_functions();
     let counts = whole || known.is_empty() || functions.iter().any(|function| known.contains(function));

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::{ColumnOptions, Witness, columns};
 use tracecheck_schema::{Event, Node, Record, Stamp, Trace};
 
-/// Maximum number of lines of the table, so that a report fits on a screen.
+/// Maximum number of lines in the table, so that a report fits on one screen.
 const MAX_LINES: usize = 22;
 /// Number of context rows in addition to the witnesses.
 const CONTEXT_ROWS: usize = 6;
@@ -18,11 +18,11 @@ const LAST_EVENTS: usize = 8;
 pub(crate) const MAX_PRINTS: usize = 8;
 /// Number of rows that [`Focus::LastChanges`] shows.
 const LAST_CHANGES: usize = 10;
-/// Maximum number of columns. With more, they become too narrow for text.
+/// Maximum number of columns. Any more would be too narrow for text.
 const MAX_COLUMNS: usize = 4;
 /// Maximum number of unanswered operations to show.
 const MAX_UNANSWERED: usize = 3;
-/// Number of rows of the same server shown before a witness of [`Focus::LastChanges`].
+/// Number of rows from the same server to show before each witness in [`Focus::LastChanges`].
 const ROWS_BEFORE: usize = 3;
 /// Maximum age of a change that [`Focus::LastChanges`] shows, in virtual nanoseconds. This spans many election
 /// timeouts.
@@ -135,8 +135,8 @@ fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
     asked.into_iter().take(MAX_UNANSWERED)
 }
 
-/// Returns whether this record shows an actual or attempted role change, or a log change. In runs that have `served`
-/// clients, the progress of a request counts instead of the log.
+/// Returns whether this record shows an actual or attempted role change, or a log change. If the run `served` clients,
+/// request progress counts instead of log changes.
 fn is_change(records: &[Record], place: usize, served: bool) -> bool {
     let record = &records[place];
     let mut step = records[place + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
@@ -202,7 +202,7 @@ fn draw(run: &Run, chosen: &BTreeSet<usize>, witnesses: &[Witness], width: usize
     }
     let options = ColumnOptions { width, notes, ..ColumnOptions::default() };
     let mut out = if records.is_empty() { String::new() } else { columns(&records, &options) };
-    // The run may not contain the record of a witness.
+    // A witness's record may be missing from the run.
     for Witness { at, note } in
         witnesses.iter().filter(|one| records.iter().all(|record| record.at != one.at))
     {

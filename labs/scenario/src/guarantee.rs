@@ -1,5 +1,5 @@
-//! Determines which sources of nondeterminism runs in this process are protected from, and describes the missing
-//! protection. This is tested at run time, because it depends on the platform and the build.
+//! Determines which sources of nondeterminism are controlled for runs in this process, and describes any gaps. This is
+//! probed at run time, because it depends on the platform and the build.
 
 use crate::line::GuaranteeLine;
 use crate::{guard, text};

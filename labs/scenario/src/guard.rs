@@ -5,7 +5,7 @@
 //! CPU time, never by real time. Waiting for a lock counts as a deadlock only if there are no concurrent runs that
 //! could be holding it.
 //!
-//! This module never terminates a thread and never waits for one that is stuck.
+//! This module never kills a thread and never joins a stuck one.
 
 use crate::endless_loops;
 use crate::panics::{self, RUN_THREAD_PREFIX};
@@ -21,12 +21,12 @@ use std::sync::{Arc, OnceLock};
 
 /// Memory limit per run in bytes. The kit's own scenarios need only a few percent of it.
 pub(crate) const MAX_MEMORY: usize = 1 << 30;
-/// No more runs are started once stuck runs hold this many bytes, because their memory is never freed.
+/// No new runs are started once stuck runs hold this many bytes, because their memory is never freed.
 const MAX_STUCK_MEMORY: usize = 2 << 30;
-/// Minimum number of bytes counted for a stuck run, because it keeps its stack.
+/// Minimum number of bytes charged to a stuck run, because its stack is never freed.
 const MIN_STUCK_MEMORY: usize = 8 << 20;
 
-/// Number of bytes that the stuck runs of this process hold.
+/// Total bytes held by stuck runs in this process.
 static STUCK_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// Why a run produced no result to judge.
@@ -38,8 +38,8 @@ pub(crate) enum GuardError {
     Stuck(StuckThread),
     /// The run was not started because stuck runs hold too much memory.
     NotStarted,
-    /// The run neither used CPU time nor advanced: the machine was too busy, or the code waits for something outside
-    /// the simulation. Another attempt may succeed.
+    /// The run neither used CPU time nor advanced: the machine was too busy, or the code is waiting for something
+    /// outside the simulation. A retry may succeed.
     NoProgress(String),
 }
 
@@ -76,8 +76,8 @@ pub(crate) fn give_up(sentence: String) {
     GIVE_UP_REASON.set(Some(sentence));
 }
 
-/// Returns whether runs are protected from nondeterminism. `RAFTLAB_UNPROTECTED` disables the protection, to show its
-/// effect.
+/// Returns whether runs are protected from nondeterminism. `RAFTLAB_UNPROTECTED` disables the protection, to
+/// demonstrate what happens without it.
 pub(crate) fn is_protection_enabled() -> bool {
     static ENABLED: OnceLock<bool> = OnceLock::new();
     *ENABLED.get_or_init(|| std::env::var_os("RAFTLAB_UNPROTECTED").is_none_or(|value| value.is_empty()))
@@ -187,7 +187,7 @@ fn on_stuck(why: Stuck, backtrace: Backtrace) {
         && !endless_loops::is_endless(labrpc_sim::find_functions(&backtrace), FULL_LIMITS.get())
     {
         if let Some(answer) = STUCK_REPORTER.take() {
-            answer(Err(GuardError::NoProgress("One turn of the run used too much CPU time".to_owned())));
+            answer(Err(GuardError::NoProgress("A single turn used too much CPU time".to_owned())));
         }
         return;
     }

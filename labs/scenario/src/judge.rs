@@ -13,12 +13,12 @@ use tracecheck_schema::{Action, Node, Record};
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) kind: CauseKind,
-    /// Sentences with their labels. The first one says what happened.
+    /// Labelled sentences. The first one says what happened.
     pub(crate) lines: Vec<(&'static str, String)>,
     pub(crate) focus: Focus,
     /// The rule that was violated, left undecided or not exercised.
     pub(crate) rule: Option<&'static str>,
-    /// Whether this bug can make servers lose or corrupt acknowledged data.
+    /// Whether this bug can cause servers to lose or corrupt acknowledged data.
     pub(crate) loses_data: bool,
 }
 
@@ -44,7 +44,7 @@ impl Failure {
         self.lines.first().map_or("", |(_, sentence)| sentence)
     }
 
-    /// Returns the source location of the panic, if this is one.
+    /// Returns the source location if this failure is a panic.
     pub(crate) fn place(&self) -> Option<&str> {
         self.lines.iter().find(|(label, _)| *label == "location").map(|(_, place)| place.as_str())
     }
@@ -104,7 +104,7 @@ fn from_abort(abort: &Abort) -> Failure {
         Abort::Panic { node, t_ns, message, place } => from_panic(*node, *t_ns, message, place),
         Abort::Misused { node, t_ns, what, place } => from_misuse(*node, *t_ns, *what, place.as_deref()),
         Abort::Deadlock(sentence) => {
-            let should = "At least one server should always have a running timer or a message in transit.";
+            let should = "At least one server should always have a running timer or a message in flight.";
             let lines = lines("deadlock", sentence, should);
             Failure::new(CauseKind::Deadlock, lines, Focus::LastEvents(None))
         }
@@ -114,7 +114,8 @@ fn from_abort(abort: &Abort) -> Failure {
             Failure::new(CauseKind::Livelock, lines, Focus::LastEvents(None))
         }
         Abort::TimeUp(sentence) => {
-            let should = "Every request should be answered or time out. The events show which one was not.";
+            let should = "Every request should either get a response or time out. The events show which request did \
+                neither.";
             let lines = lines("timed out", sentence, should);
             // The last events would only be heartbeats.
             Failure::new(CauseKind::TimeUp, lines, Focus::LastChanges(Vec::new()))
@@ -137,11 +138,11 @@ fn from_panic(node: Node, t_ns: u64, message: &str, place: &str) -> Failure {
         )],
         None => {
             let (who, whose) = match whose {
-                Some(node) => (format!("{node} at {time}"), format!(" of {node}")),
+                Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
                 None => (format!("at {time}"), String::new()),
             };
             let before = format!(
-                "The step that panicked recorded no events. These are the last events{whose} before it."
+                "The step that panicked recorded no events. These are the last events{whose} before that step."
             );
             vec![
                 ("panicked", format!("{who}: {message}")),
@@ -155,9 +156,9 @@ fn from_panic(node: Node, t_ns: u64, message: &str, place: &str) -> Failure {
 
 fn from_lost_process(turn: Option<Turn>, how: &str) -> Failure {
     let (node, t_ns) = turn.unwrap_or((Node::Run, 0));
-    let happened = format!("At {}, the process of {node} {how}.", seconds(t_ns));
-    let should = "Each server runs in a separate process here, and should always respond. Endless loops are stopped \
-        and reported, so only code that bypasses the kit can prevent a response.";
+    let happened = format!("At {}, {node}'s process {how}.", seconds(t_ns));
+    let should = "In this mode, each server runs in a separate process and should always respond. Infinite loops \
+        are stopped and reported, so only code that bypasses the kit can prevent a response.";
     let lines = vec![("happened", happened), ("should", should.to_owned())];
     Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(Some(node)))
 }

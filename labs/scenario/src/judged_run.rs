@@ -12,7 +12,7 @@ use labrpc_sim::{Abort, Plan};
 use std::path::{Path, PathBuf};
 use tracecheck::Verdict;
 
-/// The judged run of a scenario with one seed.
+/// One judged run of a scenario with a single seed.
 pub(crate) struct JudgedRun {
     pub(crate) verdict: RunVerdict,
     /// `None` only if there was no run to judge.
@@ -21,7 +21,8 @@ pub(crate) struct JudgedRun {
     pub(crate) cause: Option<Cause>,
     /// See [`RunLine::key`].
     pub(crate) key: Option<String>,
-    /// The report for students. For a passing run, the violation that the student was asked to cause, if any.
+    /// The report for students. For a passing run, it describes the violation that the student was asked to cause, if
+    /// any.
     pub(crate) report: String,
     /// The trace file, if it was written.
     pub(crate) trace: Option<PathBuf>,
@@ -39,7 +40,7 @@ pub(crate) enum Traces {
     File(PathBuf),
 }
 
-/// Which runs are repeated to check that the seed determines them.
+/// Which runs are repeated to check that they are deterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
     Failing,
@@ -210,7 +211,7 @@ fn write_trace(
     failure: Option<&Failure>,
 ) -> Option<Result<PathBuf, String>> {
     if run.records.is_empty() && failure.is_none() {
-        // A scenario without servers, for example one that measures memory, records nothing to judge.
+        // A scenario without servers, such as one that measures memory, produces no records to judge.
         return None;
     }
     let path = match traces {

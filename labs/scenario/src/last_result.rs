@@ -3,7 +3,8 @@
 //! Each scenario has its own small file, so that `cargo test` and `cargo labs` show the same results, and concurrent
 //! tests need no lock. Rejected: a single file for all results; parsing the output of the tests.
 //!
-//! A scenario counts as passed only if all of its default seeds passed, and as failed if any seed failed.
+//! A scenario counts as passed only if it passed with all of its default seeds, and as failed if it failed with any
+//! seed.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use std::time::UNIX_EPOCH;
 /// Default number of seeds per scenario.
 pub const SEEDS: u64 = 10;
 
-/// The directory of the result files, inside the trace directory.
+/// The directory for result files, inside the trace directory.
 const DIRECTORY: &str = "last";
 
 /// The result of a scenario's last run.

@@ -1,4 +1,4 @@
-//! The test harness of the labs: turns a table of scenarios into a test binary.
+//! The test harness for the labs: turns a table of scenarios into a test binary.
 //!
 //! It runs scenarios with seeds, decides whether they pass, and writes the report that students read after a failure. A
 //! scenario describes a single run and belongs to the crate that it tests.
@@ -9,8 +9,8 @@
 //! `process` runs the code under test in separate processes. `trials` serves `cargo test`. `machine` serves `cargo
 //! labs` and the grader, which read its output as [`mod@line`]s.
 //!
-//! Test binaries have their own `main`, based on libtest-mimic, so that a failure is a report and `cargo labs` can
-//! drive the same binary. Rejected: libtest, which can only report a panic message, and whose output other programs
+//! Test binaries have their own `main`, based on libtest-mimic, so that a failure prints a full report and `cargo labs`
+//! can drive the same binary. Rejected: libtest, which can only report a panic message, and whose output other programs
 //! would have to scrape.
 //!
 //! Invariants: a run passes only if it completed, no rule failed or stayed undecided, and every rule that the scenario
@@ -80,12 +80,12 @@ pub use world::{ScenarioResult, Setting, judged};
 ///   (default 20).
 /// - `RAFTLAB_LONGEST=n` limits every run to n seconds of virtual time.
 /// - `RAFTLAB_STILL=n` abandons a run that has used no CPU time for n seconds of real time (default 60), and retries it
-///   once without concurrent runs.
-/// - `RAFTLAB_TURN=n` limits one turn of a server's code to n ms of CPU time (default 3,000). Between two turns, for
-///   example in an exploration, the limit is 40 times as high.
+///   once with no other runs in parallel.
+/// - `RAFTLAB_TURN=n` limits each turn of a server's code to n ms of CPU time (default 3,000). Between turns, for
+///   example during an exploration, the limit is 40 times as high.
 /// - `RAFTLAB_HASHES=FILE` appends a line for each run to FILE: scenario, seed, number of events and hash of the trace.
-/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, which debuggers require. By default they run in a child
-///   process that this one supervises.
+/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, as debuggers require. By default they run in a supervised
+///   child process.
 /// - `RAFTLAB_UNPROTECTED=1` gives runs access to real clocks and real randomness.
 ///
 /// With `--raftlab` as the first argument, the program serves `cargo labs` and the grader, and prints one JSON object
@@ -94,7 +94,7 @@ pub fn main(scenarios: &[Scenario], others: Vec<ExtraTest>) -> ExitCode {
     main_with(scenarios, others, None)
 }
 
-/// The list of the files that students write, each in quotes.
+/// The list of student-written files, with each path in quotes.
 const STUDENT_FILES: &str = include_str!("../../student-files.toml");
 
 /// Like [`main`], for a test target that also offers `tools` to `cargo labs`.

@@ -1,4 +1,4 @@
-//! The types of the machine-mode output lines, shared by the programs that write and read them.
+//! The machine-mode output line types, shared by the programs that write and read them.
 //!
 //! `--raftlab list` prints one [`Listed`] per line. `--raftlab run` prints [`Line::Run`]s and a final [`Line::End`]; if
 //! that is missing, the test program died. `--raftlab plant` prints one [`Line::Planted`], and `--raftlab guarantee`
@@ -43,7 +43,7 @@ impl From<&Scenario> for Listed {
     }
 }
 
-/// An output line of the machine mode.
+/// A line of machine-mode output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
 pub enum Line {
@@ -51,7 +51,7 @@ pub enum Line {
     Run(RunLine),
     /// The state of the servers and messages after a line of a script.
     Moment {
-        /// The number of the line; 0 at the start.
+        /// The script line number; 0 at the start.
         line: usize,
         /// The state, in a format defined by the test target.
         state: serde_json::Value,
@@ -67,12 +67,12 @@ pub enum Line {
     Reached(ExplorationProgress),
     /// The result of an exploration.
     Explored(ExploredLine),
-    /// The request is valid, but it cannot be carried out.
+    /// The request is valid but cannot be carried out.
     Refused {
         /// The reason, as a sentence.
         sentence: String,
     },
-    /// A violation was planted, and the judge found it.
+    /// A violation was planted, and the judge caught it.
     Planted(PlantedLine),
     /// Whether runs are reproducible on this machine.
     Guarantee(GuaranteeLine),
@@ -112,7 +112,7 @@ pub struct RunLine {
     pub virtual_ns: u64,
     /// Number of remote calls.
     pub rpcs: u64,
-    /// Number of bytes in these calls, without stamps.
+    /// Total size of those calls in bytes, excluding stamps.
     pub bytes: u64,
     /// Number of records in the trace.
     pub events: u64,
@@ -125,7 +125,7 @@ pub struct RunLine {
     /// Why the run did not pass, in machine-readable form. Absent if it passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// A key that all failures with this cause share, regardless of the seed. Absent if the run passed.
+    /// A key shared by all failures with this cause, regardless of the seed. Absent if the run passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The report for students. Absent if the run passed, unless the student was asked to cause a violation.
@@ -134,7 +134,7 @@ pub struct RunLine {
     /// The trace file, if it was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
-    /// Real time in microseconds. Present only with `--timings`, because it differs each time.
+    /// Wall-clock time in microseconds. Present only with `--timings`, because it varies from run to run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wall_us: Option<u64>,
 }
@@ -144,17 +144,17 @@ pub struct RunLine {
 pub struct ExplorationProgress {
     /// Number of distinct states.
     pub states: u64,
-    /// Number of actions that led from one state to another, or back to the same one.
+    /// Number of transitions, including those that lead back to the same state.
     pub steps: u64,
     /// Number of actions in the longest history so far. All shorter histories are covered.
     pub depth: u32,
-    /// Number of states whose successors have not been explored yet.
+    /// Number of frontier states, whose successors have not been explored yet.
     pub open: u64,
-    /// Number of distinct states of a single server.
+    /// Number of distinct single-server states.
     pub servers: u64,
     /// Number of distinct messages.
     pub messages: u64,
-    /// Number of calls to the code under test: one for each event of a single server in each of its states.
+    /// Number of calls into the code under test: one per combination of server state and event.
     pub changes: u64,
     /// Number of externally distinguishable states, and the sum of their hashes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -181,7 +181,7 @@ pub struct ExploredLine {
     pub bounds: String,
     /// All bounds with their values and meanings.
     pub numbers: BTreeMap<String, (u64, String)>,
-    /// The progress at the end.
+    /// The final progress statistics.
     pub reached: ExplorationProgress,
     /// Whether all states within the bounds were visited, and none of them violates a property.
     pub covered: bool,
@@ -191,7 +191,7 @@ pub struct ExploredLine {
     /// The violated property, its source, and what happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
-    /// The file with the counterexample.
+    /// The path of the counterexample script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub script: Option<String>,
     /// The trace file of the counterexample.
@@ -226,7 +226,7 @@ pub struct Cause {
     pub rule: Option<String>,
     /// What happened, as one sentence.
     pub sentence: String,
-    /// Whether this bug can make servers lose or corrupt acknowledged data.
+    /// Whether this bug can cause servers to lose or corrupt acknowledged data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loses_data: bool,
 }
@@ -247,7 +247,7 @@ pub enum CauseKind {
     NotImplemented,
     /// A server's code panicked or requested an invalid action.
     Panic,
-    /// A server's code blocked its thread or started another one, which servers must not do.
+    /// A server's code blocked its thread or spawned a new thread, which servers must not do.
     Misused,
     /// A server's code is stuck.
     Stuck,
@@ -267,25 +267,25 @@ pub enum CauseKind {
     Kit,
 }
 
-/// The sources of nondeterminism from which runs are protected on this machine. With full protection, a run depends
-/// only on its seed, regardless of what its code calls.
+/// Which sources of nondeterminism are controlled on this machine. If all of them are, a run depends only on its seed,
+/// regardless of what its code calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuaranteeLine {
     /// Whether all four fields below are true.
     pub protected: bool,
-    /// Protected from the system clock.
+    /// Whether runs are isolated from the system clock.
     pub clock: bool,
-    /// Protected from the system's random numbers.
+    /// Whether runs are isolated from the system's random number generator.
     pub randomness: bool,
-    /// Protected from random iteration orders of hash maps.
+    /// Whether hash map iteration order is deterministic.
     pub hash_order: bool,
-    /// Protected from threads and blocking calls.
+    /// Whether thread spawns and blocking calls are intercepted.
     pub threads: bool,
     /// A one-sentence summary of what this means for runs.
     pub sentence: String,
 }
 
-/// A violation planted on purpose, and the judge's report on it.
+/// A deliberately planted violation, and the judge's report on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlantedLine {
     /// The scenario whose passing run was modified.
@@ -330,15 +330,15 @@ pub struct ShrunkLine {
     pub before: RunSize,
     /// The size of the smallest failing run that was found.
     pub after: RunSize,
-    /// The plan that omits the rest of the run.
+    /// The plan that reduces the original run to the shrunk one.
     pub plan: Plan,
     /// The remaining faults and losses in chronological order.
     pub faults: Vec<Fault>,
-    /// Number of runs that the search took.
+    /// Number of runs used by the search.
     pub runs: u64,
     /// Whether the search ended because it reached the maximum number of runs.
     pub exhausted: bool,
-    /// Why no smaller run was tried, if none was.
+    /// The reason no smaller run was tried, if shrinking was skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

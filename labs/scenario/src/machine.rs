@@ -45,7 +45,7 @@ struct Options {
     budget: u64,
 }
 
-/// Executes one command and returns the exit code.
+/// Executes one command and returns its exit code.
 pub(crate) fn main(scenarios: &[Scenario], tools: Option<&Tools>, arguments: &[String]) -> u8 {
     let served = match arguments.split_first() {
         Some((command, [])) if command == "list" => list(scenarios),
@@ -96,7 +96,7 @@ fn list(scenarios: &[Scenario]) -> Result<(), String> {
     Ok(())
 }
 
-/// Parses the options of `run`, and finds the scenarios.
+/// Parses the options for `run` and looks up the scenarios.
 fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Scenario>, Options), String> {
     let traces = Traces::Failing(trace_file::directory());
     let mut options = Options {
@@ -153,7 +153,7 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> Result<(Vec<Sc
     }
     let one_run = matches!((&chosen[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
     if matches!(options.traces, Traces::File(_)) && !one_run {
-        return Err("--trace-file needs a single run: name one scenario and one seed".to_owned());
+        return Err("--trace-file requires a single run: specify one scenario and one seed".to_owned());
     }
     Ok((chosen, options))
 }
@@ -174,7 +174,8 @@ fn set_flag(option: &str, options: &mut Options) -> bool {
 fn shrink_one(scenarios: &[Scenario], options: &Options) -> Result<(), String> {
     let ([scenario], Seeds::Only(seed)) = (scenarios, options.seeds) else {
         return Err(
-            "shrink needs a single run: name one scenario with --names and one seed with --seed".to_owned()
+            "shrink requires a single run: specify one scenario with --names and one seed with --seed"
+                .to_owned(),
         );
     };
     let mut progress = |runs: u64, left| {
@@ -248,7 +249,7 @@ fn run_sequentially<T: Copy, R>(
     tasks.iter().try_for_each(|task| print(*task, work(*task)))
 }
 
-/// Executes the tasks on `jobs` threads, and prints the results in the order of the tasks.
+/// Executes the tasks on `jobs` threads and prints the results in task order.
 fn run_in_parallel<T: Copy + Sync, R: Send>(
     tasks: &[T],
     jobs: usize,

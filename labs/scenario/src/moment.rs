@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 /// Placeholder for a value that has not changed. Scripts never contain this character.
 const UNCHANGED: &str = "\u{1}";
 
-/// The number of steps after which states are reported.
+/// The number of steps to skip before states are reported.
 static FIRST_STEP: AtomicUsize = AtomicUsize::new(usize::MAX);
 /// The last reported state.
 static LAST_STATE: Mutex<Value> = Mutex::new(Value::Null);

@@ -1,4 +1,4 @@
-//! Plants a violation in a passing run, to prove that the judge would find one. Every full run ends with this check.
+//! Plants a violation in a passing run to prove that the judge would catch it. Every full run ends with this check.
 //!
 //! In a copy of the run, a second server becomes coordinator of the same term. The judge reads the copy like any other
 //! run, and must report a violation of Election Safety (E6).
@@ -34,7 +34,7 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> Result<PlantedLine, Str
         _ => Err(format!("the judge did not report a violation of {RULE}")),
     };
     named.map_err(|wrong| format!("a second leader was planted in {}, but {wrong}", scenario.name))?;
-    let failure = judge::failure(scenario, &run).ok_or("a run with a violation passed")?;
+    let failure = judge::failure(scenario, &run).ok_or("the run passed despite the planted violation")?;
     let failed = FailedRun { scenario, seed: SEED, run: &run, difference: None, command: None, trace: None };
     let report = report::render(&failed, &failure);
     Ok(PlantedLine { scenario: scenario.name.to_owned(), seed: SEED, rule: RULE.to_owned(), planted, report })

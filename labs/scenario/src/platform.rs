@@ -1,6 +1,6 @@
 //! Tells students on macOS and Windows what does not work there, and how to get a Linux environment.
 
-/// What the labs lack on an operating system, and the way around it.
+/// What the labs lack on an operating system, and the workaround.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlatformLimits {
     /// A sentence about the missing features.
@@ -9,7 +9,7 @@ pub struct PlatformLimits {
     pub remedy: &'static str,
 }
 
-/// Returns the limits of a system, named as in [`std::env::consts::OS`]. Linux has none.
+/// Returns the limitations of the given operating system, named as in [`std::env::consts::OS`]. Linux has none.
 pub fn platform_limits(os: &str) -> Option<PlatformLimits> {
     const CONTAINER: &str = "for the full feature set, open this folder in its dev container (Docker and VS Code), or \
         use a Linux virtual machine. See labs/PLATFORMS.md.";
@@ -22,8 +22,9 @@ pub fn platform_limits(os: &str) -> Option<PlatformLimits> {
         other => (other, CONTAINER),
     };
     let missing = format!(
-        "The labs are tested only on Linux. On {system}, endless loops and stack overflows are not reported with their \
-         line, and code that uses the system clock, threads or a HashMap may behave differently in each run."
+        "The labs are tested only on Linux. On {system}, infinite loops and stack overflows are reported without a \
+         line number, and code that uses the system clock, threads or a HashMap may behave differently from run to \
+         run."
     );
     Some(PlatformLimits { missing, remedy })
 }

@@ -1,8 +1,8 @@
 //! The report that students read when a run fails: one screen of plain text.
 //!
 //! The order is fixed: the purpose of the scenario, what happened and what should have happened, the violated rule, the
-//! few events that prove it, the state of every server at that time, and the commands that repeat and examine the run.
-//! What happened comes before the rule, because students know servers and messages before they know the rules.
+//! few events that prove it, the state of every server at that time, and the commands to reproduce and inspect the run.
+//! What happened comes before the rule, because students learn about servers and messages before they learn the rules.
 
 use crate::guard::GuardError;
 use crate::judge::Failure;
@@ -17,7 +17,7 @@ pub(crate) struct FailedRun<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) seed: u64,
     pub(crate) run: &'a Run,
-    /// Where a second run with the same seed differed, if it did.
+    /// Where a second run with the same seed diverged, if it did.
     pub(crate) difference: Option<&'a str>,
     /// The command that reproduces the run, if `cargo labs replay` cannot.
     pub(crate) command: Option<&'a str>,
@@ -25,13 +25,13 @@ pub(crate) struct FailedRun<'a> {
     pub(crate) trace: Option<Result<String, String>>,
 }
 
-/// Whether `cargo labs step` supports the runs of this program.
+/// Whether `cargo labs step` supports this program's runs.
 pub(crate) static SUPPORTS_STEP: AtomicBool = AtomicBool::new(false);
 /// Reports suggest shrinking runs with more events than this.
 const MIN_EVENTS_TO_SHRINK: usize = 1_000;
 /// Maximum width of a report.
 const WIDTH: usize = 80;
-/// Width of the column with the labels.
+/// Width of the label column.
 const LABEL_WIDTH: usize = 14;
 /// Indentation of the events.
 const INDENT: &str = "  ";
@@ -61,8 +61,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
             &mut out,
             "printed",
             &format!(
-                "The code printed {prints} lines. The last ones are shown above, \
-            and all are in the trace."
+                "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
             ),
         );
     }
@@ -73,7 +72,7 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         append_row(
             &mut out,
             "differs",
-            &format!("A second run with the same seed gave a different trace. {difference}"),
+            &format!("A second run with the same seed produced a different trace. {difference}"),
         );
         append_row(&mut out, "why", guarantee::missing().unwrap_or(rerun::NONDETERMINISM_CAUSES));
     }
@@ -122,13 +121,13 @@ fn append_commands(
     }
 }
 
-/// Renders the report if there is no run to judge.
+/// Renders the report for cases where there is no run to judge.
 pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) -> String {
     let (verdict, what, next) = match why {
         GuardError::KitPanic(panic) => (
             "could not be run",
             format!("The test kit itself panicked: {panic}"),
-            "This is a bug in the kit, not in your code. Please report it with the line above.",
+            "This is a bug in the kit, not in your code. Please report it and include the line above.",
         ),
         GuardError::Stuck(stuck) => {
             let reason = match stuck.turn {
@@ -140,14 +139,17 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, why: &GuardError) ->
         }
         GuardError::NoProgress(sentence) => (
             "was not judged",
-            format!("{sentence}. The run was tried twice, the second time without concurrent runs."),
-            "This is not a failure of your code, unless it waits for something outside the simulation, such as a file, \
-             a socket or standard input. If the machine was busy, run this scenario alone.",
+            format!(
+                "{sentence}. The run was attempted twice, the second time with no other runs in parallel."
+            ),
+            "Your code is not at fault unless it waits for something outside the simulation, such as a file, a \
+             socket or standard input. If the machine was busy, run this scenario on its own.",
         ),
         GuardError::NotStarted => (
             "was not judged",
-            "The run was not started, because code that got stuck in earlier runs still holds too much memory.".to_owned(),
-            "Fix the runs that got stuck first, or run this scenario alone.",
+            "The run was not started because stuck code from earlier runs is still holding too much memory."
+                .to_owned(),
+            "Fix the stuck runs first, or run this scenario on its own.",
         ),
     };
     let mut out = format!("{}, seed {seed}, {verdict}\n\n", scenario.name);

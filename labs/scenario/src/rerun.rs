@@ -10,10 +10,10 @@ use crate::scenario::{Run, Scenario};
 use crate::text::seconds;
 use tracecheck_schema::{Event, Node, Record};
 
-/// Why the same seed can give a different run, although it determines clocks, randomness and hash order.
-pub(crate) const NONDETERMINISM_CAUSES: &str = "Something outlives a run or does not depend on the seed: a static or a \
-    lazily initialized global, an address used as a number, a file, an environment variable, or \
-    futures::select! instead of tokio::select!. Store a server's state in the server.";
+/// Why the same seed can produce a different run, even though it controls clocks, randomness and hash order.
+pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is not controlled by the seed. Look \
+    for a static or a lazily initialized global, an address used as a number, a file, an environment variable, or \
+    futures::select! instead of tokio::select!. Keep each server's state inside the server.";
 
 /// Reruns the scenario. Returns a description of the first difference between the traces, if any.
 pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
@@ -40,7 +40,7 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
     if first.header != second.header {
         return Some("The headers of the two traces differ.".to_owned());
     }
-    // Equal records give equal files, and comparing records is much faster than writing both files.
+    // Identical records produce identical files, and comparing records is much faster than writing both files.
     if first.records == second.records {
         return None;
     }

@@ -1,4 +1,4 @@
-//! Runs a scenario once, with the plan of the calling thread.
+//! Runs a scenario once, using the calling thread's plan.
 
 use crate::guard::{self, GuardError};
 use crate::scenario::{Ending, Run, Scenario};

@@ -8,7 +8,7 @@ use tracecheck_schema::{Header, Record};
 /// A scenario in the catalogue: its purpose, its points, and how to run it once.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// The test's name, which starts with the part of its lab: `lab2a_01_first_leader`.
+    /// The test's name, prefixed with its part: `lab2a_01_first_leader`.
     pub name: &'static str,
     /// The part of the lab: `lab2a`.
     pub part: &'static str,
@@ -31,7 +31,7 @@ pub struct Scenario {
 pub struct Run {
     /// The first line of the trace.
     pub header: Header,
-    /// All records, in the order in which they were recorded.
+    /// All records, in the order they were recorded.
     pub records: Vec<Record>,
     /// How the run ended.
     pub ending: Ending,
@@ -41,7 +41,7 @@ pub struct Run {
     pub virtual_ns: u64,
     /// Number of remote calls.
     pub rpcs: u64,
-    /// Number of bytes in these calls, without stamps.
+    /// Total size of those calls in bytes, excluding stamps.
     pub bytes: u64,
     /// The faults, the losses and the active clients.
     pub trouble: FaultLog,
@@ -66,7 +66,7 @@ pub enum Ending {
     ProcessLost {
         /// The node and the virtual time.
         turn: Option<Turn>,
-        /// What went wrong, as a phrase that completes the sentence "the process of s1 …".
+        /// What went wrong, as a phrase that completes the sentence "s1's process …".
         how: &'static str,
     },
 }
@@ -84,7 +84,7 @@ pub struct Expectation {
     pub witnesses: Vec<Witness>,
     /// The line of the scenario's script that contains the expectation, if any.
     pub line: Option<Box<str>>,
-    /// Whether this bug can make servers lose or corrupt acknowledged data.
+    /// Whether this bug can cause servers to lose or corrupt acknowledged data.
     pub loses_data: bool,
 }
 

@@ -1,6 +1,6 @@
 //! Handles `tracing::info!` and similar macros in students' code: each event becomes a printed line.
 //!
-//! Only events from students' own files are recorded. Events of library crates such as tarpc stay disabled and cost
+//! Only events from students' own files are recorded. Events from library crates such as tarpc stay disabled and cost
 //! nothing.
 
 use std::fmt::{self, Write};

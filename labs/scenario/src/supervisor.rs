@@ -1,9 +1,9 @@
 //! A parent process that outlives the tests: it relaunches the test program as a child and waits for it.
 //!
-//! Code that terminates the program on a run's own thread is stopped there and reported like any other failure. This
-//! module handles all other causes: an exit on another thread, an external signal, a machine that runs out of memory,
-//! or a platform without that protection. A program that exits with code 0 before its last test must not count as
-//! passed, and only another process can detect that.
+//! Code that tries to terminate the program from a run's own thread is intercepted and reported like any other failure.
+//! This module handles all other causes: an exit on another thread, an external signal, the machine running out of
+//! memory, or a platform without that protection. A program that exits with code 0 before its last test must not count
+//! as a pass, and only another process can detect that.
 //!
 //! The child's standard input is a pipe through which it reports its progress to the parent, one line per event.
 //!
@@ -17,7 +17,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-/// Exit code of a test program with failed tests.
+/// The exit code when any test fails.
 pub(crate) const FAILURE_EXIT_CODE: u8 = 101;
 /// Environment variable that passes the parent's process ID to the child.
 const PARENT_PID: &str = "RAFTLAB_SUPERVISOR";
@@ -94,11 +94,11 @@ fn run_child() -> Option<u8> {
     let running: Vec<String> = running.into_iter().collect();
     let during = if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
     eprintln!(
-        "\nerror: the test program ended early{during} ({status}). Tests without a result did not pass. \
-         Either the code or something outside terminated the whole program."
+        "\nerror: the test program ended early{during} ({status}). Tests without a result did not pass. The whole \
+         program was terminated, either by the code under test or externally."
     );
     if !printed.is_empty() {
-        eprintln!("The last lines that the code printed:");
+        eprintln!("Last lines printed by the code:");
         printed.iter().for_each(|line| eprintln!("  {line}"));
     }
     Some(FAILURE_EXIT_CODE)
@@ -106,7 +106,7 @@ fn run_child() -> Option<u8> {
 
 fn report(line: &str) {
     let Some(mut parent) = PARENT_PIPE.get() else { return };
-    // A single write per line, so that lines of different threads do not mix.
+    // Use a single write per line so that lines from different threads do not interleave.
     if parent.write_all(format!("{line}\n").as_bytes()).is_err() {
         // The parent was killed, which means that the tests should stop.
         labrpc_interpose::end_program(FAILURE_EXIT_CODE);

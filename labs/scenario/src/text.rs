@@ -1,4 +1,4 @@
-//! Text helpers that several modules share.
+//! Text helpers shared by several modules.
 
 use std::borrow::Cow;
 

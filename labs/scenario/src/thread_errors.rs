@@ -46,18 +46,18 @@ impl StuckThread {
     pub(crate) fn remedy(&self) -> &'static str {
         match self.why {
             Stuck::Loop => {
-                "No other task can run meanwhile. Make sure that the loop ends, or wait for a message or a \
-                 timer with .await in every iteration."
+                "No other task can run while the loop is spinning. Make sure the loop terminates, or .await a \
+                 message or a timer in every iteration."
             }
             Stuck::Lock => {
-                "Release a lock before you .await, and never let servers share a lock through a static. Or \
-                 use the locks and channels of tokio::sync, which wait with .await."
+                "Release locks before you .await, and never let servers share a lock through a static. \
+                 Alternatively, use the async locks and channels in tokio::sync."
             }
             Stuck::Memory => "Look for a collection that only ever grows, or a queue that is never emptied.",
-            Stuck::Stack => "Make sure that the recursion ends, or rewrite it as a loop.",
+            Stuck::Stack => "Make sure the recursion terminates, or rewrite it as a loop.",
             Stuck::Exit | Stuck::Signal(_) => {
-                "This would skip all remaining tests. If your code cannot continue, let it panic: the \
-                 report then shows where and why."
+                "This would skip all remaining tests. If your code cannot continue, panic instead: the report will \
+                 show where and why."
             }
         }
     }
@@ -88,12 +88,12 @@ pub(crate) fn describe_misuse(what: Misuse) -> (String, &'static str) {
         ),
         Misuse::Thread(ThreadMisuse::Thread) => (
             "starts an operating system thread".to_owned(),
-            "The seed does not control when a thread runs, and a crash of the server does not stop it. Use \
-             tokio::spawn: a task runs concurrently with the others and ends with its server.",
+            "The seed does not control thread scheduling, and a server crash does not stop the thread. Use \
+             tokio::spawn: a task runs concurrently with the others and stops when its server does.",
         ),
         Misuse::Thread(ThreadMisuse::Wait) => (
             "blocks its whole thread until a timeout expires".to_owned(),
-            "No other task can run meanwhile. Use tokio::time::timeout(…).await.",
+            "No other task can run while the thread is blocked. Use tokio::time::timeout(…).await.",
         ),
         Misuse::Tokio(what) => (
             format!("calls {what}, which needs a second thread"),

@@ -1,4 +1,4 @@
-//! The commands of the machine mode that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and `explore`.
+//! The machine-mode commands that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and `explore`.
 
 use crate::guard::{self, GuardError, GuardOptions};
 use crate::judged_run::{Traces, judge_finished_run};
@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The start of a counterexample's script.
 const COUNTEREXAMPLE: &str = "# A shortest history that breaks ";
-/// The source of the implicit expectation in every script that its next step is possible.
+/// The source cited for every script's implicit expectation that its next step is possible.
 const STEP_SOURCE: &str = "the script";
 
 /// Prints an error as an output line, which `cargo labs` shows.
@@ -110,7 +110,7 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> Result<(),
     print(&Line::Explored(explored_line(explored, &out, &file)?))
 }
 
-/// Explores and prints the progress. If the code under test gets stuck, the result is the progress so far.
+/// Runs the exploration and prints its progress. If the code under test gets stuck, returns the progress so far.
 fn search(
     explore: Explore,
     bounds: String,
@@ -129,10 +129,10 @@ fn search(
     };
     // Millions of states may need all of the machine's memory.
     let work = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
-    // The code may get stuck while a counterexample is played.
+    // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
         Ending::Stuck(stuck) => Ok(Err(stuck)),
-        _ => Err("the script of the counterexample did not finish".to_owned()),
+        _ => Err("the counterexample script did not finish".to_owned()),
     };
     // The stuck thread may hold this lock.
     let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
@@ -151,8 +151,7 @@ fn describe_no_run(why: GuardError) -> String {
         GuardError::Stuck(stuck) => stuck.sentence(),
         GuardError::NoProgress(sentence) => format!("{sentence}. If the machine was busy, try again"),
         GuardError::NotStarted => {
-            "the run was not started, because code that got stuck earlier still holds too \
-            much memory"
+            "the run was not started because stuck code from earlier runs is still holding too much memory"
                 .to_owned()
         }
     }

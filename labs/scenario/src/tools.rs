@@ -1,5 +1,4 @@
-//! What a test target offers to `cargo labs` in addition to its scenarios: playing scripts, and exploring all runs
-//! within bounds.
+//! What a test target offers to `cargo labs` in addition to its scenarios: script playback and bounded exploration.
 
 use crate::line::ExplorationProgress;
 use crate::process::RequestHandler;
@@ -20,7 +19,7 @@ pub struct Tools {
     pub answer: fn() -> RequestHandler,
 }
 
-/// Explores all runs within bounds that are given as text. Returns an error message if the text is invalid. With
+/// Explores all runs within the bounds, which are given as text. Returns an error message if the text is invalid. With
 /// `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress` periodically.
 pub type Explore = fn(
     bounds: &str,
@@ -48,7 +47,7 @@ pub struct Exploration {
     pub bounds: String,
     /// All bounds: key, value and meaning.
     pub numbers: Vec<(String, u64, String)>,
-    /// The progress at the end.
+    /// The final progress statistics.
     pub reached: ExplorationProgress,
     /// The outcome.
     pub found: ExplorationOutcome,

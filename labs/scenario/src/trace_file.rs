@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use tracecheck_schema::{Event, Failed, Node, Record, Stamp};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Returns the hash of a run's trace. Equal runs have equal hashes.
+/// Returns the hash of a run's trace. Identical runs have identical hashes.
 pub(crate) fn hash(run: &Run) -> u128 {
     let mut bytes = Vec::with_capacity(256 * (run.records.len() + 1));
     tracecheck_schema::write_header(&run.header, &mut bytes);
@@ -38,7 +38,8 @@ pub(crate) fn directory() -> PathBuf {
     target.unwrap_or_else(|| PathBuf::from("target")).join("raftlab")
 }
 
-/// Returns the path as students type it: relative to the workspace root if it is in the workspace's target directory.
+/// Returns the path as students would type it: relative to the workspace root if it is in the workspace's target
+/// directory.
 pub(crate) fn display(path: &Path) -> String {
     let workspace = path
         .ancestors()
@@ -62,7 +63,7 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
     lines.finish()
 }
 
-/// Returns why the run failed, or `None` for a rule violation, because judging the trace finds it again.
+/// Returns why the run failed, or `None` for a rule violation, which can be rediscovered by judging the trace.
 fn failure_reason(failure: &Failure) -> Option<Failed> {
     let (sentence, rest) = (failure.sentence(), failure.lines.get(1..)?);
     let witnesses = match &failure.focus {

@@ -18,7 +18,7 @@ pub type ExtraTest = (String, Box<dyn FnOnce() -> Result<(), String> + Send>);
 /// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Seeds {
-    /// This many seeds, starting with 0. At least 1.
+    /// This many seeds, starting from 0. Must be at least 1.
     UpTo(u64),
     /// Only this seed.
     Only(u64),
@@ -54,9 +54,9 @@ impl Seeds {
     }
 }
 
-/// Parses the command line. Exits if it asks for help or is invalid.
+/// Parses the command line. Exits on `--help` or invalid arguments.
 pub(crate) fn arguments() -> Arguments {
-    // The standard library's test programs also accept both spellings.
+    // libtest also accepts both spellings.
     let spelled = |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
     Arguments::from_iter(std::env::args_os().map(spelled))
 }
@@ -84,7 +84,7 @@ pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<Ex
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
 }
 
-/// Runs the scenario's seeds until one fails, and returns the report of the failure.
+/// Runs the scenario with each seed until one fails, and returns the failure report.
 fn first_failure(scenario: &Scenario, seeds: Seeds) -> Result<(), String> {
     let traces = Traces::Failing(trace_file::directory());
     for seed in seeds.for_scenario(scenario) {
@@ -106,7 +106,7 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> Result<(), String> {
 fn save_result(scenario: &Scenario, failed: Option<u64>) {
     let built_ms = std::env::current_exe().map_or(0, |program| last_result::built_ms(&program));
     let last = LastResult { scenario: scenario.name.to_owned(), failed, built_ms };
-    // The result of the test counts even if it cannot be saved.
+    // The test result stands even if it cannot be saved.
     let _ = last.save(&trace_file::directory());
 }
 
@@ -120,7 +120,7 @@ fn write_hash(scenario: &Scenario, seed: u64, judged: &JudgedRun) -> Result<(), 
     let hash = trace_file::hash(run);
     let line = format!("{} {seed} {} {hash:032x}\n", scenario.name, run.records.len());
     let file = OpenOptions::new().create(true).append(true).open(&path);
-    // A single write per line, so that lines of different tests do not mix.
+    // Use a single write per line so that lines from different tests do not interleave.
     let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
     written.map_err(|why| {
         let path = Path::new(&path).display();
@@ -135,8 +135,8 @@ fn seeds_from_environment() -> Result<Seeds, String> {
     let only = env_number("RAFTLAB_SEED")?;
     match (count, only) {
         (Some(_), Some(_)) => {
-            Err("RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one. RAFTLAB_SEEDS sets the number of \
-                seeds, RAFTLAB_SEED selects a single seed"
+            Err("RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number of \
+                seeds, while RAFTLAB_SEED selects a single seed"
                 .to_owned())
         }
         (Some(0), None) => Err("RAFTLAB_SEEDS must be at least 1".to_owned()),

@@ -1,4 +1,4 @@
-//! Detects runs that do not end. This is the only module in which real time matters.
+//! Detects runs that hang. This is the only module in which real time matters.
 //!
 //! The simulation itself ends a run in which nothing can happen, or in which too much happens at one instant, but it
 //! cannot stop a function that never returns. The watchdog detects such a function from the CPU time that its thread
@@ -15,11 +15,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Real time after which a running scenario is first reported on standard error. `RAFTLAB_PATIENCE` overrides it.
+/// Real time after which a scenario is first reported on standard error as still running. `RAFTLAB_PATIENCE` overrides
+/// it.
 const REPORT_DELAY: Duration = Duration::from_secs(20);
-/// Interval between further reports of the same run.
+/// Interval between subsequent reports for the same run.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval between checks of the runs.
+/// How often the runs are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum CPU time for one turn of a node's code. `RAFTLAB_TURN` overrides it. Correct code needs well under 1% of it.
 const MAX_TURN_CPU: Duration = Duration::from_secs(3);
@@ -28,9 +29,9 @@ const MAX_TURN_CPU_IF_KNOWN: Duration = Duration::from_millis(100);
 /// Multiplier for the CPU time limit between turns, because an exploration takes seconds.
 const CPU_FACTOR_BETWEEN_TURNS: u32 = 40;
 /// Maximum real time that a turn can wait for a lock or for a message from another thread. After that, the run is
-/// abandoned and retried alone. If the CPU time limit for a turn is lower, it caps this wait too.
+/// abandoned and retried on its own. If the per-turn CPU time limit is lower, it caps this wait too.
 const MAX_LOCK_WAIT: Duration = Duration::from_secs(1);
-/// Maximum real time of a turn that uses no CPU time. `RAFTLAB_STILL` overrides it.
+/// Maximum real time that a turn can last without using any CPU time. `RAFTLAB_STILL` overrides it.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 /// Multiplier for the idle time limit between turns.
 const IDLE_FACTOR_BETWEEN_TURNS: u32 = 20;
@@ -40,10 +41,10 @@ const MIN_CPU_IF_ACTIVE: Duration = Duration::from_millis(200);
 /// A watched run.
 pub(crate) struct WatchedRun {
     pub(crate) name: &'static str,
-    /// `None` if this is not a run of a scenario. Such work reports its own progress, so the watchdog does not report
+    /// `None` if this is not a scenario run. Other work reports its own progress, so the watchdog prints no notices for
     /// it.
     pub(crate) seed: Option<u64>,
-    /// Whether the full timeouts apply even if an endless loop is known from another run.
+    /// Whether the full timeouts apply even if another run has already revealed an infinite loop.
     pub(crate) full_limits: bool,
     /// Incremented whenever a turn starts or ends; odd during a turn.
     pub(crate) turns: Arc<AtomicU64>,
@@ -83,7 +84,7 @@ static TABLE: Mutex<Table> = Mutex::new(Table {
 });
 static THREAD: Once = Once::new();
 
-/// A guard that keeps the run watched until the guard is dropped.
+/// The run is watched until this guard is dropped.
 pub(crate) struct WatchGuard(u64);
 
 impl Drop for WatchGuard {
@@ -215,7 +216,7 @@ impl ActiveRun {
 
 fn report(name: &str, seed: u64, elapsed: Duration) {
     let mut out = std::io::stderr().lock();
-    // Clears the progress bar in the terminal's last line. It is redrawn later.
+    // Clears the progress bar from the terminal's last line. It is redrawn later.
     let clear = if out.is_terminal() { "\r\x1b[K" } else { "" };
     // If standard error is closed, there is nowhere to report it.
     let _ = writeln!(

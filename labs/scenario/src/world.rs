@@ -12,14 +12,14 @@ use tracecheck_schema::{Header, Record};
 /// The result of a scenario's own code. An unmet expectation ends the run.
 pub type ScenarioResult = Result<(), Expectation>;
 
-/// The initial settings of a run.
+/// The initial settings for a run.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// The first line of its trace.
+    /// The first line of the run's trace.
     pub header: Header,
     /// The initial behaviour of all links.
     pub link: Link,
-    /// Options of the simulation.
+    /// Simulation options.
     pub options: Options,
     /// Rules that do not apply here and are not checked.
     pub without: &'static [&'static str],
@@ -81,7 +81,7 @@ const MAX_LAST_INSTANT_RECORDS: usize = 1_000;
 /// Salvages the records of a stuck run. Returns `None` if the run got stuck while it was using them.
 fn salvage_run(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run> {
     let mut records = sim.salvage()?.records;
-    // An endless loop may have created millions of records.
+    // An infinite loop may have created millions of records.
     let instant = records.last().map_or(0, |last| records.partition_point(|record| record.t_ns < last.t_ns));
     records.truncate(instant + MAX_LAST_INSTANT_RECORDS);
     let judge = std::mem::replace(&mut *judge.try_borrow_mut().ok()?, Judge::new(&header));

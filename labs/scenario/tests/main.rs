@@ -1,5 +1,5 @@
-//! Tests the harness from outside. This binary has two roles: it is the test suite, and it is also a suite of test
-//! scenarios that the tests start with `RAFTLAB_FAKE` set.
+//! Black-box tests for the harness. This binary has two roles: it is the test suite, and it is also a fake scenario
+//! suite that the tests launch with `RAFTLAB_FAKE` set.
 
 mod endings;
 mod fake;
@@ -50,12 +50,12 @@ fn boxed(test: Test) -> Box<dyn FnOnce() -> Result<(), String> + Send> {
     Box::new(test)
 }
 
-/// Runs the suite of test scenarios with these arguments and environment variables.
+/// Runs the fake suite with the given arguments and environment variables.
 fn run_fake_suite(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Output {
     command(arguments, environment, traces).output().expect("the suite starts")
 }
 
-/// Returns the command that runs the suite of test scenarios.
+/// Returns the command that runs the fake suite.
 fn command(arguments: &[&str], environment: &[(&str, &str)], traces: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("a running program has a path"));
     command.args(arguments).env("RAFTLAB_FAKE", "1").env("RAFTLAB_TRACE_DIR", traces);

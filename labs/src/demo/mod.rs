@@ -1,4 +1,4 @@
-//! `cargo labs demo`: classic Raft scenarios, played by a faulty and by a correct implementation.
+//! `cargo labs demo`: classic Raft scenarios, played by both a faulty and a correct implementation.
 //!
 //! Each demo in `labs/demos` consists of a script with narration and the traces of both implementations. The traces are
 //! part of the kit because students have neither implementation.
@@ -47,7 +47,7 @@ macro_rules! files {
     };
 }
 
-/// All demos, in the order of the labs.
+/// All demos, in lab order.
 pub const STORIES: [StoryFiles; 7] = [
     files!("one-way-cut"),
     files!("figure8"),
@@ -102,7 +102,7 @@ pub fn pages(files: &StoryFiles, color: bool) -> Result<Vec<String>, String> {
 
 /// Prints the list of demos.
 fn list() -> Result<ExitCode, CliError> {
-    println!("Raft scenarios, each played by a faulty and by a correct implementation:\n");
+    println!("Raft scenarios, each played by both a faulty and a correct implementation:\n");
     for files in &STORIES {
         let story = Story::parse(files.script).map_err(CliError::failed)?;
         println!("  {:<17}{}", files.name, story.title);

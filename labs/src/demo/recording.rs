@@ -27,7 +27,7 @@ pub struct Recording {
 /// A broken rule.
 #[derive(Debug)]
 pub struct BrokenRule {
-    /// The index in [`Recording::lines`]. The last record there completes the violation.
+    /// The index into [`Recording::lines`]. That line's last record completes the violation.
     pub line: usize,
     /// The violation.
     pub violation: Violation,
@@ -80,7 +80,7 @@ impl Recording {
     }
 }
 
-/// Assigns the records to the lines of the script by their timestamps.
+/// Assigns records to script lines by timestamp.
 fn group_by_line(records: Vec<Record>, story: &Story) -> Result<Vec<Vec<Record>>, String> {
     let mut rest: VecDeque<Record> = records.into();
     let mut now = 0;

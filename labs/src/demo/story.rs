@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-/// The first words of lines that configure the cluster. They take no time.
+/// The keywords that start cluster setup lines. These lines take no time.
 const SETUP_KEYWORDS: [&str; 8] =
     ["servers", "real", "voters", "mode", "disk", "replicate", "durable", "max_entries"];
 
@@ -16,7 +16,7 @@ const HEADER_KEYS: [&str; 8] = ["rule", "wrong", "mutant", "mode", "without", "h
 /// A parsed demo script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Story {
-    /// The title, for example `Figure 8: a majority of copies is not enough`.
+    /// The title, for example `Figure 8: replication to a majority is not enough`.
     pub title: String,
     /// The rule that the faulty implementation breaks.
     pub rule: String,
@@ -26,9 +26,9 @@ pub struct Story {
     pub bug_source: BugSource,
     /// A rule that the faulty implementation breaks earlier, but that this demo is not about. It is not checked.
     pub ignored_rule: Option<String>,
-    /// The consequences that the bug would have.
+    /// The consequences of the bug.
     pub harm: String,
-    /// The section of the paper.
+    /// The relevant section of the paper.
     pub paper: String,
     /// The lab test that covers this bug.
     pub lab: String,
@@ -41,7 +41,7 @@ pub struct Story {
 pub enum BugSource {
     /// The planted bug with this name in `grading/mutants`.
     Mutant(String),
-    /// An unsafe mode of lab 4B. It replaces the `mode safe` line of the script.
+    /// One of lab 4B's unsafe modes. It replaces the script's `mode safe` line.
     Mode(String),
 }
 

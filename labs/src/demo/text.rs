@@ -14,7 +14,7 @@ use tracecheck::{ColumnOptions, Overall, Verdict};
 
 /// The width of the marker and time columns of a table. The pages show the script's lines instead of times.
 const TIME_COLUMN_WIDTH: usize = 10;
-/// The indentation of the records below a line of the script, including the marker.
+/// The indentation of the records shown under a script line, including the marker.
 const INDENT: usize = 4;
 
 /// A demo with both of its recordings.
@@ -68,10 +68,12 @@ impl Demo<'_> {
         let any =
             |of: fn(&Event) -> bool| self.correct.lines.iter().flatten().any(|record| of(&record.event));
         if any(|event| matches!(event, Event::LogWrite { from, .. } if *from > 0)) {
-            text.push_str("; log 1 3 is a log with an entry of term 1 and an entry of term 3");
+            text.push_str("; log 1 3 is a log with one entry from term 1 and one from term 3");
         }
         if any(|event| matches!(event, Event::SnapshotWrite { .. })) {
-            text.push_str(", and log [2] 1 is a snapshot of two entries followed by an entry of term 1");
+            text.push_str(
+                ", and log [2] 1 is a snapshot covering two entries, followed by an entry from term 1",
+            );
         }
         format!("{text}.")
     }
@@ -132,7 +134,7 @@ impl Demo<'_> {
         }
     }
 
-    /// Compares what the two implementations did at the line where the rule was broken, and their states afterwards.
+    /// Compares what the two implementations did at the line where the rule was broken, and their resulting states.
     fn comparison(&self) -> String {
         let Some(server) = self.culprit() else { return String::new() };
         let does = |recording: &Recording| {
@@ -326,7 +328,7 @@ fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item 
     visible(records).filter(move |record| !many || comes_of_it(&record.event))
 }
 
-/// Filters out records of the test itself, and sends that another record already describes.
+/// Filters out the test's own records, and sends that another record already describes.
 fn visible(records: &[Record]) -> impl Iterator<Item = &Record> {
     let is_described = |send: &Record| {
         let Event::Send { kind, to, .. } = send.event else { return false };

@@ -1,4 +1,4 @@
-//! The state of every server, reconstructed from the records of its trace.
+//! The state of every server, reconstructed from trace records.
 
 use std::collections::BTreeMap;
 use tracecheck::schema::{Durability, EntryId, Event, Header, Index, Record, Role, Server, State, Term};

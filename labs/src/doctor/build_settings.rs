@@ -1,7 +1,7 @@
 //! Build settings from outside the workspace's manifest, and their effect on the labs.
 //!
-//! Settings take precedence as they do for cargo: `CARGO_ENCODED_RUSTFLAGS` overrides `RUSTFLAGS`, and both override
-//! the flags in configuration files.
+//! Precedence is the same as in cargo: `CARGO_ENCODED_RUSTFLAGS` overrides `RUSTFLAGS`, and both override the flags in
+//! configuration files.
 
 use std::path::{Path, PathBuf};
 use toml_edit::{DocumentMut, Item};
@@ -82,7 +82,7 @@ fn words(item: &Item) -> Option<String> {
     Some(list.join(" "))
 }
 
-/// Returns whether a harmful setting prevents the labs from running, and its effect; `None` if the setting is harmless.
+/// For a harmful setting, returns whether it is fatal and what its effect is; `None` if the setting is harmless.
 pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> {
     let words: Vec<&str> = setting.value.split_whitespace().collect();
     // `-C panic=abort`, `-Cpanic=abort` and `--codegen panic=abort` are equivalent.
@@ -96,7 +96,7 @@ pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> 
         return Some((false, "so programs are built for that target and may not run on this machine"));
     }
     if has("panic=abort") {
-        return Some((true, "so a panic in your code would end all runs at once, without a report"));
+        return Some((true, "so a panic in your code would abort all runs at once, without a report"));
     }
     if off("debug-assertions") || off("overflow-checks") {
         return Some((false, "so overflows and failed debug assertions in your code go unnoticed"));

@@ -72,16 +72,16 @@ fn check_location(place: &Location) -> Line {
     match place {
         Location::Course(parts) => Line::ok("course", format!("Found a course with {}.", parts.join(", "))),
         Location::BrokenCourse(why) => {
-            let remedy = "fix the file, or restore it from the starter that you received.";
+            let remedy = "fix the file, or restore it from your starter.";
             Line::fail("course", format!("The course cannot be read: {why}."), remedy)
         }
         Location::OtherWorkspace => {
             let sentence = "This Rust workspace is not a course: it has no labs/student-files.toml.";
-            Line::fail("course", sentence, "change to the directory of the course.")
+            Line::fail("course", sentence, "change to the course directory.")
         }
         Location::NoWorkspace => {
             let sentence = "There is no Cargo.toml in this directory or any parent directory.";
-            Line::fail("course", sentence, "change to the directory of the course.")
+            Line::fail("course", sentence, "change to the course directory.")
         }
     }
 }
@@ -95,8 +95,8 @@ fn check_cores(cores: Option<usize>) -> Line {
         ),
         Some(1) => Line::warn(
             "processors",
-            "There is only one. Everything works, but slowly: the first build takes several minutes.",
-            "nothing. More processors only save time; the results are the same.",
+            "Only one processor is available. Everything works, but slowly: the first build takes several minutes.",
+            "nothing. More processors would be faster, but the results are the same.",
         ),
         Some(cores) => Line::ok("processors", format!("Runs {cores} seeds in parallel.")),
     }
@@ -110,8 +110,8 @@ fn check_memory(facts: &Facts) -> Line {
     let Some(memory) = facts.memory else {
         return Line::warn(
             "memory",
-            "The available memory is unknown.",
-            "make sure that about 2 GiB are free before the first build.",
+            "Cannot determine how much memory is available.",
+            "make sure about 2 GiB is free before the first build.",
         );
     };
     let sentence = format!("{} of {} available", format_gib(memory.available), format_gib(memory.total));
@@ -129,16 +129,16 @@ fn check_disk(facts: &Facts) -> Line {
     let Some((folder, free)) = &facts.disk else {
         return Line::warn(
             "disk",
-            "The free space for builds is unknown.",
-            "make sure that about 4 GiB are free.",
+            "Cannot determine how much disk space is free.",
+            "make sure about 4 GiB is free.",
         );
     };
     let sentence = format!("{} free for builds in {}", format_gib(*free), folder.display());
     if *free >= RECOMMENDED_DISK {
         return Line::ok("disk", format!("{sentence}."));
     }
-    let remedy = "free some space (`cargo clean` in other projects), or set CARGO_TARGET_DIR to a directory \
-        on another disk.";
+    let remedy = "free up some space (`cargo clean` in other projects), or set CARGO_TARGET_DIR to a directory on \
+        another disk.";
     if *free < MIN_DISK {
         return Line::fail("disk", format!("{sentence}: not enough for a build."), remedy);
     }
@@ -167,7 +167,7 @@ fn check_build_settings(facts: &Facts) -> Vec<Line> {
         let names: Vec<&str> = facts.settings.iter().map(|setting| setting.name.as_str()).collect();
         let sentence = match &names[..] {
             [] => "No external build settings.".to_owned(),
-            names => format!("{}: set, but with no effect on results.", names.join(", ")),
+            names => format!("{}: set, but harmless.", names.join(", ")),
         };
         lines.push(Line::ok("build", sentence));
     }
@@ -179,7 +179,7 @@ fn check_git(git: Option<&str>) -> Line {
         Some(version) => Line::ok("git", format!("{version}.")),
         None => Line::warn(
             "git",
-            "git is not in the PATH. The labs run without it, but your work has no history.",
+            "git is not in the PATH. The labs run without it, but your work will not be under version control.",
             "install git from https://git-scm.com.",
         ),
     }
@@ -215,17 +215,17 @@ fn check_guarantee(guarantee: &Guarantee) -> Line {
             return Line::warn("guarantee", sentence, "fix the errors above, then run this command again.");
         }
         Guarantee::NoResponse { fresh: true } => {
-            let sentence = "Unknown: the test program does not report it. Runs that are not reproducible are still \
-                 detected.";
+            let sentence = "Unknown: the test program does not report whether runs are reproducible. \
+                Non-reproducible runs are still detected.";
             return Line::warn(
                 "guarantee",
                 sentence,
-                "do not use the clock, threads or the iteration order of hash maps in your code.",
+                "do not use the clock, threads or hash map iteration order in your code.",
             );
         }
         Guarantee::NoResponse { fresh: false } => {
-            let sentence = "Unknown: the test program does not report it, perhaps because it is out of \
-                date.";
+            let sentence = "Unknown: the test program does not report whether runs are reproducible. It may be out \
+                of date.";
             return Line::warn("guarantee", sentence, build);
         }
         Guarantee::Known(line) => line,

@@ -1,6 +1,6 @@
-//! Gathers the facts about this machine.
+//! Gathers facts about this machine.
 //!
-//! A fact that cannot be determined is `None`. Writes nothing.
+//! A fact that cannot be determined is `None`. This module never writes anything.
 
 use super::build_settings::{self, Setting};
 use crate::error::CliError;
@@ -22,11 +22,11 @@ pub struct Facts {
     pub rustc: Option<String>,
     /// The output of `cargo --version`.
     pub cargo: Option<String>,
-    /// The minimum Rust version of the workspace.
+    /// The workspace's minimum supported Rust version.
     pub min_rust_version: Option<String>,
     /// The number of available processors.
     pub cores: Option<usize>,
-    /// The memory of the machine.
+    /// The machine's memory.
     pub memory: Option<Memory>,
     /// The build directory, and the number of free bytes on its disk.
     pub disk: Option<(PathBuf, u64)>,
@@ -34,9 +34,9 @@ pub struct Facts {
     pub settings: Vec<Setting>,
     /// The output of `git --version`.
     pub git: Option<String>,
-    /// The location in which the command was started.
+    /// Where the command was run.
     pub location: Location,
-    /// The constructs in the student's files for which the grader holds a submission for review, each with its
+    /// Constructs in the student's files that would make the grader hold the submission for review, each with its
     /// location.
     pub held_for_review: Vec<String>,
     /// The terminal; `None` if the output is redirected.
@@ -54,7 +54,7 @@ pub struct Memory {
     pub available: u64,
 }
 
-/// The location in which the command was started.
+/// Where the command was run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Location {
     /// A course with these parts.
@@ -73,7 +73,7 @@ pub enum Location {
 pub struct Terminal {
     /// The width in characters, if known.
     pub columns: Option<u16>,
-    /// Whether it shows colours.
+    /// Whether it supports colours.
     pub colors: bool,
 }
 
@@ -85,12 +85,12 @@ pub enum Guarantee {
     NotBuilt,
     /// The build started by this command failed.
     BuildFailed,
-    /// The program exists but did not answer.
+    /// The program exists but did not respond.
     NoResponse {
         /// Whether it was built for this command, and is therefore up to date.
         fresh: bool,
     },
-    /// The answer of the program.
+    /// The program's response.
     Known(GuaranteeLine),
 }
 
@@ -137,7 +137,7 @@ impl Facts {
     }
 }
 
-/// Returns the first line of the output of `--version`.
+/// Returns the first line of the program's `--version` output.
 fn version(program: &std::ffi::OsStr) -> Option<String> {
     let output =
         Command::new(program).arg("--version").output().ok().filter(|output| output.status.success())?;
@@ -177,7 +177,7 @@ fn memory() -> Option<Memory> {
     (total > 0).then(|| Memory { total, available: system.available_memory().min(total) })
 }
 
-/// Not supported on Windows: the crate for it takes longer to build than this whole package.
+/// Not supported on Windows: the required crate takes longer to build than this whole package.
 #[cfg(windows)]
 fn memory() -> Option<Memory> {
     None

@@ -18,7 +18,7 @@ use crate::error::CliError;
 use crate::layout::paragraph;
 use std::process::ExitCode;
 
-/// The column in which sentences start.
+/// The column where the message text starts.
 const INDENT: usize = 21;
 
 /// The severity of a line.
@@ -42,7 +42,7 @@ impl Health {
     }
 }
 
-/// The report on one fact.
+/// One line of the report, covering a single fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     /// The name of the fact.

@@ -1,8 +1,8 @@
-//! Finds keywords, attributes and types that a server's code must not contain.
+//! Finds keywords, attributes and types that server code must not contain.
 //!
-//! Because of soundness bugs in the compiler, two patterns can convert between arbitrary types without `unsafe`: nested
-//! references with different lifetimes (rust-lang/rust#25860, #84591 and #100051), and a trait that is implemented for
-//! all types and whose associated type is chosen by a `dyn` (rust-lang/rust#57893).
+//! Because of soundness bugs in the compiler, two patterns can transmute between arbitrary types without `unsafe`:
+//! nested references with different lifetimes (rust-lang/rust#25860, #84591 and #100051), and a blanket-implemented
+//! trait whose associated type is chosen by a `dyn` (rust-lang/rust#57893).
 
 use super::Findings;
 use super::names::{is_path_separator, is_punct, unraw};
@@ -35,8 +35,8 @@ pub(super) fn scan(tokens: &TokenStream, found: &mut Findings) {
     for (name, at) in &traits.with_assoc_type {
         if traits.blanket.contains(name) {
             let what = format!(
-                "`dyn {name}` sets an associated type of a trait that all types implement, which can \
-                 convert between arbitrary types"
+                "`dyn {name}` sets an associated type of a blanket-implemented trait, which allows conversion \
+                 between arbitrary types"
             );
             found.forbid(*at, what, USE_ORDINARY_RUST);
         }
@@ -85,7 +85,7 @@ fn check_keyword(
     match word.to_string().as_str() {
         "unsafe" => found.forbid(
             at,
-            "`unsafe` can change any memory, including that of the tests".to_owned(),
+            "`unsafe` can change any memory, including memory used by the tests".to_owned(),
             USE_ORDINARY_RUST,
         ),
         "extern" => found.forbid(

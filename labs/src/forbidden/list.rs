@@ -1,4 +1,4 @@
-//! The paths that a server's code must not use, with their effects and the alternatives.
+//! The paths that server code must not use, along with their effects and alternatives.
 
 /// The message for any path that starts with one of these prefixes.
 pub(super) struct Entry {
@@ -32,12 +32,12 @@ pub(super) const FORBIDDEN: &[Entry] = &[
     Entry {
         paths: &["std::net", "tokio::net", "labrpc::tcp", "tarpc::serde_transport"],
         does: "opens connections outside the simulated network",
-        instead: "use the RPCs of the kit to reach other servers",
+        instead: "use the kit's RPCs to reach other servers",
     },
     Entry {
         paths: &["std::process", "tokio::process", "tokio::signal"],
-        does: "starts or ends programs, and could end the test program itself",
-        instead: "return an error, or panic: a panic is reported for this server",
+        does: "starts or ends programs, and could terminate the test program itself",
+        instead: "return an error, or panic: panics are reported per server",
     },
     Entry {
         paths: &["std::thread", "tokio::runtime", "tokio::task::spawn_blocking"],
@@ -84,7 +84,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "std::panic::take_hook",
             "std::panic::update_hook",
         ],
-        does: "hides from the tests that the code panicked",
+        does: "hides panics from the tests",
         instead: "return an error if an operation can fail",
     },
     Entry {
@@ -102,7 +102,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "tracing::Dispatch",
             "tracing::Subscriber",
         ],
-        does: "writes or diverts the trace by which a run is judged",
+        does: "writes or diverts the trace used to judge the run",
         instead: LEAVE_TO_KIT,
     },
     Entry {

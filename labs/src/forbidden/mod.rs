@@ -1,6 +1,6 @@
-//! Finds constructs that a server's code must not contain, because they reach beyond the server: files, threads, or
-//! state that all servers share. The grader holds files with such constructs for review, so the student's kit warns
-//! about them in advance.
+//! Finds constructs that server code must not contain because they reach outside the server: files, threads, or state
+//! shared by all servers. The grader holds files with such constructs for review, so the student's kit warns about them
+//! in advance.
 //!
 //! The check works on tokens, so comments, strings and similar names are not reported. It follows renamed imports. The
 //! code does not have to compile; files that are not valid Rust are left to the compiler.
@@ -8,7 +8,7 @@
 //! Code under `#[cfg(test)]` may contain anything, because it is not part of a graded build.
 //!
 //! Correct code is never rejected. Constructs that also have legitimate uses are only flagged for a reviewer. Anything
-//! that this check misses is confined by the sandbox.
+//! this check misses is contained by the sandbox.
 
 mod constructs;
 mod list;
@@ -24,12 +24,12 @@ use names::Names;
 use proc_macro2::{Span, TokenStream};
 use std::collections::BTreeMap;
 
-/// A construct that a server's code must not contain.
+/// A construct that server code must not contain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The line number, counted from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// The column, counted from 1.
+    /// The 1-based column.
     pub column: usize,
     /// The construct and its effect, as a sentence without a full stop.
     pub what: String,

@@ -7,7 +7,7 @@ use super::list::{FORBIDDEN, SUSPICIOUS, contains_forbidden, find};
 use proc_macro2::{Delimiter, Ident, Spacing, Span, TokenStream, TokenTree};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The maximum length of a chain of import aliases to follow.
+/// The maximum number of chained import aliases to follow.
 const MAX_ALIAS_DEPTH: usize = 8;
 
 /// Keywords that can precede a path.
@@ -23,7 +23,7 @@ pub(super) struct Names {
     /// The name of the file's crate, and the module path of the file.
     module: Vec<String>,
     imports: Vec<Import>,
-    /// The imported path of each name.
+    /// Maps each imported name to its path.
     aliases: BTreeMap<String, Vec<String>>,
     /// The names that the file defines itself.
     pub(super) defined: BTreeSet<String>,
@@ -155,12 +155,12 @@ impl Names {
             let path = self.resolve(&import.path);
             if import.is_public && contains_forbidden(&path) {
                 let what = format!(
-                    "`{}` is re-exported as a whole, which hides the items that are used",
+                    "`{}` is re-exported as a whole, which hides which of its items are used",
                     path.join("::")
                 );
                 found.forbid(import.at, what, "import it where it is needed, without `pub`");
             } else if path.len() > 1 {
-                // An import includes both a module and a macro with the same name.
+                // An import brings in both the module and the macro of that name.
                 self.check(&path, import.at, found);
                 self.check(&as_macro(path), import.at, found);
             }
@@ -263,7 +263,7 @@ fn begins_path(before: &[TokenTree]) -> bool {
     }
 }
 
-/// Returns the path that starts here and its number of tokens. Generic arguments (`<…>`) are omitted.
+/// Returns the path that starts here and its length in tokens. Generic arguments (`<…>`) are omitted.
 fn path_at(tokens: &[TokenTree]) -> (Vec<String>, usize) {
     let mut path: Vec<String> = tokens.first().and_then(name).into_iter().collect();
     let mut at = 1;

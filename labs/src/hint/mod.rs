@@ -26,7 +26,7 @@ pub fn main(arguments: &HintArguments) -> Result<ExitCode, CliError> {
         None => course.next(),
         Some(name) => match course.parts.iter().find(|part| part.lab == name.to_lowercase()) {
             Some(part) if matches!(part.next(), NextTask::Done) => {
-                println!("{} is complete: every function is written, and all tests passed.", part.lab);
+                println!("{} is complete: all functions are implemented and all tests passed.", part.lab);
                 return Ok(ExitCode::SUCCESS);
             }
             Some(part) => part.next(),
@@ -38,7 +38,7 @@ pub fn main(arguments: &HintArguments) -> Result<ExitCode, CliError> {
     };
     match book.topic_of_task(&next) {
         Some(topic) => print!("{}", render(&topic, arguments.level)),
-        // There is nothing left to do, or no hint for it.
+        // There is either nothing left to do or no hint for the next task.
         None => print!("{}", progress::describe_next(&next)),
     }
     Ok(ExitCode::SUCCESS)

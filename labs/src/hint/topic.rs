@@ -11,7 +11,7 @@ use tracecheck::RuleInfo;
 #[derive(Debug)]
 pub struct HintBook<'a> {
     course: &'a Course,
-    /// The hints of each part, in order.
+    /// The hints for each part, in order.
     parts: Vec<PartHints>,
     rules: Vec<RuleHint>,
 }
@@ -37,7 +37,7 @@ pub enum Topic<'a> {
 }
 
 impl<'a> HintBook<'a> {
-    /// Reads the hints of the workspace at `root`.
+    /// Reads the hints from the workspace at `root`.
     ///
     /// # Errors
     /// Returns an error if a hints file cannot be read.
@@ -73,7 +73,7 @@ impl<'a> HintBook<'a> {
         }
     }
 
-    /// Returns the topic of the next task.
+    /// Returns the topic for the next task.
     pub fn topic_of_task(&self, next: &NextTask<'_>) -> Option<Topic<'_>> {
         match next {
             NextTask::Write(next_part, next_function) => self.functions().find(|topic| {
@@ -109,8 +109,8 @@ impl<'a> HintBook<'a> {
         let what = format!("no hint for `{name}`");
         match &suggest::nearest(name, &names)[..] {
             [] => format!(
-                "{what}; expected a function, a test or a rule, for example execute, lab2a_02 or E3. Run \
-                 `cargo labs hint` without a name for your next task"
+                "{what}; expected a function, a test or a rule, for example execute, lab2a_02 or E3. Run `cargo \
+                 labs hint` with no arguments to get a hint for your next task"
             ),
             near => format!("{what}; did you mean {}?", suggest::list(near, "or")),
         }
@@ -178,7 +178,7 @@ impl Topic<'_> {
         }
     }
 
-    /// Returns the hint of this level, counted from 1.
+    /// Returns the hint for the given level, starting at 1.
     pub fn hint(&self, level: u8) -> String {
         match self {
             Topic::Function { hints, .. } | Topic::Test(_, hints) => match level {
@@ -202,17 +202,17 @@ impl Topic<'_> {
     pub(super) fn after_last_hint(&self) -> (&'static str, String) {
         match self {
             Topic::Function { part, .. } => {
-                ("This was the last hint. To run the tests:", format!("cargo labs run {}", part.lab))
+                ("That was the last hint. To run the tests:", format!("cargo labs run {}", part.lab))
             }
             Topic::Test(Some(Test { name, result: Outcome::Failed(seed), .. }), _) => (
-                "This was the last hint. To see what happened in the failing run:",
+                "That was the last hint. To see what happened in the failing run:",
                 format!("cargo labs replay {name} {seed}"),
             ),
             Topic::Test(_, hints) => {
-                ("This was the last hint. To run the test again:", format!("cargo labs run {}", hints.name))
+                ("That was the last hint. To run the test again:", format!("cargo labs run {}", hints.name))
             }
             Topic::Rule(rule, _) => (
-                "This was the last hint. To see a run that breaks the rule:",
+                "That was the last hint. To see a run that breaks the rule:",
                 format!("cargo tracecheck explain {}", rule.id),
             ),
         }

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-/// The interval between progress lines without a terminal.
+/// The interval between progress lines when the output is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) struct Bar {
@@ -51,7 +51,7 @@ impl Bar {
         Bar { bar, speed, last_line: (!std::io::stderr().is_terminal()).then(Instant::now) }
     }
 
-    /// Starts a batch of this scenario, with `done` runs completed. Resets the position, because the runs of an aborted
+    /// Starts a batch for this scenario, with `done` runs completed. Resets the position, because runs from an aborted
     /// batch are repeated.
     pub(super) fn begin_batch(&self, scenario: &str, done: u64) {
         self.bar.set_position(done);

@@ -16,7 +16,7 @@ pub struct Group {
     pub not_judged: bool,
     /// The number of runs.
     pub runs: u64,
-    /// The failing seeds of each scenario, in ascending order.
+    /// The failing seeds for each scenario, in ascending order.
     pub seeds: BTreeMap<String, Vec<u64>>,
     /// The scenario of the representative run: the one with the fewest events.
     pub test: String,
@@ -30,10 +30,10 @@ pub struct Group {
     /// The result of shrinking the representative run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<ShrunkLine>,
-    /// The file of the shrunk run.
+    /// The path to the shrunk-run file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The reason why the run could not be shrunk.
+    /// Why the run could not be shrunk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_shrunk: Option<String>,
 }
@@ -59,9 +59,9 @@ pub fn group_by_cause(failures: impl IntoIterator<Item = Failures>) -> Vec<Group
     groups
 }
 
-/// Builds the group of all failures with one cause.
+/// Builds a group from all failures with the same cause.
 fn group(cause: String, not_judged: bool, all: &[Failures]) -> Option<Group> {
-    // A run with an unknown number of events represents the group only if there is no other.
+    // A run with an unknown event count is chosen as the representative only as a last resort.
     let first = all.iter().min_by_key(|one| (one.smallest.is_none(), one.smallest))?;
     Some(Group {
         cause,

@@ -1,4 +1,4 @@
-//! The directory in which `soak` and `stress` save their progress, so that it survives a kill.
+//! The directory where `soak` and `stress` save their progress, so that it survives if the process is killed.
 //!
 //! The first line of `progress.jsonl` identifies the build and the first seed. Each subsequent line is a completed
 //! batch, synced to disk before the next batch starts. `lock` keeps other commands out, and the `program-…` files are
@@ -59,9 +59,9 @@ pub struct Batch {
     pub to: u64,
     /// The totals over the runs.
     pub totals: Totals,
-    /// The time that the batch took.
+    /// How long the batch took.
     pub spent: TimeSpent,
-    /// The failures, by cause. Only the first batch with a given cause contains its report.
+    /// The failures, by cause. The report for a cause is stored only in the first batch where it occurs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<Failures>,
 }
@@ -73,7 +73,7 @@ pub struct ScenarioProgress {
     pub next: Option<u64>,
     /// The totals over the runs.
     pub totals: Totals,
-    /// The time that the runs took.
+    /// How long the runs took.
     pub spent: TimeSpent,
     /// The failures, by cause.
     pub failures: Vec<Failures>,
@@ -123,7 +123,7 @@ impl Progress {
         let mut file =
             OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(unusable)?;
         let text = fs::read(&path).map_err(unusable)?;
-        // An incomplete line was being written when the command was killed.
+        // An incomplete last line means that the command was killed mid-write.
         let end = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
         let scenarios = read(&text[..end], &identity, directory)?;
         file.set_len(end as u64).and_then(|()| file.seek(SeekFrom::End(0))).map_err(unusable)?;
@@ -133,12 +133,12 @@ impl Progress {
         Ok(Progress { directory: directory.to_owned(), identity, file, scenarios, _lock: lock })
     }
 
-    /// Returns the combined results of this scenario.
+    /// Returns the combined results for this scenario.
     pub fn scenario(&self, name: &str) -> ScenarioProgress {
         self.scenarios.get(name).cloned().unwrap_or_default()
     }
 
-    /// Returns the next seed of this scenario; `None` if no seed has been run.
+    /// Returns the next seed for this scenario; `None` if no seed has been run.
     pub(super) fn next(&self, scenario: &str) -> Option<u64> {
         self.scenarios.get(scenario)?.next
     }
@@ -161,8 +161,8 @@ impl Progress {
         }
         append(&mut self.file, &piece).map_err(|why| {
             CliError::failed(format!(
-                "cannot save the progress to {}: {why}. Earlier progress is intact: free some disk space, \
-                 then run the command again",
+                "cannot save progress to {}: {why}. Earlier progress is intact: free up some disk space, then run \
+                 the command again",
                 self.directory.join(PROGRESS).display()
             ))
         })?;
@@ -292,7 +292,7 @@ fn read(
         });
         let piece = piece.ok_or_else(|| {
             CliError::usage(format!(
-                "line {number} of {} is corrupt, so it is unknown which seeds were run: start over with \
+                "line {number} of {} is corrupt, so there is no way to tell which seeds were run: start over with \
                  --fresh",
                 directory.join(PROGRESS).display()
             ))

@@ -1,6 +1,6 @@
 //! Runs scenarios over many seeds, in batches of a few seconds, and saves each batch before the next one starts.
 //!
-//! The size of a batch depends on the clock, but the results of its runs do not.
+//! Batch sizes depend on the clock, but run results do not.
 
 use super::bar::Bar;
 use super::progress::{Batch, Identity, Progress, check_directory};
@@ -33,7 +33,7 @@ pub(crate) struct Options<'a> {
     pub(crate) tests: &'a [String],
     pub(crate) seeds: NonZeroU64,
     pub(crate) common: &'a ManySeedsArguments,
-    /// Whether to stop when the test program crashes. Otherwise that run counts as one that could not be judged.
+    /// Whether to stop when the test program crashes. Otherwise the run is counted as not judged.
     pub(crate) stops_at_crash: bool,
 }
 
@@ -56,7 +56,7 @@ impl Options<'_> {
 /// The scenarios of a `soak` or `stress` command, and their progress.
 pub(crate) struct Session {
     pub(crate) progress: Progress,
-    /// The scenarios with their programs, in the order of the programs.
+    /// The scenarios and their programs, in program order.
     pub(crate) scenarios: Vec<(Binary, Listed)>,
     /// The build directory of the test programs.
     pub(crate) target: PathBuf,
@@ -70,7 +70,7 @@ pub(crate) struct Session {
 /// The size of a scenario's upcoming batches.
 struct BatchSize {
     seeds: u64,
-    /// The number of upcoming single-seed batches, used after the program crashed in a larger batch.
+    /// The number of single-seed batches still to run after a crash in a larger batch.
     single: usize,
 }
 
@@ -136,12 +136,12 @@ impl Session {
         })
     }
 
-    /// Returns the total number of runs of this scenario.
+    /// Returns the total number of runs for this scenario.
     fn total_runs(&self, scenario: &Listed) -> u64 {
         if scenario.seeded { self.end - self.from } else { 1 }
     }
 
-    /// Returns the number of remaining runs of this scenario.
+    /// Returns the number of remaining runs for this scenario.
     fn remaining_runs(&self, scenario: &Listed) -> u64 {
         match self.progress.next(&scenario.name) {
             None => self.total_runs(scenario),
@@ -166,8 +166,7 @@ impl Session {
         match done {
             0 => {
                 eprintln!(
-                    "Starting {} runs. Press Ctrl-C to stop, and run the same command again to \
-                    continue.",
+                    "Starting {} runs. Press Ctrl-C to stop, and run the same command again to resume.",
                     HumanCount(all)
                 )
             }
@@ -175,7 +174,7 @@ impl Session {
                 eprintln!("All {} runs are already done. Use --fresh to repeat them.", HumanCount(all));
             }
             _ => eprintln!(
-                "Continuing after {} of {} runs. Use --fresh to start over.",
+                "Resuming after {} of {} runs. Use --fresh to start over.",
                 HumanCount(done),
                 HumanCount(all)
             ),
@@ -259,7 +258,7 @@ impl Session {
             || self.progress.has_failed(&new.scenario, &new.cause);
         if is_known {
             let trace = self.progress.traces_dir().join(format!("{}-{}.jsonl", run.scenario, run.seed));
-            // A trace that cannot be deleted only wastes disk space.
+            // If the trace cannot be deleted, it only wastes disk space.
             let _ = std::fs::remove_file(trace);
         } else {
             bar.print(&format!("{}, seed {}, failed: {}", run.scenario, run.seed, new.cause));
@@ -306,7 +305,7 @@ impl Session {
     ) -> Result<(), CliError> {
         self.progress.write_report(json)?;
         for (program, _) in &self.scenarios {
-            // A program that cannot be deleted only wastes disk space. Several scenarios may share one.
+            // If a program cannot be deleted, it only wastes disk space. Several scenarios may share a program.
             let _ = std::fs::remove_file(program.path());
         }
         match format {

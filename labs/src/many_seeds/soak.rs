@@ -1,7 +1,7 @@
 //! `cargo labs soak`, and the types of its `report.json`.
 //!
-//! The order of fields and lists is fixed, and everything except the two times depends only on the test programs and
-//! the seeds. Rules that were never exercised are listed with 0.
+//! Fields and lists are in a fixed order, and everything except the two timings depends only on the test programs and
+//! the seeds. Rules that were never exercised are listed with a count of 0.
 
 use super::totals::{Failures, TimeSpent, Totals};
 use super::{Options, Progress, Session, group_by_cause, text};
@@ -43,7 +43,7 @@ pub struct Report {
     pub labs: Vec<String>,
     /// The first seed.
     pub from: u64,
-    /// The minimum number of seeds that each seeded scenario ran with, starting at `from`.
+    /// The minimum number of seeds run for each seeded scenario, starting at `from`.
     pub seeds: u64,
     /// The number of runs.
     pub runs: u64,
@@ -55,18 +55,18 @@ pub struct Report {
     pub virtual_ns: u64,
     /// The number of RPCs.
     pub rpcs: u64,
-    /// The number of bytes in these RPCs, without stamps.
+    /// The total size of those RPCs in bytes, excluding stamps.
     pub bytes: u64,
     /// The elapsed time in milliseconds.
     pub wall_ms: u64,
     /// The CPU time in milliseconds; `None` if the system does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_ms: Option<u64>,
-    /// The obligations of every rule, in the order of the catalogue.
+    /// The obligations for each rule, in catalogue order.
     pub obligations: Vec<Obligations>,
     /// The failures, by scenario and cause.
     pub failures: Vec<FailureEntry>,
-    /// The totals of every scenario, in the order of the test programs.
+    /// Per-scenario totals, in test program order.
     pub scenarios: Vec<ScenarioTotals>,
 }
 
@@ -79,10 +79,10 @@ pub struct Obligations {
     pub met: u64,
 }
 
-/// The failures of one scenario for one cause.
+/// One scenario's failures with a single cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureEntry {
-    /// The command that replays the first of them.
+    /// The command that replays the first failure.
     pub replay: String,
     /// The failures.
     #[serde(flatten)]
@@ -110,12 +110,12 @@ pub struct ScenarioTotals {
     pub rules: BTreeMap<String, u64>,
 }
 
-/// The sources of the test programs, as far as they are known.
+/// What is known about the test programs' source code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sources {
-    /// Their fingerprint ([`crate::fingerprint::code`]).
+    /// The source fingerprint ([`crate::fingerprint::code`]).
     pub code: Option<String>,
-    /// Their commit.
+    /// The source commit.
     pub commit: Option<String>,
 }
 
@@ -146,7 +146,7 @@ pub fn main(arguments: &SoakArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::from(u8::from(report.failed > 0)))
 }
 
-/// Returns the test programs: the given one, or those of the workspace with their sources.
+/// Returns the test programs: either the one given, or the workspace's programs along with their source information.
 fn suites(arguments: &SoakArguments) -> Result<(Vec<Suite>, Sources), CliError> {
     if let Some(path) = &arguments.common.binary {
         return Ok((run::suite_at(path)?, Sources::default()));

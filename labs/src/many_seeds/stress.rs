@@ -13,7 +13,7 @@ use std::process::ExitCode;
 
 /// The version of the report format. Readers reject other versions.
 pub const FORMAT_VERSION: u32 = 1;
-/// The maximum number of groups for which a run is shrunk. The largest groups come first.
+/// The maximum number of groups to shrink a run for. The largest groups come first.
 const MAX_SHRUNK_GROUPS: usize = 8;
 
 /// The report of a completed `stress` command.

@@ -9,14 +9,14 @@ use indicatif::HumanCount;
 use scenario::shell_word;
 use serde::Serialize;
 
-/// The number of causes that are described in detail. The others get a heading and a replay command.
+/// The number of causes described in detail. The rest get only a heading and a replay command.
 const MAX_DESCRIBED: usize = 3;
-/// The maximum number of causes that are listed. The report file contains all of them.
+/// The maximum number of causes to list. The report file contains all of them.
 const MAX_CAUSES: usize = 9;
-/// The maximum number of scenarios that are listed for a cause.
+/// The maximum number of scenarios to list per cause.
 const MAX_SCENARIOS: usize = 3;
 const MAX_RANGES: usize = 8;
-/// The maximum number of remaining faults that are listed for a shrunk run.
+/// The maximum number of remaining faults to list for a shrunk run.
 const MAX_FAULTS: usize = 4;
 
 /// Serializes a report as JSON, with a trailing newline.
@@ -24,7 +24,7 @@ pub(super) fn json(report: &impl Serialize) -> String {
     serde_json::to_string_pretty(report).expect("strings and numbers always serialize") + "\n"
 }
 
-/// Summarizes the runs. `seeds` is the first seed and the number of seeds of each scenario.
+/// Summarizes the runs. `seeds` is the first seed and the number of seeds per scenario.
 pub(super) fn failures(groups: &[Group], runs: u64, scenarios: usize, seeds: (u64, u64)) -> String {
     let mut out = format!("{}\n", textwrap::fill(&verdict(groups, runs, scenarios, seeds), 80));
     for (number, group) in (1..).zip(groups.iter().take(MAX_CAUSES)) {
@@ -85,7 +85,7 @@ fn heading(number: usize, group: &Group) -> String {
 }
 
 fn describe(out: &mut String, group: &Group) {
-    // The numbers in the sentence of the shrunk run match the trace that a replay shows.
+    // Prefer the shrunk run's sentence, because its numbers match the trace shown on replay.
     let sentence = group.shrunk.as_ref().map_or(&group.sentence, |shrunk| &shrunk.sentence);
     row(out, "happened", sentence);
     row(out, "seeds", &seeds(group));

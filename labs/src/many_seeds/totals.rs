@@ -17,7 +17,7 @@ pub struct Totals {
     pub virtual_ns: u64,
     /// The number of RPCs.
     pub rpcs: u64,
-    /// The number of bytes in these RPCs, without stamps.
+    /// The total size of those RPCs in bytes, excluding stamps.
     pub bytes: u64,
     /// How often each rule was exercised and held. Rules that were never triggered are omitted.
     pub rules: BTreeMap<String, u64>,
@@ -37,7 +37,7 @@ impl Totals {
         }
     }
 
-    /// Adds other totals.
+    /// Adds `other` to these totals.
     pub fn add(&mut self, other: &Totals) {
         self.runs += other.runs;
         self.failed += other.failed;
@@ -51,7 +51,7 @@ impl Totals {
     }
 }
 
-/// The time that runs took.
+/// How long the runs took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimeSpent {
     /// The elapsed time in milliseconds.
@@ -103,7 +103,7 @@ pub struct Failures {
     /// What happened in the first run, in one sentence.
     #[serde(default)]
     pub sentence: String,
-    /// The report on the first run, as students read it.
+    /// The student-facing report for the first run.
     pub report: String,
     /// The path of the first run's trace, if it was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]

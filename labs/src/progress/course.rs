@@ -1,4 +1,4 @@
-//! A student's progress: which functions are written, the last test results, and what to do next.
+//! A student's progress: which functions are implemented, the latest test results, and what to do next.
 //!
 //! Parts are in the order of `labs/student-files.toml`, and functions in the order of the hints. Never builds or runs
 //! anything.
@@ -39,7 +39,7 @@ pub struct Function {
     pub name: String,
     /// Its location, if found.
     pub place: Option<Location>,
-    /// Whether it is more than a stub.
+    /// Whether it has been implemented, as opposed to still being a stub.
     pub written: bool,
 }
 
@@ -50,7 +50,7 @@ pub struct Test {
     pub name: String,
     /// What it tests; `None` before the first build.
     pub sentence: Option<String>,
-    /// The points that it is worth; `None` before the first build.
+    /// How many points it is worth; `None` before the first build.
     pub points: Option<u32>,
     /// The last result.
     pub result: Outcome,
@@ -98,7 +98,7 @@ impl PartProgress {
         self.tests.iter().filter(|test| matches!(test.result, Outcome::Failed(_)))
     }
 
-    /// Returns the earned and the possible points; `None` before the first build.
+    /// Returns the points earned and the points possible; `None` before the first build.
     pub fn points(&self) -> Option<(u32, u32)> {
         let all = self.tests.iter().map(|test| test.points).sum::<Option<u32>>()?;
         Some((self.passed().filter_map(|test| test.points).sum(), all))
@@ -112,7 +112,7 @@ impl PartProgress {
         self.stubs().next().is_some() || self.failed().next().is_some() || is_partly_run
     }
 
-    /// Returns whether at least one function of this part is written.
+    /// Returns whether at least one function in this part is implemented.
     pub(super) fn is_started(&self) -> bool {
         self.functions.iter().any(|function| function.written)
     }
@@ -199,8 +199,7 @@ fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, Cl
     let read = |file: &String| match std::fs::read(root.join(file)) {
         Ok(bytes) => Ok((file.clone(), String::from_utf8_lossy(&bytes).into_owned())),
         Err(why) => Err(CliError::failed(format!(
-            "cannot read {file}: {why}. It contains functions of {}; to restore it, run `git restore \
-             {file}`",
+            "cannot read {file}: {why}. It contains functions for {}; to restore it, run `git restore {file}`",
             part.lab
         ))),
     };

@@ -1,4 +1,4 @@
-//! `cargo labs progress`: shows which functions are written, which tests passed, the points so far, and what to do
+//! `cargo labs progress`: shows which functions are implemented, which tests passed, the points so far, and what to do
 //! next.
 //!
 //! [`Course`] holds a student's progress, which `hint` and `watch` use as well. Runs tests only on request, and never
@@ -17,9 +17,9 @@ use crate::run;
 use crate::targets::Workspace;
 use std::process::ExitCode;
 
-/// The column in which lists start.
+/// The column where lists start.
 const INDENT: usize = 15;
-/// The maximum number of names in a list. The others are only counted.
+/// The maximum number of names in a list. The rest are shown as a count.
 const MAX_LISTED: usize = 8;
 
 /// Runs the command.
@@ -51,7 +51,7 @@ pub fn render(course: &Course) -> String {
 
 fn table(course: &Course) -> String {
     let mut out = format!("{:<8}{:>17}{:>19}{:>14}\n", "part", "functions written", "tests passed", "points");
-    // The earned and the possible points of all parts.
+    // Points earned and points possible across all parts.
     let mut sum = Some((0, 0));
     for part in &course.parts {
         let written = part.functions.len() - part.stubs().count();
@@ -127,10 +127,10 @@ pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
             (format!("Next: find out why {} fails.", test.name), commands)
         }
         NextTask::Run(part) => {
-            (format!("Next: run the tests of {}.", part.lab), vec![format!("cargo labs run {}", part.lab)])
+            (format!("Next: run the tests for {}.", part.lab), vec![format!("cargo labs run {}", part.lab)])
         }
         NextTask::Done => {
-            let sentence = "Every function is written, and every test passed. To test with more seeds:";
+            let sentence = "All functions are implemented and all tests passed. To test with more seeds:";
             (sentence.to_owned(), vec!["cargo labs stress lab".to_owned()])
         }
     };

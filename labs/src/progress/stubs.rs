@@ -1,4 +1,4 @@
-//! Finds the functions that students write, and distinguishes stubs from written functions.
+//! Finds the functions that students write, and distinguishes stubs from implemented functions.
 //!
 //! Works on lines of text, so it can handle files that do not compile.
 
@@ -10,14 +10,14 @@ const MAX_MARKER_DISTANCE: usize = 12;
 pub struct Location {
     /// The path of the file, relative to the workspace root.
     pub file: String,
-    /// The line number, counted from 1.
+    /// The 1-based line number.
     pub line: usize,
     /// The task description in the function's marker.
     pub task: Option<String>,
 }
 
-/// Returns whether the file contains the stub of this function: the macro call that fails with its name, outside
-/// comments.
+/// Returns whether the file contains this function's stub: an uncommented call to the stub macro with the function's
+/// name.
 pub fn is_stub(text: &str, part: &str, function: &str) -> bool {
     let message = format!("\"{part}: {function}: ");
     text.lines().any(|line| line.contains(&message) && !line.trim_start().starts_with("//"))

@@ -1,8 +1,8 @@
 //! The file format for a shrunk run: a human-readable comment, and the data needed to replay it.
 //!
 //! The numbers in the file refer to faults, which another version of the kit may number differently. Replaying the file
-//! there would give a meaningless result. The file therefore contains a fingerprint of the kit, and other versions
-//! reject it. The fingerprint does not cover the student's code, so the file can be replayed until the run passes.
+//! with that version would give a meaningless result, so the file contains a kit fingerprint, and other versions reject
+//! it. The fingerprint does not cover the student's code, so the file can be replayed until the run passes.
 //!
 //! Unknown fields are rejected, because the run may depend on them.
 
@@ -35,7 +35,7 @@ pub struct Schedule {
     pub cause: String,
     /// What happened, in one sentence.
     pub failure: String,
-    /// The parts of the run that are removed.
+    /// The parts of the run that were removed.
     #[serde(default)]
     pub plan: Plan,
 }
@@ -85,7 +85,7 @@ impl Schedule {
         format!("{}\n{data}", lines.collect::<String>())
     }
 
-    /// Reads the file of a shrunk run.
+    /// Reads a shrunk-run file.
     ///
     /// # Errors
     /// Returns an error if the file cannot be read, is not a schedule, or has a different format version.
@@ -93,8 +93,7 @@ impl Schedule {
         let place = path.display();
         let text = tracecheck::text::read(path).map_err(|why| {
             CliError::usage(format!(
-                "cannot read the schedule {place}: {why}. Give a test and a seed, or the file of a shrunk \
-                 run"
+                "cannot read the schedule {place}: {why}. Specify a test and a seed, or a shrunk-run file"
             ))
         })?;
         Schedule::parse(&text).map_err(|what| CliError::usage(format!("{place} {what}")))
@@ -110,9 +109,11 @@ impl Schedule {
         })?;
         match table.get("schedule").map(|format| format.as_integer()) {
             None => {
-                return Err("is not the schedule of a shrunk run: there is no line `schedule = 1`. Use a \
-                    file that `cargo labs shrink` has written"
-                    .to_owned());
+                return Err(
+                    "is not a shrunk-run schedule: it has no `schedule = 1` line. Use a file written by \
+                    `cargo labs shrink`"
+                        .to_owned(),
+                );
             }
             Some(Some(FORMAT_VERSION)) => {}
             Some(_) => {

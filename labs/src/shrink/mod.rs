@@ -37,8 +37,8 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the suites that may contain these tests: the given program, or the programs of the workspace with the
-/// fingerprint of the kit.
+/// Returns the suites that may contain these tests: either the given program, or the workspace's programs along with
+/// the kit's fingerprint.
 pub(crate) fn suites(
     binary: Option<&Path>,
     tests: &[String],
@@ -71,7 +71,7 @@ pub(crate) fn write(schedule: &Schedule, shrunk: &ShrunkLine, path: &Path) -> Re
     let text = schedule.to_toml(shrunk, &relative(path));
     let parent = path.parent().unwrap_or(Path::new("/"));
     let written = std::fs::create_dir_all(parent).and_then(|()| {
-        // A full disk must not destroy the file of an earlier failure.
+        // A full disk must not destroy the file saved for an earlier failure.
         let part = tempfile::NamedTempFile::new_in(parent)?;
         std::fs::write(part.path(), text)?;
         part.persist(path).map(drop).map_err(|why| why.error)
@@ -128,8 +128,8 @@ impl Binary {
         bar.finish_and_clear();
         shrunk.unwrap_or_else(|| {
             Err(CliError::failed(format!(
-                "the test program crashed ({status}) while {name} with seed {seed} was being shrunk. The \
-                 code probably overflowed the stack, aborted or called exit"
+                "the test program crashed ({status}) while shrinking {name} with seed {seed}. The code probably \
+                 overflowed the stack, aborted or called exit"
             )))
         })
     }

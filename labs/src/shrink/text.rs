@@ -1,10 +1,10 @@
-//! Describes a shrunk run, on the terminal and in the comment of its file.
+//! Describes a shrunk run, both on the terminal and in the file's header comment.
 
 use crate::layout::row;
 use scenario::line::{RunSize, ShrunkLine};
 use scenario::shell_word;
 
-/// The maximum number of remaining faults that are listed.
+/// The maximum number of remaining faults to list.
 const MAX_LISTED: usize = 12;
 
 /// Renders the description for the terminal.
@@ -23,7 +23,7 @@ pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
     out
 }
 
-/// Renders the comment of the file, without comment prefixes.
+/// Renders the file's header comment, without comment prefixes.
 pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("A shrunk failing run of {}, seed {}.\n\n", shrunk.scenario, shrunk.seed);
     row(&mut out, "happened", &shrunk.sentence);
@@ -70,7 +70,7 @@ pub(crate) fn describe_remaining(shrunk: &ShrunkLine, most: usize) -> Vec<String
         lines.push("every message arrives with the minimum delay".to_owned());
     }
     if let Some(wait) = shrunk.plan.wait_ms {
-        lines.push(format!("each wait of the test is limited to {wait} ms"));
+        lines.push(format!("each wait in the test is limited to {wait} ms"));
     }
     let idle: Vec<String> = shrunk.plan.idle_clients.iter().map(|client| format!("c{client}")).collect();
     if !idle.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! - It listens only on the loopback interface, and its URL contains a random secret, so other web pages and other
 //!   users cannot access it.
-//! - The size of requests is limited, and slow clients are disconnected.
+//! - Request size is limited, and slow clients are disconnected.
 //!
 //! Each connection serves one request, which is parsed by httparse. A server crate was rejected because it would slow
 //! down every student's first build.
@@ -17,12 +17,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The maximum size of a request's head.
+/// The maximum size of the request line and headers.
 const MAX_HEAD_BYTES: usize = 16 << 10;
 const MAX_BODY_BYTES: usize = 8 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The server that delivers the page.
+/// The server that serves the page.
 pub(super) struct HttpServer {
     socket: TcpListener,
     address: SocketAddr,

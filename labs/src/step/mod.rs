@@ -1,7 +1,7 @@
 //! `cargo labs step`: lets students control their own Raft servers in the browser, one message at a time.
 //!
-//! A session is a script. Each click adds a line, and the test program plays the whole script again. A panic or an
-//! endless loop in the code therefore ends only one run, and after a change the new code simply plays the same script.
+//! A session is a script. Each click adds a line, and the test program replays the whole script. A panic or an infinite
+//! loop in the code therefore ends only one run, and after an edit the new code simply replays the same script.
 //!
 //! ```text
 //! page (page/*.js) ─▶ http (loopback only) ─▶ session ─▶ test program: `play` with moments
@@ -35,7 +35,7 @@ use tracecheck::view::page::{ELEMENTS, Parts, THEME_CSS};
 
 const MARKUP: &str = include_str!("page/step.html");
 const STYLE: &str = include_str!("page/step.css");
-/// The scripts of the page. Later ones depend on earlier ones.
+/// The page's JavaScript files. Later ones depend on earlier ones.
 const SCRIPTS: [&str; 8] = [
     ELEMENTS,
     include_str!("page/session.js"),
@@ -55,7 +55,7 @@ struct CurrentBuild {
     program: Binary,
     /// The number of builds.
     build: u64,
-    /// The compiler errors of the last build, if it failed.
+    /// The compiler errors from the last build, if it failed.
     error: Option<String>,
 }
 
@@ -93,8 +93,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         Some(file) => {
             std::fs::read(file).ok().and_then(|text| serde_json::from_slice(&text).ok()).ok_or_else(|| {
                 CliError::usage(format!(
-                    "{} contains no questions: use a file that `cargo labs quiz` has \
-                    written",
+                    "{} contains no questions: use a file written by `cargo labs quiz`",
                     file.display()
                 ))
             })?
@@ -105,7 +104,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         let page = page(&session.data(&program, &script, None)?, false);
         std::fs::write(file, page)
             .map_err(|why| CliError::usage(format!("cannot write {}: {why}", file.display())))?;
-        println!("wrote {}, a page that works without a server", file.display());
+        println!("wrote {}, a standalone page that works without a server", file.display());
         return Ok(ExitCode::SUCCESS);
     }
     // Reports errors in the script here instead of in the browser.
@@ -118,14 +117,14 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
         std::thread::spawn(move || watching.rebuild_on_change());
     }
     let news = match arguments.questions {
-        None => "Whenever you save your code, the page replays the same steps with it.",
+        None => "Whenever you save your code, the page replays the same steps with the new version.",
         Some(_) => "Only you can see your answers.",
     };
-    // Printed in a single write, because a program that starts this command may read only the address.
+    // Print this in a single write, because a program that launches this command may read only the URL.
     let message = format!("Your Raft: {}\nPress Ctrl-C to stop. {news}\n", server.url());
     print!("{message}");
     if !arguments.no_browser && open::that_detached(server.url()).is_err() {
-        println!("Cannot start a browser. Open the address manually.");
+        println!("Cannot launch a browser. Open the URL manually.");
     }
     server.serve(move |request| shared.handle(&request, &script))
 }
@@ -134,7 +133,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
 /// cluster.
 fn configurations(servers: u8) -> Vec<(&'static str, String)> {
     let first = |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
-    // The configuration that a script of lab 4B attacks.
+    // The configuration that a lab 4B script attacks.
     let attacked = |servers, voters, mode| {
         let all = first(servers);
         format!("servers {all}\nreal {all}\nvoters {}\nreplicate\nmode {mode}", first(voters))
@@ -156,7 +155,7 @@ fn configurations(servers: u8) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the index of the configuration for the student's current part. Later configurations would call functions
-/// that are not written yet.
+/// that are not implemented yet.
 fn default_configuration(workspace: &Workspace) -> usize {
     let course = Course::load(workspace).ok();
     let lab = course.as_ref().and_then(|course| course.current()).map_or("", |part| part.lab.as_str());
@@ -200,7 +199,7 @@ pub fn convert_run(
         return Err(CliError::usage(match &named[..] {
             [] => format!("no Raft test starts with `{test}`: run `cargo labs progress` to list the tests"),
             several => format!(
-                "`{test}` is ambiguous: {}. Give a longer prefix or the full name",
+                "`{test}` is ambiguous: {}. Use a longer prefix or the full name",
                 several.join(" or ")
             ),
         }));
@@ -232,7 +231,7 @@ pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
     file.is_file().then_some(file)
 }
 
-/// Reads the script in a file, or the script of a demo.
+/// Reads a script from a file or from a demo.
 fn read(what: &str, root: &Path) -> Result<Script, CliError> {
     let demo = root.join("labs/demos").join(format!("{what}.script"));
     let file = if !Path::new(what).exists() && demo.is_file() { &demo } else { Path::new(what) };
@@ -301,7 +300,7 @@ impl Shared {
         answered.unwrap_or_else(|why| Response::bad_request(why.to_string()))
     }
 
-    /// Waits for a newer build than the one that the page has seen.
+    /// Waits for a build newer than the one the page last saw.
     fn wait_for_build(&self, seen: u64) -> serde_json::Value {
         let code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
         let waited = self.built.wait_timeout_while(code, BUILD_POLL_TIMEOUT, |code| code.build == seen);

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tracecheck::read::Reader;
 use tracecheck::schema::{Event, Record, Stamp};
 
-/// The first words of lines that configure the cluster. All other lines are steps.
+/// The keywords that start cluster setup lines. All other lines are steps.
 const SETUP_KEYWORDS: [&str; 11] = [
     "servers",
     "real",
@@ -28,7 +28,7 @@ const SETUP_KEYWORDS: [&str; 11] = [
     "max_chunk",
 ];
 
-/// The maximum number of printed lines that are shown for the last step.
+/// The maximum number of printed lines to show for the last step.
 const MAX_PRINTED_LINES: usize = 30;
 
 /// The start of a line that describes a moment.
@@ -54,7 +54,7 @@ impl Script {
             line.split_whitespace().next().is_some_and(|verb| SETUP_KEYWORDS.contains(&verb))
         });
         if !head.iter().any(|line| line.starts_with("servers ")) {
-            return Err("not a valid script: a line such as `servers s1 s2 s3` is missing".to_owned());
+            return Err("not a valid script: it needs a line such as `servers s1 s2 s3`".to_owned());
         }
         Ok(Script { head: head.join("\n"), steps: steps.into_iter().map(str::to_owned).collect() })
     }
@@ -116,7 +116,7 @@ pub(super) struct Session {
     parts: Vec<(&'static str, String)>,
     /// The questions to ask, as JSON for the page.
     questions: Value,
-    /// The script that was played last.
+    /// The most recently played script.
     last: Mutex<Script>,
 }
 
@@ -164,7 +164,7 @@ impl Session {
         command.args(["--moments-after", &known.to_string()]);
         let (mut moments, mut played) = (Vec::new(), None);
         let status = program.lines(&mut command, |line| {
-            // Not parsed, because there can be thousands and only the page reads them.
+            // These lines are not parsed, because there can be thousands and only the page reads them.
             if let Some(moment) =
                 line.strip_prefix(MOMENT_PREFIX).and_then(|rest| rest.split_once("\"state\":"))
             {
@@ -185,7 +185,7 @@ impl Session {
         Ok(PlayResult { moments, ended })
     }
 
-    /// Returns the last run as a page of `tracecheck view`.
+    /// Returns the last run as a `tracecheck view` page.
     pub(super) fn trace(&self) -> Result<String, CliError> {
         let _last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let (trace, page) = (self.folder.path().join("trace.jsonl"), self.folder.path().join("trace.html"));
@@ -209,7 +209,7 @@ fn strip_location(sentence: &str, file: &Path) -> String {
     numbered.map_or(why, |(_, why)| why).to_owned()
 }
 
-/// Returns the reason why a run ended, and the events that prove it.
+/// Returns why a run ended, and the events that prove it.
 fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let text = fs::read_to_string(trace).unwrap_or_default();
     let judged = tracecheck::judge_text(&text).ok().map(|(_, verdicts)| verdicts);
@@ -217,7 +217,7 @@ fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let its_rule = run.cause.as_ref().and_then(|cause| cause.rule.as_deref());
     let mut failed = judged.iter().flat_map(|verdicts| verdicts.failed());
     let violation = failed.find(|violation| its_rule.is_none_or(|rule| violation.rule.id == rule));
-    // The trace also reports failures that do not break a rule of the catalogue.
+    // The trace also reports failures that do not violate any rule in the catalogue.
     let is_rule = violation.is_some_and(|violation| tracecheck::rule(violation.rule.id).is_some());
     let sentence = run.cause.as_ref().map(|cause| cause.sentence.clone());
     let report = run.report.clone().unwrap_or_default();
@@ -283,7 +283,7 @@ pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> 
     let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, script.text()));
     written.map_err(|why| CliError::failed(format!("cannot write {shown}: {why}")))?;
     Ok(format!(
-        "{shown}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and no \
-         rule may break\ncargo labs step {shown}    continue from there"
+        "{shown}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and every rule \
+         must hold\ncargo labs step {shown}    continue from there"
     ))
 }

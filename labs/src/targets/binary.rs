@@ -1,7 +1,7 @@
 //! Runs built test programs, and reads their results.
 //!
-//! Output from a student's code is never mistaken for a result. A program that crashed or was stopped is distinguished
-//! from one that finished.
+//! Output from student code is never mistaken for a result. A program that crashed or was stopped is distinguished from
+//! one that finished.
 
 use crate::error::CliError;
 use scenario::line::{Line, Listed, RunLine};
@@ -24,7 +24,7 @@ pub struct Binary {
     directory: PathBuf,
     /// Additional environment variables.
     variables: Vec<(&'static str, String)>,
-    /// The command that starts the program, with its first arguments; empty to start the program directly.
+    /// The command that starts the program, with its leading arguments; empty to start the program directly.
     launcher: Vec<OsString>,
     /// Whether the environment contains only `variables`.
     clears_env: bool,
@@ -65,7 +65,7 @@ pub enum Traces {
     Never,
     /// The traces of failing runs, in the default directory.
     Failing {
-        /// Whether to report a hash for every run, which takes a sixth of the time.
+        /// Whether to report a hash for every run. Hashing takes about a sixth of the run time.
         hashes: bool,
     },
     /// All traces, in this directory.
@@ -100,8 +100,8 @@ pub fn describe_crash(request: &Request, last: Option<String>, status: impl std:
     )
 }
 
-/// Splits a line of output into the text that a student's code printed and the program's own message, which may share a
-/// line.
+/// Splits a line of output into text printed by student code and the program's own message, since both can end up on
+/// the same line.
 fn split(line: &str) -> (&str, Option<Line>) {
     let (theirs, ours) = line.split_at(line.rfind("{\"type\":\"").unwrap_or(line.len()));
     match serde_json::from_str(ours) {
@@ -163,13 +163,14 @@ impl Binary {
         self.with_variable(super::RESULTS_DIR_VAR, &folder.to_string_lossy())
     }
 
-    /// Returns this program with the servers' cores in other processes, reached at this socket (`--raftlab cores`).
+    /// Returns this program configured to run the servers' cores in other processes, reached through this socket
+    /// (`--raftlab cores`).
     #[must_use]
     pub fn with_cores_at(&self, socket: &Path) -> Binary {
         Binary { cores: Some(socket.to_owned()), ..self.clone() }
     }
 
-    /// Renames the file, so that later builds do not replace it.
+    /// Renames the file so that later builds do not overwrite it.
     ///
     /// # Errors
     /// Returns an error if the file cannot be renamed.
@@ -182,7 +183,7 @@ impl Binary {
         Ok(Binary { path, ..self.clone() })
     }
 
-    /// Copies the program to `path`, where later builds do not replace it.
+    /// Copies the program to `path`, where later builds will not overwrite it.
     ///
     /// # Errors
     /// Returns an error if the file cannot be copied.
@@ -196,7 +197,7 @@ impl Binary {
         Ok(Binary { path: path.to_owned(), ..self.clone() })
     }
 
-    /// Returns the path of the program's file.
+    /// Returns the path to the executable.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -215,7 +216,7 @@ impl Binary {
     /// Lists the scenarios.
     ///
     /// # Errors
-    /// Returns an error if the program cannot be started, or does not answer like a test program with scenarios.
+    /// Returns an error if the program cannot be started, or does not respond like a scenario test program.
     pub fn list(&self) -> Result<Vec<Listed>, CliError> {
         let output = self.command("list").output().map_err(|why| self.spawn_error(&why))?;
         let text = String::from_utf8_lossy(&output.stdout);
@@ -252,7 +253,7 @@ impl Binary {
     }
 
     /// Executes the requested runs until `result` returns false. `result` receives each result as it arrives, and
-    /// `None` whenever none has arrived for the duration `pause`.
+    /// `None` whenever `pause` elapses without a result.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -370,7 +371,7 @@ impl Binary {
         CliError::failed(format!("cannot start the test program {}: {why}", self.path.display()))
     }
 
-    /// Creates the error for a program that exited without an answer.
+    /// Creates the error for a program that exited without responding.
     pub(crate) fn no_answer_error(&self, task: &str, status: ExitStatus) -> CliError {
         CliError::failed(format!("the test program {} failed to {task} ({status})", self.path.display()))
     }

@@ -1,4 +1,4 @@
-//! Finds test programs that earlier builds produced. They may be older than the code. Never builds anything.
+//! Finds test programs left by earlier builds. They may be out of date. Never builds anything.
 
 use super::{Binary, Workspace};
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ pub(crate) fn newest(workspace: &Workspace, target: &Path) -> Vec<Binary> {
     newest
 }
 
-/// Derives the package of a program from the list of its sources. Returns its path relative to the workspace root.
+/// Infers a program's package from its list of source files. Returns the package's path relative to the workspace root.
 fn package(sources: &str) -> Option<String> {
     let slashes = sources.replace('\\', "/");
     let main = slashes.split_whitespace().find(|word| word.ends_with(MAIN) && !word.ends_with(':'))?;

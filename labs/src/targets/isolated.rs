@@ -53,7 +53,7 @@ impl Binary {
             if let Ok(Some(_)) = cores.program.try_wait() {
                 let mut said = String::new();
                 if let Some(mut stderr) = cores.program.stderr.take() {
-                    // If reading fails, the message merely lacks the reason.
+                    // If the read fails, the message simply omits the reason.
                     let _ = stderr.read_to_string(&mut said);
                 }
                 let said = said.trim().trim_start_matches("error: ");

@@ -17,7 +17,7 @@ use std::process::{Command, Stdio};
 
 /// The name of test targets with scenarios.
 const TARGET: &str = "labs";
-/// The environment variable that names the directory for traces and last results.
+/// The environment variable that sets the directory for traces and the latest results.
 pub const RESULTS_DIR_VAR: &str = "RAFTLAB_TRACE_DIR";
 
 /// The profile settings for the fastest build that keeps the checks that `cargo test` enables.
@@ -59,8 +59,7 @@ impl Workspace {
         let said = String::from_utf8_lossy(&output.stderr);
         if said.contains("could not find `Cargo.toml`") {
             return Err(CliError::usage(
-                "no Cargo.toml in this directory or any parent directory: change to the directory of the \
-                 course first",
+                "no Cargo.toml in this directory or any parent directory: change to the course directory first",
             ));
         }
         eprint!("{said}");
@@ -154,7 +153,7 @@ pub fn directory(root: &Path) -> PathBuf {
     metadata["target_directory"].as_str().map_or_else(|| root.join("target"), PathBuf::from)
 }
 
-/// Returns the directory for the last results of tests, given the build directory.
+/// Returns the directory for the latest test results, given the build directory.
 pub(crate) fn results_directory(target: &Path) -> PathBuf {
     let named = std::env::var_os(RESULTS_DIR_VAR).filter(|value| !value.is_empty());
     named.map_or_else(|| target.join("raftlab"), PathBuf::from)

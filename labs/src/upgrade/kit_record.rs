@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// The path of the record, relative to the root of the starter.
 pub const PATH: &str = "labs/kit.toml";
-/// The folder for the crates that a starter may include.
+/// The folder for a starter's vendored crates.
 pub const VENDOR: &str = "vendor/";
 
 /// The format version that this code reads and writes.

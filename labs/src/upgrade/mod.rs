@@ -24,8 +24,7 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     let root = Workspace::current()?.root;
     let record = std::fs::read_to_string(root.join(kit_record::PATH)).map_err(|_| {
         CliError::usage(format!(
-            "cannot upgrade this tree: there is no {}, so it is not a starter, or its starter is too old to \
-             be upgraded",
+            "cannot upgrade this tree: {} is missing, so the tree either is not a starter or is too old to upgrade",
             kit_record::PATH
         ))
     })?;
@@ -35,8 +34,8 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
         Starter::from_files(new).map_err(|why| CliError::usage(format!("{} {why}", arguments.starter)))?;
     let here = read_tree(&root, &record, &new.files).map_err(|why| {
         CliError::usage(format!(
-            "this tree {why}. The new starter may have a newer upgrade command. To use it, run here: cargo \
-             run --manifest-path {}/Cargo.toml --package labs -- upgrade {0}",
+            "this tree {why}. The new starter may have a newer upgrade command. To use it, run this from the \
+             current directory: cargo run --manifest-path {}/Cargo.toml --package labs -- upgrade {0}",
             arguments.starter
         ))
     })?;
@@ -48,10 +47,10 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     let git = Git::at(&root);
     let before = git.run(&["rev-parse", "--short", "HEAD"]).map_err(|_| {
         CliError::usage(if git.run(&["--version"]).is_err() {
-            "an upgrade needs git, which cannot be started: install git and try again"
+            "upgrading requires git, which could not be started: install git and try again"
         } else {
-            "this tree has no git commit from which replaced files could be restored. Run `git init`, `git \
-             add --all` and `git commit -m start` here first"
+            "this tree has no git commit to restore replaced files from. Run `git init`, `git add --all` and `git \
+             commit -m start` here first"
         })
     })?;
     reject_uncommitted(&git, &here.files, &plan)?;
@@ -65,18 +64,18 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
 /// is dropped.
 fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> {
     let path = Path::new(starter);
-    // A bare repository is also a directory, but has no files to read.
+    // A bare repository is also a directory, but it has no working tree to read.
     if path.is_dir() && !path.join("HEAD").is_file() {
         return Ok((None, path.to_owned()));
     }
     if !path.exists() && !starter.contains(':') {
         return Err(CliError::usage(format!(
-            "no directory {starter}: give the directory or the repository URL of the newer starter"
+            "no such directory {starter}: specify the new starter's directory or repository URL"
         )));
     }
     let clone = tempfile::tempdir()
         .map_err(|why| CliError::failed(format!("cannot create a directory for the clone: {why}")))?;
-    // Git uses the terminal directly, because it may have to ask for a password.
+    // Git inherits the terminal because it may have to prompt for a password.
     let mut git = Command::new("git");
     git.args(["clone", "--quiet", "--", starter]).arg(clone.path()).stdout(Stdio::null());
     let status = git.status().map_err(|why| CliError::failed(format!("cannot start git: {why}")))?;

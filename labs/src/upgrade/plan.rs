@@ -1,5 +1,5 @@
-//! Plans an upgrade: decides for each file whether it changes, based on the old kit's record, the new starter and the
-//! files of this tree.
+//! Plans an upgrade: decides whether each file changes, based on the old kit's record, the new starter and the files in
+//! this tree.
 //!
 //! A student's file is written only if the student has not edited it or has requested the released solution. A kit file
 //! is written only if it differs between the old and the new kit. A second upgrade to the same starter therefore
@@ -49,16 +49,16 @@ impl Starter {
     }
 }
 
-/// The changes of an upgrade, and the notes for the student.
+/// The changes that an upgrade makes, plus notes for the student.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// The new contents of each changed file; `None` deletes the file.
     pub changes: BTreeMap<String, Option<Vec<u8>>>,
-    /// Students' files that are replaced by the released solution on request.
+    /// Student files that are replaced with the released solution on request.
     pub taken: Vec<String>,
-    /// Kit files that the student edited and that are replaced by the new kit's version.
+    /// Student-edited kit files that are replaced with the new kit's version.
     pub replaced: Vec<String>,
-    /// Kit files that the student edited and that are kept because the new kit did not change them.
+    /// Student-edited kit files that are kept because the new kit did not change them.
     pub edited: Vec<String>,
     /// Parts that the new starter adds.
     pub parts: Vec<String>,
@@ -72,11 +72,11 @@ pub struct Plan {
 enum Decision {
     /// The file stays as it is.
     Keep,
-    /// The file stays as it is, although it belongs to the kit and the student has edited it.
+    /// The file stays as it is, even though it belongs to the kit and the student has edited it.
     KeepEdited,
     /// The file is replaced by the new starter's version.
     Write,
-    /// The file is replaced by the new starter's version, although the student has edited it.
+    /// The file is replaced with the new starter's version, even though the student has edited it.
     Overwrite,
 }
 
@@ -163,7 +163,7 @@ fn check_released(new: &Starter, take: &[String]) -> Result<(), String> {
         }
         if !new.record.solved.contains(lab) {
             return Err(format!(
-                "the new starter does not contain the solution of {lab}; available solutions: {}",
+                "the new starter does not contain the solution to {lab}; available solutions: {}",
                 new.record.solved.join(", ")
             ));
         }

@@ -1,10 +1,10 @@
-//! The messages of an upgrade.
+//! The messages that an upgrade prints.
 
 use super::plan::Plan;
 use crate::student_files::StudentFiles;
 use textwrap::{Options, fill};
 
-/// The maximum number of files that a sentence lists.
+/// The maximum number of files to list in one sentence.
 const MAX_LISTED: usize = 4;
 
 /// Describes an upgrade from the commit `before` to the commit `after`. `new` is the new starter's list of student
@@ -61,8 +61,8 @@ fn notes(plan: &Plan) -> Vec<String> {
     }
     if let Some(first) = plan.solutions.first() {
         blocks.push(paragraph(&format!(
-            "The solution of {} is available. Your files were not changed. To replace your work on {first} \
-             with the solution, run the same command with --take {first}.",
+            "The solution to {} is available. Your files were not changed. To replace your work on {first} with the \
+             solution, run the same command with --take {first}.",
             plan.solutions.join(", ")
         )));
     }

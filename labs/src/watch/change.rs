@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 pub enum TestResult {
     /// All seeds passed.
     Passed,
-    /// A seed failed, with the cause if known.
+    /// A seed failed. Holds the cause, if known.
     Failed(Option<String>),
-    /// It called a function that is not written yet.
+    /// The test called a function that is not implemented yet.
     NotWritten,
 }
 
@@ -27,7 +27,7 @@ pub struct Changes {
     pub failing: Vec<String>,
     /// Tests that still fail, but for a different reason.
     pub other_cause: Vec<String>,
-    /// Tests that no longer call an unwritten function, but fail later.
+    /// Tests that no longer hit a stub, but fail at a later point.
     pub further: Vec<String>,
 }
 

@@ -28,7 +28,7 @@ struct Watch {
     /// The names or prefixes of the watched tests.
     wanted: Vec<String>,
     sources: Sources,
-    /// The directories of the packages with watched tests; empty if unknown before the first build.
+    /// The directories of the packages that contain the watched tests; empty if not known before the first build.
     packages: Vec<PathBuf>,
     /// The previous results.
     results: TestResults,
@@ -43,12 +43,8 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     let wanted = match &arguments.tests[..] {
         [] => {
             let part = course.current().or(course.parts.last());
-            let part = part.ok_or_else(|| {
-                CliError::usage(
-                    "this course has no parts: give the name of a test to \
-                    watch",
-                )
-            })?;
+            let part =
+                part.ok_or_else(|| CliError::usage("this course has no parts; specify a test to watch"))?;
             vec![part.lab.clone()]
         }
         named => named.to_vec(),
@@ -189,8 +185,8 @@ fn result_of(row: &Row) -> TestResult {
     }
 }
 
-/// Returns the unwritten function that ended this run, if any, in the form that `cargo labs hint` accepts. The stub's
-/// message contains the part, the function and the task.
+/// Returns the unimplemented function that ended this run, if any, in the form that `cargo labs hint` accepts. The
+/// stub's message contains the part, the function and the task.
 fn missing_function(run: &RunLine) -> Option<String> {
     let cause = run.cause.as_ref().filter(|cause| cause.kind == CauseKind::NotImplemented)?;
     let mut words = cause.sentence.split(": ");

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// The polling interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// The extensions of files that affect a build of the tests. Cargo.lock is excluded, because cargo itself writes it.
+/// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself writes it.
 const EXTENSIONS: [&str; 3] = ["rs", "toml", "script"];
 /// Folders that contain no sources of this workspace.
 const IGNORED: [&str; 3] = ["target", "vendor", "node_modules"];

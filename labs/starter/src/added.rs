@@ -55,7 +55,7 @@ pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: 
     files.insert("README.md".to_owned(), fill(&readme).into_bytes());
 }
 
-/// Returns the README. Its second command tests the first unsolved part.
+/// Returns the README. The second command in it tests the first unsolved part.
 fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
     let open = parts.get(solved);
     let lab = open.or(parts.last()).map_or("", |part| part.lab.as_str());
@@ -83,7 +83,7 @@ fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
         .replace("@THEN@", &textwrap::fill(&next_step, 120))
 }
 
-/// Returns a list entry with a part's files.
+/// Returns a list item that names a part's files.
 fn list_files(part: &Part, solved: bool) -> String {
     let files: Vec<String> = part.files.iter().map(|file| format!("`{file}`")).collect();
     let number = part.lab.strip_prefix("lab").unwrap_or(&part.lab).to_uppercase();

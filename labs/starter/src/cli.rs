@@ -30,16 +30,16 @@ pub enum Command {
 /// Options of `starter`.
 #[derive(Debug, Args)]
 pub struct StarterArguments {
-    /// Output directory; it must be empty or not exist.
+    /// Output directory; must be empty or not yet exist.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
     /// Include only the parts up to this one, such as lab2b; students get the others with `cargo labs upgrade`.
     #[arg(long, value_name = "PART")]
     pub through: Option<String>,
-    /// Include the solution of all parts up to this one, such as lab2a.
+    /// Include the solutions to all parts up to this one, such as lab2a.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
-    /// Structure of Raft's core: functions to implement, or only its interface.
+    /// How much of the Raft core to provide: function stubs, or only the interface.
     #[arg(long, value_enum, default_value_t)]
     pub style: Style,
     /// Include all dependencies, so that students can build offline.

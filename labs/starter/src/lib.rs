@@ -32,8 +32,8 @@ pub const ALLOW_IN_FILE: &str =
 pub const ALLOW_IN_CRATE: &str = "// Stubs leave much of this crate unused.
 #![allow(dead_code, unused_imports)]
 ";
-/// Inserted at the root of every crate in which students write. The kit's own crates may call the functions that this
-/// lint reports.
+/// Inserted at the root of every crate that contains student code. The kit's own crates may call the functions that
+/// this lint reports.
 pub const WARN_IN_CRATE: &str = "// Warns about functions that make runs unrepeatable or survive a simulated crash. clippy.toml gives the reasons.
 #![warn(clippy::disallowed_methods)]
 ";
@@ -53,7 +53,7 @@ pub enum Style {
 pub struct Handout<'a> {
     /// The last part to include; `None` for all parts.
     pub through: Option<&'a str>,
-    /// The last part whose solution is included, together with those of all earlier parts; `None` for no solutions.
+    /// The last part whose solution is included (along with all earlier solutions); `None` for no solutions.
     pub solved: Option<&'a str>,
     /// How much of Raft's core is included.
     pub style: Style,
@@ -88,8 +88,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
     let solved = count_up_to(handout.solved)?.unwrap_or(0);
     if let (true, Some(last), Some(lab)) = (solved > released, handout.through, handout.solved) {
         return Err(format!(
-            "cannot include the solution of {lab}, because only the parts up to {last} are \
-            included"
+            "cannot include the solution to {lab}, because only the parts up to {last} are included"
         ));
     }
     let is_solved_core =
@@ -98,15 +97,15 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> Result<Files, String> {
         (handout.style, list.parts[..solved].iter().find(|part| is_solved_core(part)))
     {
         return Err(format!(
-            "cannot include a solution of {} in the open style, in which students design Raft's core themselves; \
-             create a guided starter for students who need it",
+            "cannot include a solution to {} in the open style, where students design the Raft core themselves; \
+             create a guided starter for students who need one",
             part.lab
         ));
     }
     let course = files::read_workspace(root)?;
     let regions = regions_by_file(&course, &list).map_err(|wrong| wrong.join("\n       "))?;
     let mut files = selection::select(&course);
-    // The root file of each crate in which students write, and whether the crate has stubs.
+    // The root file of each crate that contains student code, and whether the crate has stubs.
     let mut crates: BTreeMap<String, bool> = BTreeMap::new();
     for (path, regions) in &regions {
         let text = String::from_utf8_lossy(&course[path]);
@@ -162,8 +161,8 @@ pub fn regions_by_file(
                 let unlisted = regions.iter().filter(|region| !list.owns(&region.lab, path));
                 wrong.extend(unlisted.map(|Region { lab, line, .. }| {
                     format!(
-                        "{path}:{line}: this file has a region of {lab}, but {} does not list it for {lab}; \
-                         list it, or move the function",
+                        "{path}:{line}: this file has a {lab} region, but {} does not list it for {lab}; list it, \
+                         or move the function",
                         student_files::PATH
                     )
                 }));
@@ -179,10 +178,7 @@ pub fn regions_by_file(
         if !course.contains_key(file) {
             wrong.push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
         } else if !has_region && !is_told {
-            wrong.push(format!(
-                "{file}: {list_path} lists this file for {lab}, but it has no region of \
-                {lab}"
-            ));
+            wrong.push(format!("{file}: {list_path} lists this file for {lab}, but it has no {lab} region"));
         }
     }
     if wrong.is_empty() { Ok(found) } else { Err(wrong) }

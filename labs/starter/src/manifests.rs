@@ -8,8 +8,8 @@ use toml_edit::{DocumentMut, Item, Table, TableLike};
 const MANIFEST: &str = "Cargo.toml";
 const CONFIG: &str = ".cargo/config.toml";
 
-/// Removes references to files, crates and dependencies that students do not need from the manifests and aliases in
-/// `files`. `course` contains the files of the whole course.
+/// Removes references to unneeded files, crates and dependencies from the manifests and aliases in `files`. `course`
+/// contains every file in the course.
 pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
     let packages: Vec<String> = files
         .keys()
@@ -83,7 +83,7 @@ fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Fil
     }
 }
 
-/// Removes development dependencies that none of the package's tests uses.
+/// Removes dev-dependencies that none of the package's tests use.
 fn remove_unused_dev_dependencies(manifest: &mut DocumentMut, package: &str, files: &Files) {
     // Some packages also have tests in their source folder.
     let folders = ["tests", "src"].map(|folder| format!("{package}/{folder}/"));

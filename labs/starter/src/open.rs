@@ -15,7 +15,7 @@ const TEMPLATE: &str = include_str!("../own_core.rs");
 /// The module that contains the server built in the labs, and the module that replaces it.
 pub(crate) const SERVER: &str = "guided";
 const OWN_SERVER: &str = "own_core";
-/// The first lines of the list of students' files.
+/// The header of the student file list.
 const LIST_HEAD: &str =
     "# The files that students own, lab by lab. The upgrade and the grader read this list.\n\n";
 /// The sections of a chapter that walk students through the functions.
@@ -90,7 +90,7 @@ fn convert_handouts(
     edit_file(files, &format!("{BOOK}lab3a.md"), |text| {
         Some(text.replace(between(text, "\n### 6. Read without writing\n", "\n## ")?, ""))
     })?;
-    // These files map each line of Figure 2 to its function, and list functions to check when a rule is broken.
+    // These files map each line of Figure 2 to its function, and list the functions to check when a rule is violated.
     files.remove(&format!("{BOOK}figure2.md"));
     files.remove(&format!("{HINTS}rules.toml"));
     edit_file(files, &format!("{BOOK}SUMMARY.md"), |text| {

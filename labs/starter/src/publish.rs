@@ -35,7 +35,7 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     let (count, repository) =
         write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|why| {
             CliError::failed(format!(
-                "{why}. The content of {} is incomplete; delete it and try again",
+                "{why}. The directory {} is incomplete; delete it and try again",
                 out.display()
             ))
         })?;
@@ -53,11 +53,11 @@ fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
     let has_entries = std::fs::read_dir(directory).map(|mut entries| entries.next().is_some());
     let sentence = match has_entries {
         Ok(false) => return Ok(()),
-        Ok(true) => "is not empty, and nothing is overwritten".to_owned(),
+        Ok(true) => "is not empty and will not be overwritten".to_owned(),
         Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(why) => format!("cannot be used: {why}"),
     };
-    Err(CliError::usage(format!("{} {sentence}; choose an empty or a new directory", directory.display())))
+    Err(CliError::usage(format!("{} {sentence}; choose an empty or new directory", directory.display())))
 }
 
 /// Rejects a directory in the course's own tree, because the next starter would contain it. The build directory is
@@ -118,7 +118,7 @@ fn write(
 /// could not be created.
 fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
-    // The date of the course's last commit makes the starter's commit reproducible.
+    // Using the date of the course's last commit makes the starter's commit reproducible.
     let date = Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
     let git = Git::at(out).as_kit().with_date(date.unwrap_or(FALLBACK_DATE));
     let outer = git.run(&["rev-parse", "--show-toplevel"]).ok();

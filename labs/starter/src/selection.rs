@@ -1,4 +1,4 @@
-//! Selects the files of the course that students get.
+//! Selects the course files that students get.
 //!
 //! Students get what they need to run and read. Files for instructors stay in the course's own tree, as does everything
 //! that only kit developers need: the kit's own tests, examples and benchmarks, this package, and their documentation.
@@ -18,7 +18,7 @@ const COURSE_ONLY: [&str; 10] = [
     "CONTRIBUTING.md",
     "labs/COMMANDS.md",
 ];
-/// The folder of the graded tests in a package.
+/// The directory that holds a package's graded tests.
 const GRADED_TESTS: &str = "tests/labs/";
 /// (text, replacement) pairs for text in the graded tests that refers to benchmarks or to the kit's own tests, which
 /// are in modules named `kit`.
@@ -48,7 +48,7 @@ pub(crate) fn select(course: &Files) -> Files {
     selected.collect()
 }
 
-/// Returns whether only developers of the kit need this file. The path is relative to its package.
+/// Returns whether only kit developers need this file. The path is relative to its package.
 fn is_for_developers(path: &str) -> bool {
     let Some(graded) = path.strip_prefix(GRADED_TESTS) else {
         return ["tests/", "benches/", "examples/"].iter().any(|folder| path.starts_with(folder));

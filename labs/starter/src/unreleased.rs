@@ -3,7 +3,7 @@
 //! - Choice: their stubs are included, but their tests are not. Until a newer starter adds the part, its files belong
 //!   to the kit.
 //! - Reason: the kit calls the stubs, and would not compile without them.
-//! - Rejected: features in the kit.
+//! - Rejected: Cargo features in the kit.
 
 use crate::insert_below_docs;
 use labs::files::Files;
@@ -61,7 +61,7 @@ fn module_without_scenarios(lab: &str) -> String {
     )
 }
 
-/// Removes the scripts that no source mentions any more, because they belong to removed scenarios.
+/// Removes scripts that are no longer referenced because their scenarios were removed.
 fn remove_unused_scripts(files: &mut Files) {
     let sources = files.iter().filter(|(path, _)| path.ends_with(".rs"));
     let sources: String = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();

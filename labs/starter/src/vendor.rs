@@ -30,10 +30,10 @@ replace-with = \"vendored\"
 [source.vendored]
 directory = \"vendor\"
 ";
-/// A line for .gitattributes that keeps git from changing line endings, on which cargo's checksums depend.
+/// A .gitattributes line that stops git from converting line endings, which would break cargo's checksums.
 const KEEP_LINE_ENDINGS: &str = "/vendor/** -text\n";
 
-/// Downloads the dependencies into the starter, and configures cargo to use only these.
+/// Downloads the dependencies into the starter, and configures cargo to use only the vendored copies.
 pub(crate) fn add(starter: &Workspace) -> Result<(), String> {
     let mut vendor = starter.cargo();
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]).stdin(Stdio::null());
@@ -41,7 +41,7 @@ pub(crate) fn add(starter: &Workspace) -> Result<(), String> {
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
         return Err(format!(
-            "cannot download the dependencies, which requires network access: {}",
+            "cannot download the dependencies (network access is required): {}",
             said.trim()
         ));
     }

@@ -45,7 +45,7 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
 fn invalid_output_directories_are_rejected() {
     let course = workspace(&[("file", "")]);
     for (out, sentence) in [
-        (".", "error: . is not empty, and nothing is overwritten; choose an empty or a new"),
+        (".", "error: . is not empty and will not be overwritten; choose an empty or new"),
         ("file", "error: file cannot be used: "),
         ("new", "error: new is inside the course's own tree and would become part of it; choose a directory"),
     ] {

@@ -134,12 +134,12 @@ fn a_body_has_only_one_marker() {
     let twice = "// region lab2a: one\n// region lab2b: two\nfn a() {}\n";
     assert_eq!(
         error(twice),
-        (2, "`a` already belongs to the region in line 1; a function can have only one marker".to_owned())
+        (2, "`a` already belongs to the region on line 1; a function can have only one marker".to_owned())
     );
     let nested = "// region lab2a: one\nfn a() {\n    // region lab2a: two\n    fn b() {}\n}\n";
     assert_eq!(
         error(nested),
-        (3, "`b` already belongs to the region in line 1; a function can have only one marker".to_owned())
+        (3, "`b` already belongs to the region on line 1; a function can have only one marker".to_owned())
     );
 }
 

@@ -19,7 +19,7 @@ fn solved(last: &str) -> Handout<'_> {
     Handout { solved: Some(last), ..Handout::default() }
 }
 
-/// Creates the workspace, with these files replacing or extending the valid ones.
+/// Creates a valid workspace, then adds or replaces the files in `changes`.
 pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let manifest = "[workspace]\nmembers = [\n    # ours\n    \"raft\",\n    \"grading\",\n]\n\n[profile.dev.package.grading]\nopt-level = 0\n[profile.dev.package.raft]\nopt-level = 2\n\n[workspace.dependencies]\n\
@@ -189,7 +189,7 @@ fn later_parts_have_stubs_but_no_tests() {
     let refused = generate(workspace.path(), &both).expect_err("this solution cannot be included");
     assert_eq!(
         refused,
-        "cannot include the solution of lab2b, because only the parts up to lab2a are \
+        "cannot include the solution to lab2b, because only the parts up to lab2a are \
         included"
     );
 }
@@ -209,7 +209,7 @@ fn assistants_must_not_edit_students_files() {
     assert!(asked[0] != asked[1] && asked[1] != asked[2] && asked[0] != asked[2]);
 }
 
-/// A line of the solution or of a mutant is found in any file.
+/// Leaked solution or mutant code is detected in any file.
 #[test]
 fn leaks_are_found() {
     use starter::check::leaks;
@@ -232,23 +232,23 @@ fn leaks_are_found() {
     let found = leaks::find(&all, &out).expect("good markers");
     assert_eq!(found.len(), 2, "{found:?}");
     assert!(
-        found[0].starts_with("labs/book/src/start.md:3: contains a line of grading/mutants/01.toml: "),
+        found[0].starts_with("labs/book/src/start.md:3: contains a line from grading/mutants/01.toml: "),
         "{found:?}"
     );
-    assert!(found[1].starts_with("raft/src/notes.rs:4: contains a line of "), "{found:?}");
+    assert!(found[1].starts_with("raft/src/notes.rs:4: contains a line from "), "{found:?}");
 }
 
 /// Each invalid change to the workspace, and its error message.
 #[test]
 fn invalid_markers_and_lists_are_rejected() {
     let no_region =
-        "raft/src/log.rs: labs/student-files.toml lists this file for lab2b, but it has no region of lab2b";
+        "raft/src/log.rs: labs/student-files.toml lists this file for lab2b, but it has no lab2b region";
     let cases: [(&str, &str, &str); 5] = [
         ("raft/src/log.rs", "fn append() {}\n", no_region),
         (
             "raft/src/node.rs",
             "// region lab2a: x\nfn x() {}\n",
-            "raft/src/node.rs:1: this file has a region of lab2a, but labs/student-files.toml does not list \
+            "raft/src/node.rs:1: this file has a lab2a region, but labs/student-files.toml does not list \
              it for lab2a; list it, or move the function",
         ),
         (
@@ -295,7 +295,7 @@ fn this_workspace_is_valid() {
     assert_eq!(invalid_markers(root), Ok(vec![]));
 }
 
-/// Students who design Raft's core get its interface, and no mention of the functions that others implement.
+/// Students who design the Raft core themselves get its interface, and no mention of the guided functions.
 #[test]
 fn the_open_style_has_only_the_interface() {
     let root =
@@ -340,5 +340,5 @@ fn the_open_style_has_only_the_interface() {
     assert!(told.is_empty(), "{told:#?}");
     let solved = Handout { solved: Some("lab2a"), ..open };
     let refused = generate(root, &solved).expect_err("the open style has no solution");
-    assert!(refused.starts_with("cannot include a solution of lab2a in the open style"), "{refused}");
+    assert!(refused.starts_with("cannot include a solution to lab2a in the open style"), "{refused}");
 }

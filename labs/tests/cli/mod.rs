@@ -21,7 +21,7 @@ fn invalid_numbers_are_rejected() {
         (&["run", "--seed", "x"], "expected a whole number, 0 or greater, for example 7"),
         (&["replay", "lab2a_01_first_leader", "x"], "expected a whole number, 0 or greater, for example 7"),
         (&["run", "--seed", "1", "--seeds", "2"], "cannot be used with '--seeds <N>'"),
-        (&["replay", "lab2a_01_first_leader"], "missing seed: give one, for example `cargo labs replay"),
+        (&["replay", "lab2a_01_first_leader"], "missing seed: specify one, for example `cargo labs replay"),
         (&["run", "--format", "xml"], "possible values: human, json"),
         (&["rum"], "a similar subcommand exists: 'run'"),
     ] {
@@ -64,8 +64,8 @@ fn commands_outside_a_workspace_fail() {
         &["check-starter"],
     ] {
         let (code, said) = labs(arguments, directory.path());
-        let sentence = "error: no Cargo.toml in this directory or any parent directory: change to the directory of the \
-             course first\n";
+        let sentence = "error: no Cargo.toml in this directory or any parent directory: change to the course \
+             directory first\n";
         assert_eq!((code, said.as_str()), (Some(2), sentence), "{arguments:?}");
     }
 }
@@ -89,7 +89,7 @@ fn examples_in_help_texts_use_existing_scenarios() {
         let named: Vec<&str> = after.split_whitespace().filter(|word| word.starts_with("lab2a_")).collect();
         assert_eq!(named.len(), examples, "{said}");
         for name in named {
-            // The examples of these commands use full names.
+            // The examples for these commands use full names.
             let end = if ["replay", "shrink"].contains(&command) { "\"" } else { "" };
             assert!(source.contains(&format!("\"{name}{end}")), "{name} in {said}");
         }

@@ -29,7 +29,7 @@ fn only_the_faulty_implementation_breaks_the_rule() {
         assert_eq!(right.verdicts.failed().next(), None, "{}", files.name);
         let kept = right.verdicts.get(&story.rule);
         assert!(matches!(kept, Some(Verdict::Pass(1..))), "{}: {kept:?}", files.name);
-        // The script continues after the broken rule, so that the correct implementation has something to show.
+        // The script continues past the rule violation, so that the correct implementation has something to show.
         assert_eq!(right.lines.len(), story.lines().count() + 1);
         assert!(broken.line < right.lines.len() - 1, "{}", files.name);
         assert_ne!(wrong.lines[broken.line], right.lines[broken.line], "{}", files.name);

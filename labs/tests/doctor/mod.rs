@@ -91,18 +91,18 @@ rust         fail    rustc is not in the PATH.
                      terminal.
 course       fail    There is no Cargo.toml in this directory or any parent
                      directory.
-             to do   change to the directory of the course.
+             to do   change to the course directory.
 processors   warn    The number of processors is unknown, so only one seed runs
                      at a time.
              to do   set the number of parallel runs, for example
                      `cargo labs run --jobs 4`.
-memory       warn    The available memory is unknown.
-             to do   make sure that about 2 GiB are free before the first build.
-disk         warn    The free space for builds is unknown.
-             to do   make sure that about 4 GiB are free.
+memory       warn    Cannot determine how much memory is available.
+             to do   make sure about 2 GiB is free before the first build.
+disk         warn    Cannot determine how much disk space is free.
+             to do   make sure about 4 GiB is free.
 build        ok      No external build settings.
 git          warn    git is not in the PATH. The labs run without it, but your
-                     work has no history.
+                     work will not be under version control.
              to do   install git from https://git-scm.com.
 terminal     ok      Output is not a terminal, so colours and interactive
                      prompts are disabled.
@@ -170,7 +170,7 @@ fn flags_are_rated_by_their_effect() {
     }
     for value in ["-C target-cpu=native", "-C panic=unwind", "-D unused"] {
         let (health, text) = build("RUSTFLAGS", value);
-        assert_eq!((health, text.as_str()), (Health::Ok, "RUSTFLAGS: set, but with no effect on results."));
+        assert_eq!((health, text.as_str()), (Health::Ok, "RUSTFLAGS: set, but harmless."));
     }
     assert_eq!(build("CARGO_PROFILE_DEV_OPT_LEVEL", "0").0, Health::Warn);
     assert_eq!(build("profile.dev.opt-level", "1").0, Health::Ok);
@@ -303,7 +303,7 @@ fn the_newest_test_program_is_queried() {
     program("labs-1", "labs/src/main.rs", &line.to_json());
     assert!(text().contains("the test program has not been built yet"), "{}", text());
     program("labs-2", "a/tests/labs/main.rs a/src/lib.rs", "not a message");
-    assert!(text().contains("the test program does not report it"), "{}", text());
+    assert!(text().contains("the test program does not report whether"), "{}", text());
     program("labs-3", "a/tests/labs/main.rs a/src/lib.rs", &line.to_json());
     assert!(text().contains("guarantee    ok      Runs are reproducible."), "{}", text());
 }

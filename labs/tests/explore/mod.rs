@@ -1,4 +1,4 @@
-//! Tests of the summary of an exploration.
+//! Tests of the exploration summary.
 
 use labs::explore::render;
 use scenario::line::ExploredLine;

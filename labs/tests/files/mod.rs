@@ -1,4 +1,4 @@
-//! Tests of the list of a workspace's files. Starters are created from it, so it must not contain ignored files.
+//! Tests of the workspace file listing. Starters are created from it, so it must not contain ignored files.
 
 use labs::files;
 use labs::git::Git;

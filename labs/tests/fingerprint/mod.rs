@@ -1,4 +1,4 @@
-//! Tests which changes to the sources change the fingerprint.
+//! Tests which source changes affect the fingerprint.
 
 use labs::files::Files;
 use labs::fingerprint::{code, hash_files, kit, packages, significant_lines, tokens};

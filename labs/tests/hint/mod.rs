@@ -98,7 +98,7 @@ fn functions_come_in_the_order_of_the_books_steps() {
     assert_eq!(steps(book), ["a", "b", "c", "d"]);
     let root = workspace().root;
     for part in StudentFiles::load(&root).expect("the list of students' files").parts {
-        // A lab added by an instructor may not have a chapter.
+        // A lab added by an instructor might not have a chapter.
         let Ok(book) = fs::read_to_string(root.join(format!("labs/book/src/{}.md", part.lab))) else {
             continue;
         };
@@ -106,7 +106,7 @@ fn functions_come_in_the_order_of_the_books_steps() {
         let hinted: Vec<&str> = hinted.iter().map(|hints| hints.name.as_str()).collect();
         let mut told: Vec<&str> = Vec::new();
         for step in steps(&book) {
-            // A step may return to a function, even to one of an earlier part.
+            // A step can revisit a function, even one from an earlier part.
             if hinted.contains(&step) && !told.contains(&step) {
                 told.push(step);
             }

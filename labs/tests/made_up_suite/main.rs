@@ -46,14 +46,14 @@ fn main() -> ExitCode {
     scenario::main(&[], tests.map(boxed).collect())
 }
 
-/// Runs a command of `cargo labs` on the generated suite. Returns the exit code, standard output and standard error.
+/// Runs a `cargo labs` command on the generated suite. Returns the exit code, standard output and standard error.
 fn labs(arguments: &[&str]) -> (Option<i32>, String, String) {
     let output = command(arguments).output().expect("the command starts");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
-/// Prepares a command of `cargo labs` on the generated suite.
+/// Prepares a `cargo labs` command for the generated suite.
 fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
     let me = std::env::current_exe().expect("a running program has a path");

@@ -118,7 +118,7 @@ fn a_killed_command_can_be_resumed() {
     torn.extend(b"{\"scenario\":\"lab2a_01_ste");
     fs::write(&progress, torn).expect("it can be written");
     let (code, _, said) = run(&["soak", "lab2a"], killed.path());
-    assert!(code == Some(1) && said.starts_with("Continuing after "), "{said}");
+    assert!(code == Some(1) && said.starts_with("Resuming after "), "{said}");
     run(&["soak", "lab2a"], whole.path());
     assert_eq!(soak_report(killed.path()), soak_report(whole.path()));
     assert_eq!(soak_report(killed.path()).failures[0].failures.seeds, seeds_with_bug());
@@ -132,7 +132,7 @@ fn the_number_of_seeds_can_change() {
     let (code, _, said) = run(&["soak", "lab2a", "lab2b", "--seeds", "60"], grown.path());
     assert_eq!(code, Some(0), "{said}");
     let (code, _, said) = run(&["soak", "lab2a", "--seeds", "400"], grown.path());
-    assert!(code == Some(1) && said.starts_with("Continuing after 121 of 801 runs."), "{said}");
+    assert!(code == Some(1) && said.starts_with("Resuming after 121 of 801 runs."), "{said}");
     run(&["soak", "lab2a", "--seeds", "400"], whole.path());
     assert_eq!(soak_report(grown.path()), soak_report(whole.path()));
     let (code, _, said) = run(&["soak", "lab2a", "--seeds", "100"], grown.path());
@@ -195,7 +195,7 @@ fn stress_prints_its_report() {
         "faults 14 → 2",
         "s  crash s3\n",
         "s  pause s2\n",
-        "              each wait of the test is limited to 10 ms\n",
+        "              each wait in the test is limited to 10 ms\n",
         "              c1, c3, c4 do nothing\n",
         "  whole       cargo labs replay lab2c_01_troubled 101\n",
     ] {
@@ -212,7 +212,7 @@ fn a_crash_is_reported_with_its_seed() {
     assert!(code == Some(1) && said.contains(sentence), "{said}");
     assert!(said.contains(" `cargo labs replay lab2b_01_dies 77`\n"), "{said}");
     let (code, out, said) = run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], there.path());
-    assert!(code == Some(1) && said.starts_with("Continuing after 77 of 100 runs."), "{said}");
+    assert!(code == Some(1) && said.starts_with("Resuming after 77 of 100 runs."), "{said}");
     let report: stress::Report = read(there.path());
     assert_eq!((report.runs, report.failed, report.not_judged), (100, 0, 1));
     assert_eq!(report.groups[0].seeds["lab2b_01_dies"], [77]);
@@ -281,7 +281,7 @@ fn usage_errors_are_one_sentence() {
     }
     assert!(path("photos").join("cat.jpg").exists());
     for (program, sentence) in [
-        ("gone", "gone: --binary expects one that has been built\n"),
+        ("gone", "gone: --binary expects the path to a compiled test program\n"),
         ("file", "file is not a test program with scenarios: cannot start the test program "),
     ] {
         let mut labs = std::process::Command::new(env!("CARGO_BIN_EXE_labs"));

@@ -1,4 +1,4 @@
-//! Tests of `shrink` and `replay`: the files of shrunk runs, and their replays.
+//! Tests of `shrink` and `replay`: saving shrunk runs to files and replaying them.
 
 use crate::{command, directory, labs, path_text};
 use labs::shrink::Schedule;
@@ -56,14 +56,14 @@ fn a_shrunk_run_can_be_replayed() {
     fs::write(&file, written.replace("cause = \"E1\"", "cause = \"E4\"")).expect("it can be written");
     let (code, said, _) = replayed(&file);
     assert_eq!(code, Some(1));
-    assert!(said.contains("\nThis failure differs from the one that was shrunk, which was: "), "{said}");
+    assert!(said.contains("\nThis failure differs from the original one, which was: "), "{said}");
 }
 
 fn names_may_be_prefixes_and_paths_may_contain_spaces() {
     let there = directory();
     let folder = there.path().join("my labs");
     fs::create_dir(&folder).expect("a folder");
-    // A stale trace from an earlier failure of a run that now passes.
+    // A stale trace from a run that used to fail but now passes.
     let old = folder.join("lab2c_01_troubled-2.jsonl");
     fs::write(&old, "old").expect("a file");
     let replay = |name: &str, seed: &str| {
@@ -90,7 +90,7 @@ fn invalid_files_are_rejected() {
     let written = fs::read_to_string(&file).expect("a file");
     for (text, sentence) in [
         ("schedule = ".to_owned(), " is not a valid schedule: invalid TOML: "),
-        ("seed = 3\n".to_owned(), " is not the schedule of a shrunk run: there is no line `schedule = 1`."),
+        ("seed = 3\n".to_owned(), " is not a shrunk-run schedule: it has no `schedule = 1` line."),
         (
             written.replace("schedule = 1", "schedule = 2"),
             " was written by another version of raftlab: shrink",
@@ -115,7 +115,7 @@ fn invalid_files_are_rejected() {
     let (code, _, said) = replayed("gone.toml");
     assert!(code == Some(2) && said.starts_with("error: cannot read the schedule gone.toml: "), "{said}");
     let (code, _, said) = replayed("lab2c_01_troubled");
-    assert!(code == Some(2) && said.starts_with("error: missing seed: give one, for example "), "{said}");
+    assert!(code == Some(2) && said.starts_with("error: missing seed: specify one, for example "), "{said}");
     let (code, _, said) = labs(&["replay", &file, "3"]);
     assert!(code == Some(2) && said.contains("contains its own seed: omit the argument 3"), "{said}");
     let seed = written.replace("seed = 3", "seed = \"18446744073709551615\"");

@@ -1,4 +1,4 @@
-//! The scenarios of the generated suite: elections in a cluster with one server, some of which fail.
+//! The generated suite's scenarios: elections in a single-server cluster. Some of the scenarios fail.
 
 use scenario::{Ending, Run, Scenario};
 use tracecheck_schema::{Durability, Event, Header, Record, Role, RunId, SCHEMA, Server, Stamp, State, Term};
@@ -23,7 +23,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// Returns whether the bug of `one_in_a_thousand` occurs with this seed.
+/// Returns whether this seed triggers the bug in `one_in_a_thousand`.
 pub(crate) fn has_bug(seed: u64) -> bool {
     xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()) % 1_000 == 2
 }

@@ -87,7 +87,7 @@ impl Watch {
         Watch(child, lines)
     }
 
-    /// Returns the output up to the first line with this prefix.
+    /// Returns the output up to the first line that starts with `prefix`.
     fn until(&self, prefix: &str) -> String {
         let mut said = String::new();
         loop {
@@ -103,7 +103,7 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        // The command never ends by itself.
+        // The command never exits on its own.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

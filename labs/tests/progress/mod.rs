@@ -38,7 +38,7 @@ fn a_stub_is_found_in_code_that_does_not_compile() {
     assert_eq!(locate("a.rs", FILE, "lab2a", "gone"), None);
 }
 
-/// Returns a part with `functions` functions, of which the first `written` are written, and tests with these results.
+/// Returns a part that has `functions` functions, the first `written` of them implemented, and the given test results.
 fn part(lab: &str, written: usize, functions: usize, results: &[Outcome]) -> PartProgress {
     let function = |n| Function { name: format!("{lab}_f{n}"), place: None, written: n < written };
     let test = |(n, result): (usize, &Outcome)| Test {

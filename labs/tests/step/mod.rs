@@ -90,7 +90,7 @@ fn an_election_can_be_played_and_explained() {
     click(&mut browser, "deliver s2->s1 vote");
     let s1 = "[aria-label^=\"s1,\"]";
     assert!(browser.text(s1).contains("leader"), "{}", browser.text(s1));
-    // s1 leads because of a reply from s2, which had received a request.
+    // s1 became leader because s2 replied to its request.
     browser.press(&format!("{s1} h2 .fact"));
     let because = browser.text("#because");
     assert!(
@@ -241,7 +241,7 @@ fn automatic_play_has_the_selected_faults_and_is_reproducible() {
         assert!(first.lines().any(|line| line.starts_with(verb)), "no step with {verb}in\n{first}");
     }
     assert_eq!(browser.text("#verdict"), "✓ every rule holds");
-    // Servers of lab 2A do not have to survive a crash.
+    // In lab 2A, servers do not have to survive a crash.
     browser.eval(&choose(0));
     assert_eq!(browser.eval("byId('crashes').disabled"), true);
 }

@@ -15,7 +15,7 @@ fn files_of(texts: &[(&str, &str)]) -> Files {
     texts.iter().map(|(path, text)| ((*path).to_owned(), text.as_bytes().to_vec())).collect()
 }
 
-/// Creates a starter as it is handed out, with the solutions of these parts.
+/// Creates a starter as it is handed out, including the solutions to the `solved` parts.
 fn starter(list: &str, solved: &[&str], texts: &[(&str, &str)]) -> Starter {
     let mut files = files_of(texts);
     files.insert("labs/student-files.toml".to_owned(), list.as_bytes().to_vec());
@@ -31,7 +31,7 @@ fn with_edits(starter: &Starter, texts: &[(&str, &str)]) -> Starter {
     here
 }
 
-/// Returns the changed files with their new texts, without the record. Deleted files have the text `-`.
+/// Returns the changed files and their new contents, excluding the record. Deleted files are shown as `-`.
 fn changes(plan: &Plan) -> Vec<String> {
     let changes = plan.changes.iter().filter(|(path, _)| *path != kit_record::PATH);
     let text = |text: &Option<Vec<u8>>| {
@@ -88,7 +88,7 @@ fn solutions_replace_files_only_on_request() {
     let refused = |lab: &str| plan(&old, &new, &[lab.to_owned()]).expect_err("the solution is not available");
     assert_eq!(
         refused("lab2b"),
-        "the new starter does not contain the solution of lab2b; available solutions: lab2a"
+        "the new starter does not contain the solution to lab2b; available solutions: lab2a"
     );
     assert_eq!(refused("lab9"), "unknown part `lab9`; known parts: lab2a, lab2b");
 }
@@ -122,7 +122,7 @@ fn read(directory: &Path, path: &str) -> String {
     std::fs::read_to_string(directory.join(path)).expect("a file")
 }
 
-/// Upgrades a student's tree, in a repository with one commit, to a newer kit with the next part.
+/// Upgrades a student's single-commit repository to a newer kit that adds the next part.
 #[test]
 fn a_student_gets_the_next_part_in_one_commit() {
     if Git::at(Path::new(".")).run(&["--version"]).is_err() {
@@ -157,7 +157,7 @@ fn a_student_gets_the_next_part_in_one_commit() {
     write(&mine, "a.rs", "mine, and better");
     let (code, said, wrong) = labs(&mine, &["upgrade", newer]);
     assert!(code == Some(0) && wrong.is_empty(), "{said}{wrong}");
-    for part in ["New part lab2b: b.rs.", "git restore --source ", "The solution of lab2a is available."] {
+    for part in ["New part lab2b: b.rs.", "git restore --source ", "The solution to lab2a is available."] {
         assert!(said.contains(part), "{part}: {said}");
     }
     assert_eq!(git.run(&["rev-list", "--count", "HEAD"]), Ok("3".to_owned()));

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-/// Timing and limits of a server. All servers of a cluster use the same configuration.
+/// A server's timing and limits. All servers in a cluster use the same configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
     /// The voters of the initial configuration.
@@ -29,7 +29,7 @@ pub struct Config {
     pub replicate: bool,
     /// Whether the membership can change (lab 4A).
     pub members: bool,
-    /// The safety step that membership changes omit. Set only by scripts and explorations of lab 4B and by teaching
+    /// The safety step that membership changes omit. Set only by lab 4B's scripts and explorations, and by teaching
     /// programs.
     pub unsafe_mode: Option<UnsafeMode>,
     /// The maximum number of entries in an AppendEntries message.
@@ -67,15 +67,14 @@ pub enum ConfigError {
     EmptyMessages,
     /// Committed entries could be lost.
     #[error(
-        "`unsafe_mode` is {0}, which can lose committed entries; remove it (it exists only for the scripts \
-         of lab 4B)"
+        "`unsafe_mode` is {0}, which can lose committed entries; remove it (it exists only for the lab 4B scripts)"
     )]
     Unsafe(UnsafeMode),
 }
 
 impl Config {
-    /// Returns the default configuration of the labs: election timeouts of 300–600 ms, a heartbeat every 50 ms and a
-    /// quorum check every 600 ms.
+    /// Returns the labs' default configuration: election timeouts of 300–600 ms, a heartbeat every 50 ms and a quorum
+    /// check every 600 ms.
     pub fn new(voters: impl IntoIterator<Item = Server>, durability: Durability) -> Self {
         Config {
             voters: voters.into_iter().collect(),

@@ -19,8 +19,8 @@ impl Core {
     /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the leader of that
     /// term, if known.
     ///
-    /// A new term clears the vote. The election timer of a follower or candidate keeps running: only granting a vote or
-    /// a message from the leader resets it (Figure 2, rules for followers).
+    /// A new term clears the vote. A follower's or candidate's election timer keeps running: it is reset only by
+    /// granting a vote or hearing from the leader (Figure 2, rules for followers).
     // region lab2a: adopt the term and, if it is new, clear your vote; a leader that steps down stops its timers and starts its election timer (Figure 2)
     pub(super) fn become_follower(&mut self, term: Term, leader: Option<Server>, out: &mut Vec<Effect>) {
         assert!(term >= self.term, "the term must never decrease: {} to {term}", self.term);

@@ -25,9 +25,9 @@
 //! check, a leader therefore also sends the commit index in a replication message; otherwise a restarted server would
 //! not learn it until the next command. Rejected: heartbeats with `nextIndex`.
 //!
-//! **A candidate's own vote counts only once it is durable**, like every other vote. Otherwise the only server of a
-//! cluster could lead in a term that is not on its disk. Rejected: counting it immediately, with an exception for
-//! clusters of one server.
+//! **A candidate's own vote counts only once it is durable**, like every other vote. Otherwise a server in a
+//! single-server cluster could lead in a term that it has not persisted. Rejected: counting the vote immediately, with
+//! an exception for single-server clusters.
 //!
 //! **A leader is considered alive until the election timer fires**, so one timer is enough. An election therefore waits
 //! for the voters' election timers, at most 600 ms. Rejected: a second timer for the minimum election timeout (thesis
@@ -124,7 +124,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// Creates a server that starts or restarts: a follower with the state that was saved on its disk. Returns it with
+    /// Creates a server on startup or restart, as a follower with the state saved on its disk. Returns the server and
     /// its first effects.
     pub fn restore(me: Server, config: Config, saved: Saved) -> (Core, Vec<Effect>) {
         let membership = Membership::of(config.voters.iter().copied());
@@ -333,7 +333,7 @@ impl Core {
         self.role == Role::Leader && self.term == term && self.config.replicate
     }
 
-    /// Handles the end of a sync: the state up to `durable` is on the disk. Only now do a candidate's own vote and a
+    /// Handles a completed sync: the state up to `durable` is on disk. Only now do a candidate's own vote and a
     /// leader's own entries count.
     ///
     /// No test fails if the candidate's own vote counts earlier, because its vote requests also wait for this sync.
@@ -350,7 +350,7 @@ impl Core {
         }
     }
 
-    /// Treats the changes of this step as durable; used where durability is assumed (labs 2A and 2B).
+    /// Treats this step's changes as durable; used where durability is assumed (labs 2A and 2B).
     fn assume(&mut self, before: Hard, changes: Vec<Change>, out: &mut Vec<Effect>) {
         if self.hard() == before && changes.is_empty() {
             return;

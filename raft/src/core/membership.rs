@@ -38,7 +38,7 @@ pub(super) struct Changing {
     pub(super) slow: bool,
     /// The number of rounds so far, plus the number of timeouts without progress.
     pub(super) rounds: u32,
-    /// The progress of the slowest new server when the timer last fired: entries plus snapshot bytes.
+    /// The slowest new server's progress when the timer last fired: entries plus snapshot bytes.
     pub(super) had: u64,
     /// The server that did not catch up, if the leader has given up on it.
     pub(super) given_up: Option<Server>,
@@ -94,7 +94,7 @@ impl Core {
     // ---- Changes -------------------------------------------------------------------------------------
 
     /// Handles a request to change the membership. `wanted` is a simple configuration with at least one voter.
-    // region lab4a: refuse if you are not the leader, have committed nothing in your term, or the last change is not complete; otherwise start the change and add new servers as learners (§6, thesis §4.2.1)
+    // region lab4a: refuse if you are not the leader, if you have committed nothing in your term, or if the last change is not complete; otherwise start the change and add new servers as learners (§6, thesis §4.2.1)
     pub(super) fn on_change(&mut self, id: u64, wanted: Membership, out: &mut Vec<Effect>) {
         let refused = if self.role != Role::Leader {
             Some(ChangeError::NotLeader(NotLeader { leader: self.leader }))
@@ -120,13 +120,13 @@ impl Core {
     }
 
     /// Returns whether the next configuration may be appended.
-    // region lab4a: both an entry of your own term and the latest configuration must be committed (thesis §4.1 and its erratum of 2015)
+    // region lab4a: both an entry from your own term and the latest configuration must be committed (thesis §4.1 and its 2015 erratum)
     fn is_settled(&self) -> bool {
         let latest = self.log.members_at(self.log.last_index()).map_or(0, |(index, _)| *index);
         latest <= self.commit && self.log.term_at(self.commit) == Some(self.term)
     }
 
-    /// Takes the next step of a membership change, if it is possible now. Called after every step of a leader.
+    /// Takes the next step of a membership change, if possible. Called on the leader after every step.
     // region lab4a: once the latest configuration is committed, either leave the joint configuration, or enter one to promote new servers that have caught up; when the change is complete, answer the request, and step down if you are no longer a voter (§6)
     pub(super) fn go_on_with_change(&mut self, out: &mut Vec<Effect>) {
         if !self.is_settled() {
@@ -196,7 +196,7 @@ impl Core {
     }
 
     /// Ends a membership change or leadership transfer because this server is no longer the leader.
-    // region lab4a: clear both, stop their timers and answer the requests: a transfer has succeeded; a membership change must be requested from the next leader
+    // region lab4a: clear both, stop their timers and answer the requests: a transfer has succeeded; a membership change must be retried on the next leader
     pub(super) fn stop_leading(&mut self, out: &mut Vec<Effect>) {
         if let Some(change) = self.change.take() {
             let why = ChangeError::NotLeader(NotLeader { leader: self.leader });
@@ -236,7 +236,7 @@ impl Core {
         voters.max_by_key(|server| self.matched(*server))
     }
 
-    /// Continues a leadership transfer. Called after every step of a leader.
+    /// Continues a leadership transfer. Called on the leader after every step.
     // region lab4a: once the successor has your whole log, send it TimeoutNow so that it starts an election immediately (thesis §3.10)
     pub(super) fn go_on_with_transfer(&mut self, out: &mut Vec<Effect>) {
         let Some(Transfer { to, told: false, .. }) = self.transfer else { return };

@@ -80,7 +80,7 @@ pub enum Input {
 /// An action for the driver. Effects are ordered: a `Send` or `Reply` waits until every preceding `Write` is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Effect {
-    /// Write this to the disk.
+    /// Write this to disk.
     Write(Write),
     /// Send a request to another server.
     Send {
@@ -129,7 +129,7 @@ pub enum Effect {
     Restore(Snap),
     /// Reports a log change when durability is assumed and therefore no `Write` is emitted. Used only for the trace.
     Changed(Change),
-    /// Answer a request for a membership change or leadership transfer with success or failure.
+    /// Report whether a membership change or leadership transfer succeeded.
     Settled {
         /// Identifies the request.
         id: u64,
@@ -320,7 +320,7 @@ pub struct AppendReply {
     pub term: Term,
     /// Whether the follower's log matches the leader's up to the last entry of the message.
     pub success: bool,
-    /// If the logs differ at `prev_index`, a hint about where they may match (§5.3, end).
+    /// If the logs differ at `prev_index`, a hint about where they might match (end of §5.3).
     pub conflict: Option<Conflict>,
 }
 
@@ -357,7 +357,7 @@ pub struct InstallArgs {
 pub struct InstallReply {
     /// The follower's current term, for the leader to update itself.
     pub term: Term,
-    /// The number of bytes of that snapshot that the follower has received, which is the offset of the next chunk.
+    /// The number of snapshot bytes that the follower has received, which is also the offset of the next chunk.
     pub received: u64,
     /// Whether the follower has all the state that the snapshot covers.
     pub installed: bool,
@@ -429,7 +429,7 @@ impl AppendArgs {
             if self.prev_index == base.0 {
                 self.prev_term = base.1;
             } else {
-                // The snapshot covers all entries of the message.
+                // The snapshot covers all entries in the message.
                 (self.prev_index, self.prev_term) = base;
             }
         }

@@ -6,20 +6,19 @@
 use super::{Change, Core, Effect, Hard, Saved, Write};
 
 impl Core {
-    /// Inserts the writes of a step into its effects: the term and vote if they differ from `before`, and every change
-    /// to the log.
+    /// Inserts a step's writes into its effects: the term and vote if they differ from `before`, and every change to
+    /// the log.
     ///
     /// A message or reply waits for all writes that precede it. Every message that depends on a change must therefore
     /// come after its write.
-    // region lab2c: insert the writes of the term and vote and of all log changes, in order, before every effect that depends on them (Figure 2)
+    // region lab2c: insert writes for the term and vote and for all log changes, in order, before every effect that depends on them (Figure 2)
     pub(super) fn persist(&self, before: Hard, changes: Vec<Change>, effects: &mut Vec<Effect>) {
         let hard = (self.hard() != before).then(|| Write::Hard(self.hard()));
         let writes = hard.into_iter().chain(changes.into_iter().map(Write::Log));
         effects.splice(0..0, writes.map(Effect::Write));
     }
 
-    /// Restores the state that the disk contained when the server started. The service starts empty, so it receives the
-    /// snapshot.
+    /// Restores the on-disk state at startup. The service starts empty, so the snapshot is delivered to it.
     // region lab2c: restore the term, vote, log and snapshot; everything that the snapshot covers is committed and applied (Figure 2, persistent state)
     pub(super) fn recover(&mut self, saved: Saved, out: &mut Vec<Effect>) {
         self.term = saved.hard.term;
@@ -34,7 +33,7 @@ impl Core {
         }
     }
 
-    /// Returns the last index of this server's own log that is durable, which is its contribution to the commit quorum.
+    /// Returns the last durable index in this server's own log, which is its contribution to the commit quorum.
     ///
     /// The last entry on disk may have been replaced in the log since it was written, in which case it does not count.
     // region lab2c: return the last durable index if the log still contains the entry that was written there, otherwise 0 (thesis §10.2.1)

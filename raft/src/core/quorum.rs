@@ -65,7 +65,7 @@ impl Membership {
         majority(&self.voters) && (self.outgoing.is_empty() || majority(&self.outgoing))
     }
 
-    /// Returns the highest index that is replicated on a quorum. `has` returns the highest replicated index of a voter.
+    /// Returns the highest index that is replicated on a quorum. `has` returns a voter's highest replicated index.
     pub fn agreed(&self, has: impl Fn(Server) -> Index) -> Index {
         let half = |voters: &BTreeSet<Server>| {
             let mut indexes: Vec<Index> = voters.iter().map(|voter| has(*voter)).collect();

@@ -53,7 +53,7 @@ impl Core {
 
     /// Handles a reply to AppendEntries while reads are waiting. Terms and the election state have already been
     /// updated.
-    // region lab3a: a server that replies in your term to a message of the current round was still following you when the round started: record it (thesis §6.4)
+    // region lab3a: a server that replies in your term to a message from the current round was still following you when the round started: record it (thesis §6.4)
     pub(super) fn on_round_reply(&mut self, from: Server, args: &AppendArgs, rep: AppendReply) {
         if self.role == Role::Leader && rep.term == self.term && args.round == self.round {
             self.reads.answered.insert(from);
@@ -62,9 +62,9 @@ impl Core {
 
     /// Answers the reads of the current round if it is confirmed, and starts the next round if more reads are waiting.
     ///
-    /// A new leader may not know the latest commit index of its predecessors, so reads wait until an entry of its own
+    /// A new leader might not know its predecessors' latest commit index, so reads wait until an entry from its own
     /// term is committed.
-    // region lab3a: once a quorum including you has replied in the round, and an entry of your term is committed, answer the reads with the commit index (thesis §6.4)
+    // region lab3a: once a quorum including you has replied in the round, and an entry from your term is committed, answer the reads with the commit index (thesis §6.4)
     pub(super) fn settle_reads(&mut self, out: &mut Vec<Effect>) {
         let mut still = self.reads.answered.clone();
         still.insert(self.me);

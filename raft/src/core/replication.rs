@@ -6,9 +6,9 @@
 //! configurations and tracks new servers, and the kit makes the leader resend its commit index after each quorum check.
 //!
 //! Deviations from Figure 2:
-//! - A new leader appends a no-op, so that entries of earlier terms are committed without waiting for a client (thesis
-//!   §6.4).
-//! - A follower that rejects entries hints at where the logs may agree (§5.3, end).
+//! - A new leader appends a no-op, so that entries from earlier terms are committed without waiting for a client
+//!   (thesis §6.4).
+//! - A follower that rejects entries hints at where the logs might match (end of §5.3).
 //! - The leader pipelines entries: it sends more before the previous ones are acknowledged (thesis §10.2.1).
 
 use super::{AppendArgs, AppendReply, Conflict, Core, Effect, Entry, NotLeader, Req};
@@ -39,8 +39,8 @@ pub(super) struct Progress {
 impl Core {
     // ---- The leader ----------------------------------------------------------------------------------
 
-    /// Initializes the replication state of a new leader.
-    // region lab2b: for every other server, set nextIndex to the index after your last entry and matchIndex to 0; append a no-op of your term and replicate it (Figure 2, thesis §6.4)
+    /// Initializes a new leader's replication state.
+    // region lab2b: for every other server, set nextIndex to the index after your last entry and matchIndex to 0; append a no-op in your term and replicate it (Figure 2, thesis §6.4)
     pub(super) fn begin_leading(&mut self, out: &mut Vec<Effect>) {
         let next = self.log.last_index() + 1;
         let fresh = Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
@@ -100,8 +100,8 @@ impl Core {
         }
     }
 
-    /// Handles a follower's reply to AppendEntries with entries or a commit index. Terms and the election state have
-    /// already been updated.
+    /// Handles a follower's reply to an AppendEntries that carried entries or a commit index. Terms and the election
+    /// state have already been updated.
     // region lab2b: on success, raise matchIndex and nextIndex and try to advance the commit index; on rejection, move nextIndex back according to the hint, or by one entry if there is no hint; then continue replicating (§5.3)
     pub(super) fn on_entries_reply(
         &mut self,
@@ -132,9 +132,9 @@ impl Core {
         self.replicate(from, out);
     }
 
-    /// Returns the nextIndex after a rejection. If the leader has no entry of the follower's conflicting term, this
-    /// skips the whole term.
-    // region lab2b: if you have entries of the hint's term, continue after the last of them, otherwise at the hint's index (§5.3, end)
+    /// Returns the nextIndex to use after a rejection. If the leader has no entries from the follower's conflicting
+    /// term, this skips the whole term.
+    // region lab2b: if you have entries from the hint's term, resume after the last one; otherwise resume at the hint's index (end of §5.3)
     pub(super) fn step_back(&self, hint: Conflict) -> Index {
         let own = hint.term.and_then(|term| self.log.last_of_term(term));
         own.map_or(hint.index, |index| index + 1)
@@ -152,9 +152,9 @@ impl Core {
         }
     }
 
-    /// Commits the entries that a quorum has, if the last of them is from the leader's own term. All preceding entries
-    /// are committed with it (§5.4.2).
-    // region lab2b: commit up to the highest index that a quorum has, if that entry is of your term (Figure 8, §5.4.2); then apply the committed entries and send the new commit index
+    /// Commits the entries that are replicated on a quorum, if the last one is from the leader's own term. All
+    /// preceding entries are committed with it (§5.4.2).
+    // region lab2b: commit up to the highest index replicated on a quorum, if that entry is from your term (Figure 8, §5.4.2); then apply the committed entries and send the new commit index
     pub(super) fn advance_commit(&mut self, out: &mut Vec<Effect>) {
         if self.role != Role::Leader {
             return;
@@ -195,7 +195,7 @@ impl Core {
     }
 
     /// Returns the hint for a leader whose entry at `index` is not in this log.
-    // region lab2b: return the term of your entry at that index and the first index of that term, or the end of your log if it is shorter (§5.3, end)
+    // region lab2b: return the term of your entry at that index and the first index of that term, or the end of your log if it is shorter (end of §5.3)
     pub(super) fn conflict_at(&self, index: Index) -> Conflict {
         match self.log.term_at(index) {
             Some(term) => Conflict { term: Some(term), index: self.log.first_of_term_at(index) },
@@ -206,7 +206,7 @@ impl Core {
     // ---- Both ----------------------------------------------------------------------------------------
 
     /// Delivers all committed entries that have not been delivered yet, in order.
-    // region lab2b: deliver every committed command exactly once and in order, without the no-ops (Figure 2, rules for all servers)
+    // region lab2b: deliver every committed command exactly once and in order, skipping no-ops (Figure 2, rules for all servers)
     pub(super) fn apply_committed(&mut self, out: &mut Vec<Effect>) {
         while self.applied < self.commit {
             self.applied += 1;

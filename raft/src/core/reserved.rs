@@ -29,7 +29,7 @@ pub fn members_in(command: &[u8]) -> Option<Membership> {
     decode(command.strip_prefix(MARK)?)
 }
 
-/// Returns the data of a snapshot: the configuration, if there is one, followed by the service's state.
+/// Returns a snapshot's data: the configuration, if there is one, followed by the service's state.
 pub fn with_members(members: Option<&Membership>, state: Vec<u8>) -> Vec<u8> {
     if members.is_none() && !is_reserved(&state) {
         return state;

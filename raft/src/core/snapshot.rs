@@ -1,7 +1,7 @@
 //! Lab 2D: snapshots and log compaction (§7). A snapshot of the service's state replaces the entries that it covers. A
 //! server that needs entries that the leader has already discarded receives the snapshot instead.
 //!
-//! Owns `snap` and `incoming`, and the compaction of the log. `persistence` restores the snapshot after a restart.
+//! Owns `snap`, `incoming` and log compaction. `persistence` restores the snapshot after a restart.
 
 use super::replication::Progress;
 use super::{Core, Effect, InstallArgs, InstallReply, Req, Snap, Write};
@@ -30,7 +30,7 @@ impl Core {
 
     /// Replaces the log up to the snapshot's index with the snapshot. On disk, the snapshot is written before the log
     /// is compacted.
-    // region lab2d: compact the log in memory; emit the write of the snapshot, followed by the write that compacts the log on the disk (§7)
+    // region lab2d: compact the log in memory; emit the snapshot write, followed by the write that compacts the on-disk log (§7)
     pub(super) fn keep(&mut self, snap: Snap, out: &mut Vec<Effect>) {
         self.log.compact((snap.index, snap.term));
         out.push(Effect::Write(Write::Snapshot(snap.clone())));
@@ -38,7 +38,7 @@ impl Core {
         self.snap = Some(snap);
     }
 
-    /// Sends the next chunk of the snapshot to a server that needs entries that the log no longer contains.
+    /// Sends the next snapshot chunk to a server that needs entries that have already been compacted.
     // region lab2d: send the first chunk that the server has not acknowledged, and wait for the reply (Figure 13)
     pub(super) fn send_snapshot(&mut self, to: Server, out: &mut Vec<Effect>) {
         let Some(progress) = self.progress.get_mut(&to) else { return };

@@ -1,7 +1,7 @@
 //! Lab 4B: three unsafe modes for membership changes. Each one leaves out a step, and students find out why it is
 //! necessary.
 //!
-//! The kit leaves the step out; the students' solution of lab 4A remains unchanged.
+//! The kit omits the step; the student's lab 4A solution remains unchanged.
 //!
 //! Never: runs in a server with real data. [`Config::check`](super::Config::check) rejects unsafe modes, except in a
 //! teaching program. Scripts and explorations start cores without that check.

@@ -1,4 +1,4 @@
-//! The representation of log entries and configurations in traces.
+//! How log entries and configurations are represented in traces.
 
 use crate::core::{Entry, Index, Membership, Server, Term, reserved};
 use labrpc::schema::{EntryId, Event};

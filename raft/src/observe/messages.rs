@@ -1,4 +1,4 @@
-//! The representation of messages between servers in traces and in panic messages.
+//! How messages between servers are represented in traces and panic messages.
 
 use crate::core::{Effect, Index, Input, Rep, Req, Server};
 use labrpc::schema::{Event, Kind, Says};

@@ -1,5 +1,5 @@
-//! The clusters and scripts of lab 4B: the cluster used for each unsafe mode, and the students' scripts. `cargo labs
-//! step` can open both.
+//! Lab 4B's clusters and scripts: the cluster used for each unsafe mode, and the students' scripts. `cargo labs step`
+//! can open both.
 
 use crate::explore;
 use crate::harness::judged;

@@ -13,7 +13,7 @@ const POLL_MS: u64 = 10;
 /// The time in virtual milliseconds within which a leader that receives no replies must step down.
 const STEP_DOWN_MS: u64 = 2_000;
 
-/// The minimum election timeout of the labs' configuration.
+/// The minimum election timeout in the labs' configuration.
 const MIN_TIMEOUT_MS: u64 = 300;
 
 thread_local! {
@@ -27,7 +27,7 @@ pub(crate) fn record_measurement(what: &'static str, value: u64, bound: u64) {
 }
 
 impl Cluster {
-    /// Returns the last record of each of these servers, with the server's state, as evidence for a report.
+    /// Returns each server's last record and state, as evidence for a report.
     pub(crate) fn last_records(&self, servers: &[Server]) -> Vec<Witness> {
         let last = |server: &Server| {
             let at = self.sim.recorder((*server).into())?.last()?;
@@ -95,7 +95,7 @@ impl Cluster {
         }
         let what = match leader {
             None => format!(
-                "None of {} is the leader after {seconds} s without a fault; the highest term is {}.",
+                "None of {} is the leader after {seconds} s without faults; the highest term is {}.",
                 list(among),
                 terms.max().unwrap_or(0)
             ),
@@ -169,8 +169,8 @@ impl Cluster {
             return unmet(
                 "thesis §9.6",
                 format!(
-                    "{voter} granted {first} a pre-vote, so {first} abandoned {leader}, the leader of term \
-                     {term}, although it was alive."
+                    "{voter} granted {first} a pre-vote, so {first} abandoned {leader}, the leader of term {term}, \
+                     even though that leader was alive."
                 ),
                 format!("{voter} should have refused, because it knew that {leader} was the leader."),
                 self.last_records(&[first]),
@@ -179,18 +179,18 @@ impl Cluster {
         let (sentence, expected) = match self.silence_ms(first, leader) {
             _ if first == leader => {
                 let why = match &self.recent_responders(leader)[..] {
-                    [] => "none of its links was disconnected".to_owned(),
+                    [] => "none of its links were disconnected".to_owned(),
                     answered => format!("{} had replied to its heartbeats", list(answered)),
                 };
                 (
-                    format!("At {now}, {leader} was no longer the leader of term {term}, although {why}."),
+                    format!("At {now}, {leader} was no longer the leader of term {term}, even though {why}."),
                     stayed,
                 )
             }
             None => (
                 format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}, although {leader} \
-                     had not failed."
+                    "At {now}, {first} had abandoned {leader}, the leader of term {term}, even though {leader} had \
+                     not failed."
                 ),
                 stayed,
             ),
@@ -200,7 +200,7 @@ impl Cluster {
                      timer fired {ms} ms after a heartbeat from {leader}."
                 ),
                 format!(
-                    "{first} should have reset its election timer at each heartbeat, to at least 300 ms."
+                    "{first} should have reset its election timer to at least 300 ms on every heartbeat."
                 ),
             ),
             Some(ms) => (
@@ -214,8 +214,8 @@ impl Cluster {
         unmet("§5.2", sentence, expected, self.last_records(&departed[..departed.len().min(2)]))
     }
 
-    /// Waits until none of these servers believes that it is the leader. `event` describes what has just made it
-    /// impossible for them to lead.
+    /// Waits until none of these servers believes it is the leader. `event` describes the fault that prevents them from
+    /// leading.
     pub(crate) async fn await_no_leader(&self, among: &[Server], event: &str) -> Result<(), Expectation> {
         self.expect_no_leader(among, STEP_DOWN_MS, self.sim.now(), event).await
     }
@@ -254,7 +254,7 @@ impl Cluster {
             Some(leader) => Err(unmet(
                 "thesis §6.2",
                 format!(
-                    "{leader} still believes that it is the leader {:.1} s after {event}.",
+                    "{leader} still believes it is the leader {:.1} s after {event}.",
                     (self.sim.now() - since).as_secs_f64()
                 ),
                 format!(

@@ -5,13 +5,13 @@ use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// How many times a client polls for the delivery of its command, at 10 virtual ms intervals, before it moves on to the
-/// next one.
+/// How many times a client polls (every 10 virtual ms) for its command to be delivered before it moves on to the next
+/// command.
 const MAX_POLLS: u32 = 30;
 /// The delay between a client's commands, in virtual milliseconds.
 const DELAY_MS: u64 = 30;
 
-/// A handle for running clients. Clones refer to the same clients.
+/// A handle to the running clients. Clones refer to the same clients.
 #[derive(Clone)]
 pub(crate) struct Clients {
     going: Rc<Cell<bool>>,

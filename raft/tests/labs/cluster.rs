@@ -1,4 +1,4 @@
-//! The servers of a scenario: a cluster in a simulated world.
+//! A scenario's servers: a cluster in a simulated world.
 
 use crate::chunks::Chunks;
 use crate::deliveries::Deliveries;
@@ -19,7 +19,7 @@ use std::time::Duration;
 /// The name of the service through which servers communicate.
 pub(crate) const SERVICE: &str = "raft";
 
-/// The servers of a scenario. Clones refer to the same cluster.
+/// A scenario's servers. Clones refer to the same cluster.
 #[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) sim: Sim,
@@ -109,12 +109,13 @@ impl Cluster {
 
     /// Returns a server's state, or `None` while it is down.
     pub(crate) fn state(&self, server: Server) -> Option<State> {
-        // The server may have crashed by itself, at a crash point.
+        // The server may have hit a crash point and crashed on its own.
         let up = self.sim.is_up(server.into());
         self.running.borrow().get(&server).filter(|_| up).map(Raft::state)
     }
 
-    /// Returns the leader and its term if all these servers agree on one of them and that server is in fact leading.
+    /// Returns the leader and its term if all these servers agree on a leader among them and that server is in fact
+    /// leading.
     pub(crate) fn agreed_leader(&self, among: &[Server]) -> Option<(Server, Term)> {
         let states: Vec<State> = among.iter().filter_map(|server| self.state(*server)).collect();
         let first = states.first()?;
@@ -170,7 +171,7 @@ impl Cluster {
         self.tally.heartbeats.borrow().has_sent(leader, to, term)
     }
 
-    /// Returns the server that granted the candidate a pre-vote although this leader was alive, if there is one.
+    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was alive.
     pub(crate) fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
         self.tally.heartbeats.borrow().improper_pre_voter(candidate, leader)
     }
@@ -181,15 +182,15 @@ impl Cluster {
         self.tally.heartbeats.borrow().responders_since(leader, since.as_nanos() as u64)
     }
 
-    /// If the server's election timer has just fired, returns for how many milliseconds it had not heard from this
-    /// leader.
+    /// If the server's election timer has just fired, returns how many milliseconds it had gone without hearing from
+    /// `leader`.
     pub(crate) fn silence_ms(&self, server: Server, leader: Server) -> Option<u64> {
         let now = self.sim.now().as_nanos() as u64;
         let shortest = *self.setup.config().election_timeout.start();
         self.tally.heartbeats.borrow().silence_ms(server, leader, now, shortest)
     }
 
-    /// Returns the numbers of AppendEntries messages with and without entries, excluding heartbeats.
+    /// Returns the number of AppendEntries messages with entries and the number without, excluding heartbeats.
     pub(crate) fn appends(&self) -> (u64, u64) {
         self.tally.appends.get()
     }
@@ -225,10 +226,10 @@ pub(crate) struct Tally {
     rejections: RefCell<Rejections>,
     heartbeats: RefCell<Heartbeats>,
     chunks: RefCell<Chunks>,
-    /// The numbers of AppendEntries messages with and without entries.
+    /// The number of AppendEntries messages with entries and the number without.
     appends: Cell<(u64, u64)>,
     installs: Cell<u64>,
-    /// The lines that servers have printed since the last call of `take_printed`.
+    /// The lines that servers have printed since the last call to `take_printed`.
     printed: RefCell<Vec<(Server, String)>>,
 }
 

@@ -1,5 +1,5 @@
-//! The service above Raft in these tests. It stores the delivered commands and checks that all servers receive the same
-//! ones in the same order, and only commands that were proposed.
+//! The service that runs on top of Raft in these tests. It stores the delivered commands, and checks that all servers
+//! receive the same commands in the same order and that each one was actually proposed.
 //!
 //! The judge performs the same checks on the trace and normally detects errors first. These checks need no trace.
 
@@ -11,11 +11,11 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// The deliveries to all servers of a cluster.
+/// The deliveries to all servers in a cluster.
 #[derive(Default)]
 pub(crate) struct Deliveries {
     proposed: BTreeSet<Vec<u8>>,
-    /// The commands in the order in which they are delivered.
+    /// The commands, in delivery order.
     order: Vec<Vec<u8>>,
     services: BTreeMap<Server, Service>,
     /// The first incorrect delivery.
@@ -34,7 +34,7 @@ impl Deliveries {
         self.proposed.insert(command.to_vec());
     }
 
-    /// Records the start of a server, whose service is empty.
+    /// Records that a server has started with an empty service.
     pub(crate) fn record_start(&mut self, server: Server) {
         self.services.insert(server, Service::default());
     }
@@ -75,7 +75,7 @@ impl Deliveries {
         } else if first.is_some_and(|first| first != command) {
             let first = first.map(|first| show(first)).unwrap_or_default();
             format!(
-                "{server} received {} as command {place}, but another server received {first} there.",
+                "{server} received {} as command {place}, but another server received {first} at that position.",
                 show(command)
             )
         } else {
@@ -101,8 +101,8 @@ impl Deliveries {
             None => Ok(()),
             Some(command) => Err(unmet(
                 "§5.3",
-                format!("{} was delivered, although {why}.", show(command)),
-                "A command should be delivered only once a quorum has it.",
+                format!("{} was delivered even though {why}.", show(command)),
+                "A command should be delivered only after it has been replicated to a quorum.",
                 Vec::new(),
             )
             .losing_data()),

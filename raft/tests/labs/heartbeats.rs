@@ -57,7 +57,7 @@ impl Heartbeats {
         }
     }
 
-    /// Returns the server that granted the candidate a pre-vote although this leader was alive, if there is one.
+    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was alive.
     pub(crate) fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
         self.improper_pre_votes.get(&candidate).filter(|(_, to)| *to == leader).map(|(voter, _)| *voter)
     }
@@ -73,8 +73,8 @@ impl Heartbeats {
         answers.filter(|(_, at)| **at >= since_ns).map(|(from, _)| *from).collect()
     }
 
-    /// Returns for how many milliseconds the server had not heard from this leader at its last election timeout,
-    /// provided that the timeout fired in the last `within_ms`. Returns `None` if the network lost the leader's
+    /// Returns how many milliseconds the server had gone without hearing from `leader` at its last election timeout,
+    /// provided that the timeout fired in the last `within_ms`. Returns `None` if the network dropped the leader's
     /// messages.
     pub(crate) fn silence_ms(
         &self,

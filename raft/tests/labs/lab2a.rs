@@ -38,20 +38,20 @@ fn scripts() -> Vec<Scenario> {
         script!("lab2a", "lab2a_07_old_vote", "old_vote", 1, "§5.2", &["E1", "E9"],
             "Votes that arrive after their term has ended do not count."),
         script!("lab2a", "lab2a_08_split_vote", "split_vote", 1, "§5.2", &["S3", "E4", "E10"],
-            "Two candidates split the votes of a term; after the next timeout, one of them is elected."),
+            "Two candidates split the vote in one term; after the next timeout, one of them is elected."),
         script!("lab2a", "lab2a_09_higher_term", "higher_term", 1, "Figure 2", &["E4", "E8"],
             "A leader or candidate that receives a reply with a higher term becomes a follower."),
         script!("lab2a", "lab2a_10_step_down", "step_down", 1, "thesis §6.2", &["E4", "E6"],
-            "Two of four votes do not win an election, and a leader without replies from a quorum steps \
-             down and restarts its election timer."),
+            "Two of four votes are not enough to win an election, and a leader that does not hear from a quorum \
+             steps down and restarts its election timer."),
         script!("lab2a", "lab2a_24_old_answers", "old_answers", 1, "thesis §6.2", &["E4", "E9"],
-            "Replies from a term in which a server led earlier do not count towards its current quorum check."),
+            "Replies from a leader's earlier term do not count towards its current quorum check."),
         script!("lab2a", "lab2a_11_pre_votes", "pre_votes", 1, "thesis §9.6", &["S3", "E3"],
             "Pre-votes count only towards the attempt that requested them, change no state, and are refused while \
              the leader is alive."),
         explored!("lab2a", "lab2a_23_every_order", "elections", 0, "Figure 3",
-            "With three servers and two elections, no term has two leaders, whatever the order of messages, \
-             and even if some are lost or duplicated."),
+            "With three servers and two elections, no term has two leaders, regardless of message order, loss or \
+             duplication."),
     ]
 }
 
@@ -62,24 +62,24 @@ fn simulations() -> Vec<Scenario> {
     };
     vec![
         scenario("lab2a_01_first_leader", 1, "§5.2", &["T1", "T2", "S1", "S2", "S3", "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8"],
-            "Three servers elect a leader within 5 s, and keep the leader and its term for 2 more seconds.", first_leader),
+            "Three servers elect a leader within 5 s, and the leader and term stay the same for another 2 s.", first_leader),
         scenario("lab2a_12_leader_cut", 1, "§5.2", &["E4", "E6", "E8"],
             "A disconnected leader is replaced and later rejoins without disrupting the cluster; there is a leader \
-             when, and only when, a quorum is connected.", leader_cut),
+             if and only if a quorum is connected.", leader_cut),
         scenario("lab2a_13_many_cuts", 1, "§5.2", &["E4", "E6", "E8"],
             "A seven-server cluster has a leader in each of ten rounds, with three servers disconnected in each \
              round.", many_cuts),
         scenario("lab2a_14_equal_timers", 1, "§5.2", &["E4", "E10"],
-            "Five servers whose election timers all fire at the same time split the votes, but elect a \
-             leader within 5 s.", equal_timers),
+            "Five servers whose election timers all fire at the same time split the vote, but elect a leader within \
+             5 s.", equal_timers),
         scenario("lab2a_16_rpc_bound", 1, "§5.2", &["S3"],
             "In a cluster of n servers, one election attempt takes at most 4 (n - 1) vote and pre-vote requests.", rpc_bound),
         scenario("lab2a_17_deaf_leader", 1, "thesis §6.2", &["E4", "E6"],
             "A leader that can send but not receive messages steps down within 2 s, and the others elect a \
              new leader.", deaf_leader),
         scenario("lab2a_18_minority_leader", 1, "thesis §6.2", &["E4", "E6"],
-            "The leader of five servers can reach only one follower: it steps down within 2 s, and the other three \
-             elect a new leader.", minority_leader),
+            "In a five-server cluster, the leader can reach only one follower: it steps down within 2 s, and the \
+             other three elect a new leader.", minority_leader),
         scenario("lab2a_15_timers", 1, "§5.2", &["S3"],
             "Each election timeout is chosen at random from the configured range, and heartbeats are sent \
              at the configured interval.", timers),
@@ -93,19 +93,18 @@ fn simulations() -> Vec<Scenario> {
             "The leader fails while a server with an outdated log keeps requesting votes in ever higher terms: a \
              new leader is elected within 5 s.", raw_disruptor),
         scenario("lab2a_25_returning", 1, "thesis §9.6", &["S3"],
-            "In a cluster of three servers, followers are disconnected and rejoin twenty times, without \
-             deposing the leader.", returning),
+            "In a three-server cluster, followers disconnect and rejoin twenty times without deposing the leader.", returning),
         scenario("lab2a_26_halves", 0, "§5.2", &["E4", "E6"],
             "When four servers are split into two halves, neither half has a leader; when the partition \
              heals, they elect one.", halves),
         scenario("lab2a_27_alone", 1, "§5.2", &["E4"],
-            "The only server of a cluster is a quorum by itself: it becomes leader within 5 s and remains \
+            "In a single-server cluster, the server is a quorum by itself: it becomes leader within 5 s and remains \
              leader.", alone),
         scenario("lab2a_28_far_apart", 0, "§5.6", &["E4"],
             "The leader does not change even if replies take longer than the heartbeat interval.", far_apart),
         scenario("lab2a_22_lossy_network", 1, "§5.1", &["E3", "E4", "E6"],
-            "Five servers elect leaders on a network that loses, duplicates and reorders messages, while \
-             servers are disconnected.", lossy_network),
+            "Five servers elect leaders despite disconnections on a network that loses, duplicates and reorders \
+             messages.", lossy_network),
     ]
 }
 
@@ -241,7 +240,7 @@ fn minority_leader(seed: u64) -> Run {
         let others = cluster.others(&[leader]);
         cluster.sim.partition(&all, &[&[leader, others[0]], &others[1..]]);
         cluster
-            .await_no_leader(&[leader], "it lost its connection to all but one of the four others")
+            .await_no_leader(&[leader], "it lost its connection to three of the other four servers")
             .await?;
         cluster.await_leader(&others[1..], MAX_ELECTION_MS).await?;
         Ok(())
@@ -259,8 +258,8 @@ fn timers(seed: u64) -> Run {
         if !(2 * 10..=2 * 25).contains(&sent) {
             return Err(unmet(
                 "§5.2",
-                format!("{leader} sent {sent} heartbeats to two followers in an idle second."),
-                "With one heartbeat every `config.heartbeat`, 50 ms, it should send 40.",
+                format!("{leader} sent {sent} heartbeats to two followers during one idle second."),
+                "With one heartbeat every `config.heartbeat` (50 ms), it should send 40.",
                 cluster.last_records(&[leader]),
             ));
         }

@@ -29,23 +29,22 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2b", "lab2b_03_last_new_entry", "last_new_entry", 1, "Figure 2", &["L2", "L4"],
             "A follower commits only entries that are known to match its leader's."),
         script!("lab2b", "lab2b_04_own_append", "own_append", 1, "§5.3", &["L3"],
-            "A command is committed once three of five servers have it; a client that proposes one learns \
-             its index, or the current leader."),
+            "A command is committed once it is replicated on three of five servers; a client that proposes a \
+             command is told either its index or the current leader."),
         script!("lab2b", "lab2b_05_figure8", "figure8", 1, "§5.4.2", &["L3", "L5"],
-            "An entry of an earlier term is committed only together with an entry of the leader's own term."),
+            "An entry from an earlier term is committed only together with an entry from the leader's own term."),
         script!("lab2b", "lab2b_20_old_acknowledgements", "old_acknowledgements", 1, "Figure 2", &["L2", "L11"],
             "A leader ignores acknowledgements from an earlier term in which it was also the leader."),
         script!("lab2b", "lab2b_21_late_acknowledgement", "late_acknowledgement", 1, "Figure 2", &["L3"],
             "An entry that a follower has acknowledged stays acknowledged, even if an older reply arrives \
              later."),
         script!("lab2b", "lab2b_16_figure8_three", "figure8_three", 1, "§5.4.2", &["L3", "L11"],
-            "Figure 8 with three servers: an entry of an earlier term reaches a majority but is not \
-             committed, so it may be overwritten."),
+            "Figure 8 with three servers: an entry from an earlier term reaches a majority but is not committed, so \
+             it can be overwritten."),
         scenario("lab2b_01_agree", 2, "§5.3", &["L2", "L3", "L4", "L5", "L7", "L8"],
             "Ten commands are delivered to all three servers in order.", agree),
         scenario("lab2b_06_bytes", 1, "§5.3", &["L3", "L5"],
-            "Ten commands of 5,000 bytes each, proposed one after another, use at most 200,000 bytes of \
-             network traffic.", bytes),
+            "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.", bytes),
         scenario("lab2b_07_followers_fail", 1, "§5.3", &["L3", "L4"],
             "Followers are disconnected one after another: two of three servers can deliver commands, but one alone \
              cannot.", followers_fail),
@@ -60,13 +59,14 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_11_concurrent", 1, "§5.3", &["L3", "L8"],
             "Five commands proposed concurrently in one term are all delivered.", concurrent),
         scenario("lab2b_12_orphans", 2, "§5.3", &["L5", "L11"],
-            "A disconnected leader has accepted three commands; after it rejoins, they are discarded.", orphans),
+            "A disconnected leader accepts three commands, which are discarded after it rejoins.", orphans),
         scenario("lab2b_13_backup", 2, "§5.3", &["L5", "L6", "L11"],
             "Five servers with long conflicting logs converge quickly.", backup),
         scenario("lab2b_19_unknown_term", 1, "§5.3", &["L5", "L11"],
-            "A follower with fifty entries from a term that is missing from the leader's log catches up quickly.", unknown_term),
+            "A follower catches up quickly even though it has fifty entries from a term that is not in the leader's \
+             log.", unknown_term),
         scenario("lab2b_14_rpc_counts", 2, "§5.3", &["L3"],
-            "Neither ten concurrent commands nor an idle second causes unnecessary messages.", rpc_counts),
+            "No unnecessary messages are sent for ten concurrent commands or while the cluster is idle.", rpc_counts),
         scenario("lab2b_15_latency", 1, "§5.3", &["L3"],
             "A hundred commands, proposed one after another, take at most 40 ms each on average.", latency),
         scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
@@ -76,11 +76,11 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "When four servers are split into two halves, neither half commits a command; when the partition heals, \
              commits resume.", halves),
         explored!("lab2b", "lab2b_17_every_order", "log", 0, "Figure 3",
-            "With two servers and one command, logs match and committed entries are kept, whatever the \
-             order of messages, and even if some are lost, delayed or duplicated."),
+            "With two servers and one command, logs match and committed entries are preserved, regardless of \
+             message order, loss, delay or duplication."),
         explored!("lab2b", "lab2b_18_old_entries", "old-entries", 0, "§5.4.2",
             "With three elections and one entry per message, a server that is missing a committed entry cannot be \
-             elected, whatever the order of messages."),
+             elected, regardless of message order."),
     ];
     scenarios.sort_by_key(|scenario| scenario.name);
     scenarios
@@ -106,11 +106,11 @@ fn bytes(seed: u64) -> Run {
         let spent = cluster.sim.counters().bytes - before;
         // Each of the three servers needs each command once.
         let bound = 3 * 10 * 5_000 + 50_000;
-        record_measurement("bytes for ten commands of 5,000 bytes", spent, bound);
+        record_measurement("bytes sent for ten 5,000-byte commands", spent, bound);
         if spent > bound {
             return Err(unmet(
                 "§5.3",
-                format!("Ten commands of 5,000 bytes used {spent} bytes of network traffic."),
+                format!("Ten 5,000-byte commands used {spent} bytes of network traffic."),
                 format!("Each command should be sent to each follower once: at most {bound} bytes."),
                 cluster.last_records(&all),
             ));
@@ -131,7 +131,7 @@ fn followers_fail(seed: u64) -> Run {
         let alone = cluster.leader_among(&all).unwrap_or(leader);
         cluster.propose_all(alone, "lonely", 1).await;
         cluster.sleep_ms(2_000).await;
-        cluster.never_delivered("lonely", "only one of three servers could have it")
+        cluster.never_delivered("lonely", "it could reach only one of three servers")
     })
 }
 
@@ -216,7 +216,7 @@ fn halves(seed: u64) -> Run {
             for server in &all {
                 cluster.propose_all(*server, &format!("half {round} later "), 1).await;
             }
-            cluster.never_delivered(&format!("half {round}"), "only two of four servers could have it")?;
+            cluster.never_delivered(&format!("half {round}"), "it could reach only two of four servers")?;
             // Commands that reached only half of the servers may or may not be committed now.
             cluster.sim.heal_all(&all);
             cluster.agree(format!("healed {round}").as_bytes(), &all).await?;
@@ -248,11 +248,9 @@ fn concurrent(seed: u64) -> Run {
                 return Err(unmet(
                     "§5.3",
                     format!(
-                        "A later command of term {term} was delivered to all servers, but \"{name}\" was \
-                         not."
+                        "A later command from term {term} was delivered to all servers, but \"{name}\" was not."
                     ),
-                    "Commands of one term should be delivered in the order in which its leader accepted \
-                     them.",
+                    "Commands from the same term should be delivered in the order in which the leader accepted them.",
                     cluster.last_records(&all),
                 )
                 .losing_data());
@@ -307,15 +305,14 @@ fn rpc_counts(seed: u64) -> Run {
             leader,
             with,
             30,
-            "AppendEntries messages with entries for ten concurrent \
-            commands",
+            "non-empty AppendEntries messages for ten concurrent commands",
         )?;
         check_message_count(
             &cluster,
             leader,
             without,
             24,
-            "AppendEntries messages without entries for ten concurrent commands, excluding heartbeats",
+            "empty AppendEntries messages (excluding heartbeats) for ten concurrent commands",
         )?;
         let before = cluster.sim.counters().rpcs;
         cluster.sleep_ms(1_000).await;
@@ -324,7 +321,7 @@ fn rpc_counts(seed: u64) -> Run {
             leader,
             cluster.sim.counters().rpcs - before,
             60,
-            "messages in an idle second",
+            "messages during one idle second",
         )
     })
 }
@@ -396,7 +393,7 @@ fn check_delivered(cluster: &Cluster, leader: Server, names: &[String]) -> Scena
             return Err(unmet(
                 "§5.3",
                 format!(
-                    "Half a second after the last of a few commands, \"{name}\" had not been delivered to {}.",
+                    "Half a second after the last command was proposed, \"{name}\" had not been delivered to {}.",
                     list(&behind)
                 ),
                 cluster.next_step(&behind, &cluster.all()).unwrap_or_else(|| {

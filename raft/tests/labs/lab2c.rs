@@ -27,16 +27,15 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2c", "lab2c_03_leaders_disk", "leaders_disk", 2, "thesis §10.2.1", &["D1", "L3"],
             "A leader counts its own entries only once they are on its disk."),
         scenario("lab2c_04_crash_all", 2, "§5.6", &["D1", "L9", "E1"],
-            "All servers crash and restart together, and then leaders and followers do so one at a time: no \
-             delivered command is lost.", true, crash_all),
+            "All servers crash and restart together, and then leaders and followers crash and restart one at a \
+             time: no delivered command is lost.", true, crash_all),
         scenario("lab2c_05_rotating", 2, "§5.6", &["D1", "L6", "L9"],
             "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rotating),
         scenario("lab2c_06_laggard", 2, "§5.6", &["D1", "L9"],
             "The leader and a follower crash while the third server lags behind: that server and the restarted \
              follower keep the cluster running.", true, laggard),
         scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
-            "Leaders crash right after they accept a command, a thousand times: delivered commands never \
-             change.", true, figure8),
+            "A thousand times, the leader crashes right after accepting a command: delivered commands never change.", true, figure8),
         scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
             "Leaders are repeatedly disconnected soon after they accept a command, on a network that loses and \
              reorders messages: delivered commands never change.", true, figure8_unreliable),
@@ -50,11 +49,11 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A short run is repeated with a crash after each write and each sync: the server always \
              recovers, and nothing is lost.", false, crash_points),
         explored!("lab2c", "lab2c_12_every_vote", "votes", 1, "Figure 2",
-            "With two elections and a crash after any write, no message depends on data that its sender \
-             could lose, whatever the order of events."),
+            "With two elections and a crash after any write, no message depends on data that its sender could lose, \
+             regardless of event order."),
         explored!("lab2c", "lab2c_13_every_write", "disks", 1, "Figure 2",
-            "With a command and a crash after any write, committed entries are on the disks of a majority, \
-             whatever the order of messages and syncs."),
+            "With one command and a crash after any write, committed entries are durable on a majority, regardless \
+             of the order of messages and syncs."),
     ]
 }
 

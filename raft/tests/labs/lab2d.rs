@@ -11,7 +11,7 @@ use raft::core::{Durability, Server};
 use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
 
 const MAX_ELECTION_MS: u64 = 5_000;
-/// The maximum size of the log, term and vote on the disk in bytes, excluding the snapshot.
+/// The maximum on-disk size of the log, term and vote in bytes, excluding the snapshot.
 const MAX_LIVE_BYTES: u64 = 2_000;
 /// The maximum number of InstallSnapshot messages for ten successive server outages. This is four times the number
 /// needed with 512-byte chunks, which allows for smaller chunks and a few unnecessary messages.
@@ -27,36 +27,35 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2d", "lab2d_01_snapshot_suffix", "snapshot_suffix", 3, "Figure 13", &["L10", "D1"],
             "Installing a snapshot preserves the log entries after it; a duplicate or late snapshot changes nothing."),
         script!("lab2d", "lab2d_02_snapshot_chunks", "snapshot_chunks", 2, "Figure 13", &["L10"],
-            "A snapshot is received in chunks, some of them twice and some out of order."),
+            "A snapshot is received in chunks, some duplicated and some out of order."),
         scenario("lab2d_03_trimmed", 2, "§7", &["L10", "L12"],
-            "With a snapshot every ten commands, the log, term and vote take less than 2,000 bytes on the \
-             disk.", trimmed),
+            "With a snapshot every ten commands, the log, term and vote take up less than 2,000 bytes on disk.", trimmed),
         scenario("lab2d_04_install", 3, "§7", &["L10", "L12"],
-            "A disconnected follower that needs deleted log entries receives the snapshot, and no snapshot \
-             is sent unnecessarily.", install),
+            "A disconnected follower that needs compacted log entries receives the snapshot, and no snapshot is \
+             sent unnecessarily.", install),
         scenario("lab2d_05_install_unreliable", 2, "§7", &["L10", "L12"],
-            "On a network that loses and duplicates messages, a disconnected follower that needs deleted \
-             log entries receives the snapshot.", install_unreliable),
+            "On a network that loses and duplicates messages, a disconnected follower that needs compacted log \
+             entries receives the snapshot.", install_unreliable),
         scenario("lab2d_06_install_crash", 3, "§7", &["L10", "L12", "L9"],
-            "A crashed follower that needs deleted log entries receives the snapshot after its restart.", install_crash),
+            "A crashed follower that needs compacted log entries receives the snapshot after it restarts.", install_crash),
         scenario("lab2d_07_install_crash_unreliable", 2, "§7", &["L10", "L12", "L9"],
-            "On a network that loses and duplicates messages, a crashed follower that needs deleted log \
-             entries receives the snapshot after its restart.", install_crash_unreliable),
+            "On a network that loses and duplicates messages, a crashed follower that needs compacted log entries \
+             receives the snapshot after it restarts.", install_crash_unreliable),
         scenario("lab2d_08_crash_all", 3, "§7", &["L9", "L10", "L12"],
             "All servers crash and restart five times: the state delivered to a service never regresses.", crash_all),
         explored!("lab2d", "lab2d_09_every_order", "snapshots", 0, "Figure 13",
-            "A leader has a snapshot, and a follower has entries beyond it: the snapshot removes none of \
-             them, whatever the order of messages."),
+            "A follower has entries beyond the leader's snapshot: installing the snapshot removes none of them, \
+             regardless of message order."),
         script!("lab2d", "lab2d_10_leaders_snapshot", "leaders_snapshot", 1, "Figure 13", &["L10", "E8"],
             "A leader with a compacted log sends its snapshot only once, and only while it is the leader."),
         script!("lab2d", "lab2d_11_cut_log", "cut_log", 1, "§7", &["E7", "L5"],
             "The entries that a snapshot covers still count when logs are compared, both for votes and for \
              new entries."),
         scenario("lab2d_12_conflicts", 2, "§7", &["L5", "L10"],
-            "Leaders are disconnected with uncommitted commands, ten times, while snapshots compact the \
-             logs: all logs agree in the end.", conflicts),
+            "Leaders with uncommitted commands are disconnected ten times while snapshots compact the logs: all \
+             logs eventually converge.", conflicts),
         script!("lab2d", "lab2d_13_restarted_leader", "restarted_leader", 1, "§7", &["L10", "D1"],
-            "A restarted leader sends followers the snapshot from its disk."),
+            "A restarted leader sends its on-disk snapshot to followers."),
         script!("lab2d", "lab2d_14_cut_short", "cut_short", 0, "§7", &["L10", "L9"],
             "A server that crashes after writing a snapshot and before compacting its log recovers from the \
              snapshot."),
@@ -105,8 +104,8 @@ fn check_log_size(cluster: &Cluster, among: &[Server]) -> ScenarioResult {
             return Err(unmet(
                 "§7",
                 format!(
-                    "The log, term and vote of {server} take {bytes} bytes on its disk, although its \
-                     service takes a snapshot every ten commands."
+                    "The log, term and vote of {server} take up {bytes} bytes on disk, even though its service \
+                     takes a snapshot every ten commands."
                 ),
                 format!(
                     "Entries that a snapshot covers should be removed from the log: less than \
@@ -233,8 +232,7 @@ fn crash_all(seed: u64) -> Run {
             all.iter().for_each(|server| cluster.crash(*server));
             all.iter().for_each(|server| cluster.start_server(*server));
             cluster.rejoin(away);
-            // The services start empty. This command is delivered only after all earlier ones have been delivered
-            // again.
+            // The services start empty. This command is delivered only after all earlier ones have been redelivered.
             cluster.agree(format!("r{round} after").as_bytes(), &all).await?;
         }
         Ok(())

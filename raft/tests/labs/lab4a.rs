@@ -40,8 +40,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The leader gives up on a new server that is down: the membership is unchanged, and the cluster stays \
              available throughout.", never_catches_up),
         scenario("lab4a_06_two_administrators", 3, "thesis §4.1", &["M1", "M2"],
-            "Two membership changes are requested at the same time: they are made one after another, or one \
-             of them is refused.", two_administrators),
+            "Two membership changes are requested at the same time: either they are applied one after the other, or \
+             one is refused.", two_administrators),
         scenario("lab4a_07_transfer", 4, "thesis §3.10", &["E4"],
             "The leader transfers leadership to each server in turn, without waiting for an election \
              timeout and without losing a command.", transfer),
@@ -64,7 +64,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A follower immediately refuses a membership change, and a leader immediately refuses to \
              transfer leadership to a server that is not a voter.", requests::refused),
         scenario("lab4a_14_to_anybody", 3, "thesis §3.10", &["E4"],
-            "A leader chooses the successor for a leadership transfer while one follower is down: it selects the \
+            "A leader picks its own successor for a leadership transfer while one follower is down: it chooses the \
              follower that is running.", requests::to_anybody),
         scenario("lab4a_15_repeated", 3, "thesis §3.10", &["E4"],
             "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
@@ -77,19 +77,18 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
             "A learner receives the log but has no vote, even while other servers join and leave.", requests::learner),
         scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
-            "After a membership change, only the new voters can confirm a leader for reads.", requests::reads),
+            "After a membership change, only the new voters can confirm leadership for reads.", requests::reads),
         scenario("lab4a_20_last_one", 1, "§6", &["M1", "M3"],
-            "A cluster shrinks from three servers to one, which restarts alone and becomes leader; then the \
-             others join again.", requests::last_one),
+            "A cluster shrinks from three servers to one, which restarts alone and becomes leader; then the others \
+             rejoin.", requests::last_one),
         scenario("lab4a_21_new_leaders", 1, "thesis §3.10", &["M1", "E4"],
             "The members of a three-server cluster are replaced, and leadership is transferred to each of \
              the new ones.", joining::new_leaders),
         scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
-            "A new server needs a snapshot of 180 chunks: the leader gives up on it if it goes down during the \
+            "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes down during the \
              transfer, but not merely because the transfer is slow.", joining::long_snapshot),
         scenario("lab4a_23_cut_off_changing", 1, "§6", &["M1"],
-            "A leader with entries that no other server has is disconnected during a membership change: it is later \
-             re-elected.", joining::cut_off_changing),
+            "A leader with unreplicated entries is disconnected during a membership change and is later re-elected.", joining::cut_off_changing),
         scenario("lab4a_24_leaves_unheard", 1, "§6, thesis §4.2.2", &["M1", "M3"],
             "Leaders remove themselves on a network that loses messages: none of them remains leader.", joining::leaves_unheard),
         scenario("lab4a_25_never_quick", 1, "thesis §4.2.1", &["M1"],
@@ -103,7 +102,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_28_learner_stays", 0, "§6", &["M1"],
             "The leader is disconnected while a server joins: an existing learner remains a learner.", joining::learner_stays),
         script!("lab4a", "lab4a_29_no_vote", "no_vote", 0, "§6", &[],
-            "A server that is not a voter receives TimeoutNow: it remains a follower."),
+            "A non-voter receives TimeoutNow: it remains a follower."),
     ]
 }
 
@@ -194,7 +193,7 @@ fn two_administrators(seed: u64) -> Run {
         let three = voters(1..=3);
         cluster.agree(b"before", &three).await?;
         let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
-        // The second request arrives while the first is waiting for a server that is down. Both must be answered.
+        // The second request arrives while the first is waiting for a server that is down. Both must get a response.
         cluster.crash(Server(5));
         let first = cluster.change_at(leader, voters_only([1, 2, 3, 5]));
         let second = async {
@@ -216,8 +215,8 @@ fn two_administrators(seed: u64) -> Run {
             (Err(why), Err(_)) => {
                 return Err(unmet(
                     "thesis §4.1",
-                    format!("Two changes were requested at the same time, but neither was made: {why}."),
-                    "The first change should have been made.",
+                    format!("Two changes were requested at the same time, but neither was applied: {why}."),
+                    "The first change should have been applied.",
                     cluster.last_records(&[leader]),
                 ));
             }
@@ -431,7 +430,7 @@ fn under_load(seed: u64) -> Run {
     })
 }
 
-/// Checks that none of these servers, which are not voters, is a leader.
+/// Checks that none of these non-voters is a leader.
 fn check_no_leader_among(cluster: &Cluster, without: Vec<Server>) -> ScenarioResult {
     let leads = |server: &Server| cluster.state(*server).is_some_and(|state| state.role == Role::Leader);
     let without: Vec<Server> = without.into_iter().filter(leads).collect();
@@ -440,7 +439,7 @@ fn check_no_leader_among(cluster: &Cluster, without: Vec<Server>) -> ScenarioRes
     }
     Err(unmet(
         "§6",
-        format!("{} is a leader, but not a voter.", list(&without)),
+        format!("{} is a leader, but is not a voter.", list(&without)),
         "A leader that was removed should have stepped down once the change was committed.",
         cluster.last_records(&without),
     ))

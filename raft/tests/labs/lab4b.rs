@@ -1,4 +1,4 @@
-//! Lab 4B: students write a script for each unsafe mode. A script passes if it breaks a safety property in that mode,
+//! Lab 4B: students write a script for each unsafe mode. A script passes if it violates a safety property in that mode,
 //! but none in the safe mode.
 //!
 //! The safety properties are those of Figure 3: a script must lose a committed entry or produce two leaders in one
@@ -14,10 +14,10 @@ use labrpc::schema::Event;
 use raft::core::{Membership, UnsafeMode};
 use scenario::{Ending, Run, Scenario, unmet};
 
-const HANDOUT: &str = "the handout of lab 4B";
+const HANDOUT: &str = "the lab 4B handout";
 
-const OWN_BUG_HINT: &str = "This violation is caused by your Raft code, not by the unsafe mode. Make sure that the \
-    tests of labs 2 and 4A pass first.";
+const OWN_BUG_HINT: &str = "This violation is caused by your Raft code, not by the unsafe mode. Make sure the tests \
+    for labs 2 and 4A pass first.";
 
 /// The rules that correspond to Figure 3.
 const FIGURE_3_RULES: [&str; 4] = ["E6", "L5", "L6", "L7"];
@@ -45,7 +45,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             |_| attack("lab4b_01_no_joint", UnsafeMode::NoJoint)),
         scenario("lab4b_02_no_noop_barrier", 10, "thesis §4.1, erratum of 2015",
             "Your script violates a safety property if leaders change the membership before they have committed an \
-             entry of their own term, but not if they wait.",
+             entry in their own term, but not if they wait.",
             |_| attack("lab4b_02_no_noop_barrier", UnsafeMode::NoNoopBarrier)),
         scenario("lab4b_03_early_vote", 10, "thesis §4.2.1",
             "Your script violates a safety property if new servers vote before they have caught up, but not \
@@ -81,10 +81,8 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
             Run { ending: Ending::Wanted(broken.clone()), ..attacked }
         }
         Ending::Completed => {
-            let sentence = format!(
-                "In the mode {mode}, the script runs to its end without violating a \
-                safety property."
-            );
+            let sentence =
+                format!("In {mode} mode, the script runs to completion without violating a safety property.");
             let should = "It should end with a leader that is missing a committed entry, or with two leaders in one \
                  term.";
             let unmet = unmet("Figure 3", sentence, should, Vec::new());
@@ -94,7 +92,7 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
     }
 }
 
-/// Adds an explanation to a run that breaks a rule because of the student's own Raft.
+/// Adds an explanation to a run that violates a rule because of the student's own Raft code.
 fn blame_student_code(mut run: Run, when: &str) -> Run {
     if let Ending::Violation(broken) = &mut run.ending {
         broken.sentence.insert_str(0, when);

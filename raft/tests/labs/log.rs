@@ -35,7 +35,7 @@ impl Cluster {
         self.agree_via(command, among, among).await
     }
 
-    /// Like [`agree`](Cluster::agree), but any server of `via` may be the leader.
+    /// Like [`agree`](Cluster::agree), but any server in `via` may be the leader.
     pub(crate) async fn agree_via(
         &self,
         command: &[u8],
@@ -99,13 +99,13 @@ impl Cluster {
         let state = self.state(server)?;
         let (last, committed, known) = (own.last_index, own.commit_index, state.commit_index);
         let shorter = |other: &Server| self.state(*other).is_some_and(|state| state.last_index < last);
-        // An entry that is not committed may still have to reach any other server.
+        // An uncommitted entry might still need to be replicated to any of the other servers.
         let others = if committed < last { among } else { &lacking[..1] };
         Some(if let Some(other) = others.iter().copied().find(shorter) {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
-                    "{other} should keep the chunks that it has received of the snapshot up to {upto} until it has \
-                     all of them, but it repeatedly reports fewer bytes than before."
+                    "{other} should keep the chunks it has received for the snapshot up to {upto} until it has all \
+                     of them, but it repeatedly reports fewer bytes than before."
                 ));
             }
             format!("{leader} should send {other} the missing entries up to index {last}.")
@@ -116,8 +116,8 @@ impl Cluster {
             )
         } else if known < committed {
             format!(
-                "{leader} should send {server} its commit index {committed}; the commit index of {server} \
-                 is {known}."
+                "{leader} should send {server} its commit index, {committed}; the commit index on {server} is \
+                 {known}."
             )
         } else {
             format!("{server} should apply all entries up to its commit index {known}.")

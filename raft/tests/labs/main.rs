@@ -1,4 +1,4 @@
-//! The graded tests of labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests of one part.
+//! The graded tests for labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests for one part.
 
 // The benchmarks include this program as a module.
 pub(crate) mod attack_scripts;
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         presets: explore::presets,
         explore: explore::explore,
         answer: explore::answer,
-        // The runs of lab 4B are scripts already.
+        // Lab 4B runs are already scripts.
         to_script: |name, seed| {
             attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed))
         },
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
     scenario::main_with(&scenarios(), kit::tests().into_iter().chain(mine::tests()).collect(), Some(&tools))
 }
 
-/// Returns all scenarios of labs 2 and 4, part by part, ordered from easy to hard.
+/// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
 pub(crate) fn scenarios() -> Vec<scenario::Scenario> {
     let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
     [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()

@@ -10,10 +10,10 @@ use std::task::Poll;
 
 /// The time in virtual milliseconds within which a change must be complete after any faults.
 const CHANGE_TIMEOUT_MS: u64 = 20_000;
-/// The time in virtual milliseconds within which a server must answer. A new server may first need a long snapshot, in
-/// chunks of any size.
+/// The time in virtual milliseconds within which a server must respond. A new server might first need a large snapshot,
+/// sent in chunks of any size.
 const ANSWER_TIMEOUT_MS: u64 = 60_000;
-/// The interval between two attempts, in virtual milliseconds.
+/// The interval between attempts, in virtual milliseconds.
 const RETRY_INTERVAL_MS: u64 = 20;
 
 /// A server's answer to a request, or an error if it did not answer.

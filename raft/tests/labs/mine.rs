@@ -1,7 +1,7 @@
 //! Students' own tests: the scripts in `tests/labs/mine`, where `cargo labs step` saves them. `cargo test -p raft mine`
 //! plays them.
 //!
-//! A script passes if every step is possible and no rule is broken.
+//! A script passes if every step is possible and no rule is violated.
 
 use crate::explore::play;
 use scenario::{Ending, ExtraTest};
@@ -27,7 +27,7 @@ fn test(file: PathBuf) -> ExtraTest {
         match run.ending {
             Ending::Completed if run.verdicts.failed().next().is_none() => Ok(()),
             Ending::Expectation(unmet) => Err(format!("{} {} {again}", unmet.sentence, unmet.expected)),
-            _ => Err(format!("the run broke a rule, or the code panicked; {again}")),
+            _ => Err(format!("the run violated a rule, or the code panicked; {again}")),
         }
     };
     (format!("mine_{name}"), Box::new(played))

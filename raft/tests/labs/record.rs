@@ -68,14 +68,13 @@ pub(crate) fn record_as_script(name: &str, seed: u64) -> Result<String, String> 
     let run = (scenario.run)(seed);
     let Some((Some(config), given)) = RECORDING.take() else {
         return Err(format!(
-            "{name} does not run a simulated cluster, but plays a script or explores a state space; `cargo \
-             labs replay {name} {seed}` shows the result"
+            "{name} plays a script or explores a state space instead of running a simulated cluster; `cargo labs \
+             replay {name} {seed}` shows the result"
         ));
     };
     if !run.header.scripted.is_empty() {
         return Err(format!(
-            "{name} cannot be converted to a script, because the test itself plays some of \
-            the servers"
+            "{name} cannot be converted to a script, because the test itself acts as some of the servers"
         ));
     }
     from_run(scenario.name, run.header.servers.len(), &config, &given)

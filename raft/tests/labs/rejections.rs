@@ -1,4 +1,4 @@
-//! Counts the rejected AppendEntries messages that a leader could have avoided (§5.3, end).
+//! Counts the rejected AppendEntries messages that a leader could have avoided (end of §5.3).
 //!
 //! A rejection counts if, in this term, the leader had never sent the follower the entry that precedes the new ones. In
 //! that case the leader was guessing where the logs match, and the follower's hints should have given it a better
@@ -12,7 +12,7 @@ use labrpc::schema::{EntryId, Event, Kind, Record, Stamp};
 use raft::core::{Index, Server, Term};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The rejections of a run so far.
+/// The rejections so far in a run.
 #[derive(Default)]
 pub(crate) struct Rejections {
     /// The link from each leader to each follower.

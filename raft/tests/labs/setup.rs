@@ -100,7 +100,7 @@ impl Setup {
         }
     }
 
-    /// Returns the rules that an unsafe mode necessarily breaks by omitting its step. They are not checked, because
+    /// Returns the rules that an unsafe mode necessarily violates by omitting its step. They are not checked, because
     /// only the consequences matter.
     fn disabled_rules(&self) -> &'static [&'static str] {
         match self.mode {

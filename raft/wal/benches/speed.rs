@@ -34,8 +34,7 @@ fn main() -> io::Result<()> {
         })?;
         let all = syncs * entries as f64;
         println!(
-            "{syncs:>9.0} syncs/s of the log, {all:.0} entries/s, with {entries} entries of {bytes} bytes \
-             per sync"
+            "{syncs:>9.0} log syncs/s, {all:.0} entries/s, with {entries} entries of {bytes} bytes per sync"
         );
     }
     measure_open_time(&folder.path().join("million"))

@@ -2,7 +2,7 @@
 //! FOLDER`.
 
 fn main() -> Result<(), String> {
-    let folder = std::env::args_os().nth(1).ok_or("missing argument: the data directory of a server")?;
+    let folder = std::env::args_os().nth(1).ok_or("missing argument: a server's data directory")?;
     print!("{}", raft_wal::inspect(folder).map_err(|error| error.to_string())?);
     Ok(())
 }

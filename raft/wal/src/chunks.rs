@@ -1,4 +1,4 @@
-//! The file format of a snapshot: a header, followed by the state in chunks, each with a checksum.
+//! The snapshot file format: a header, followed by the state in checksummed chunks.
 //!
 //! | offset | content |
 //! |---|---|
@@ -32,7 +32,7 @@ fn chunk_offset(chunk: u64) -> u64 {
     HEADER_BYTES + chunk * (CHUNK_BYTES + 4)
 }
 
-/// Writes a state to a file, chunk by chunk.
+/// Writes the service state to a file, chunk by chunk.
 pub(crate) struct ChunkedFile {
     file: Box<dyn Blob>,
     /// The number of chunks written so far.

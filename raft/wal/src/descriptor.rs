@@ -61,7 +61,7 @@ impl Descriptor {
         let descriptor = Descriptor::decode(&snap.data)?;
         if (descriptor.index, descriptor.term) != (snap.index, snap.term) {
             return Err(format!(
-                "the snapshot at index {} contains the descriptor of another snapshot, at index {}",
+                "the snapshot at index {} contains the descriptor for a different snapshot, at index {}",
                 snap.index, descriptor.index
             )
             .into());

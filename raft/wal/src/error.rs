@@ -61,10 +61,10 @@ pub enum OpenError {
         /// The configured server.
         wanted: Server,
     },
-    /// The directory contains a journal of `raft-node`.
+    /// The directory contains a `raft-node` journal.
     #[error(
-        "{} contains a journal of `raft-node`, which this server cannot read; continue with `raft-node` or \
-         choose an empty directory", .0.display()
+        "{} contains a `raft-node` journal, which this server cannot read; keep using `raft-node` or choose an \
+         empty directory", .0.display()
     )]
     Journal(PathBuf),
     /// A newer version wrote the file.

@@ -9,8 +9,7 @@
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "the starter's lints against files and threads apply only to student \
-    code"
+    reason = "the starter's file and thread lints apply only to student code"
 )]
 
 use rand::TryRng;
@@ -35,9 +34,9 @@ pub trait Folder: Send + Sync {
     fn sync(&self) -> io::Result<()>;
     /// Returns the disk space available to this user, in bytes.
     fn free_bytes(&self) -> io::Result<u64>;
-    /// Returns a random number, used as a disk ID or as the salt of a segment.
+    /// Returns a random number, used as a disk ID or a segment salt.
     fn random_u64(&self) -> io::Result<u64>;
-    /// Returns the full path of a file for use in messages, or that of the directory if `name` is empty.
+    /// Returns a file's full path for use in messages, or the directory's path if `name` is empty.
     fn path(&self, name: &str) -> PathBuf;
 }
 

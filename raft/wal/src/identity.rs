@@ -32,7 +32,7 @@ pub(crate) struct IdentityFile {
     /// A random disk ID, generated when the directory was created. Every other file contains it, so files copied from
     /// another directory are detected.
     pub(crate) disk: u64,
-    /// The number of times the directory was opened; 0 until it is initialized.
+    /// The number of times the directory has been opened; 0 until it is initialized.
     pub(crate) incarnation: u32,
 }
 

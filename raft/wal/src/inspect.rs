@@ -23,7 +23,7 @@ pub struct Inspection {
     pub identity: Identity,
     /// The disk ID, which is stored in every file in the directory.
     pub disk: u64,
-    /// The number of times the directory was opened.
+    /// The number of times the directory has been opened.
     pub incarnation: u32,
     /// The term and vote; the initial values if the log is damaged.
     pub hard: Hard,
@@ -46,7 +46,7 @@ pub struct SegmentInfo {
     pub batches: u64,
     /// The total size of the batches in bytes.
     pub bytes: u64,
-    /// The lowest and the highest index of its entries; `None` without entries.
+    /// The lowest and highest entry index; `None` if the segment has no entries.
     pub entries: Option<(Index, Index)>,
 }
 
@@ -70,11 +70,8 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     let folder: Arc<dyn Folder> = Arc::new(RealFolder::read_only(path));
     let names = folder.names().map_err(while_trying_to("read", path))?;
     let Some(IdentityFile { identity, disk, incarnation }) = IdentityFile::read(&*folder)? else {
-        let what = format!(
-            "{} is not the data directory of a server: it contains no file `{}`",
-            path.display(),
-            identity::FILE
-        );
+        let what =
+            format!("{} is not a server data directory: it has no `{}` file", path.display(), identity::FILE);
         return Err(OpenError::Settings(what));
     };
     let snapshots = Snapshots::new(folder.clone(), disk);

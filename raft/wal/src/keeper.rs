@@ -21,9 +21,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// The interval between checks of the disk space.
+/// The interval between disk space checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before the next attempt after a quota was exceeded.
+/// The retry delay after a quota is exceeded.
 const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 pub(crate) struct Keeper {
@@ -118,7 +118,7 @@ impl Keeper {
         let one_is_enough = low && self.is_intact(newest);
         let older = self.kept.older.as_ref().filter(|_| !one_is_enough);
         let counts = [Some(newest), older].map(|kept| kept.map(Descriptor::file_name));
-        // Keep any snapshot that is newer than `newest`, because the log may not refer to it yet.
+        // Keep any snapshot that is newer than `newest`, because the log might not refer to it yet.
         let old = |name: &String| {
             let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
             let is_snapshot = snapshot.ends_with(".snapshot");

@@ -28,7 +28,7 @@ impl Summary {
     }
 }
 
-/// The metadata of a server's log after all writes so far, durable or not.
+/// A server's log metadata after all writes so far, durable or not.
 #[derive(Debug, Default)]
 pub(crate) struct LogMetadata {
     hard: Hard,

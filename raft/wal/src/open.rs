@@ -174,7 +174,7 @@ fn resume_log(
         let pool = Arc::new(pool);
         Ok((pool.clone(), Writer::resume(pool, segment, &tail, &metadata.summary(), options.fsync)?))
     };
-    let (pool, writer) = resume().map_err(while_trying_to("resume the log in", &path))?;
+    let (pool, writer) = resume().map_err(while_trying_to("reopen the log in", &path))?;
     let committed = tail.committed.min(metadata.last().0);
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
 }

@@ -1,4 +1,4 @@
-//! The segment files of a log: prepares the next segment before it is needed, and retires old ones.
+//! A log's segment files: prepares the next segment before it is needed, and retires old ones.
 //!
 //! A segment that is no longer needed for recovery is recycled instead of deleted. Its blocks are already allocated and
 //! written, and a sync is twice as fast when the file system does not have to allocate new ones.
@@ -6,14 +6,14 @@
 //! Invariants
 //! - Segment numbers have no gaps, even after a crash, because files are renamed and removed one at a time, in order.
 //! - A segment gets its final name only once its header is durable.
-//! - A segment is retired only when the next one is in use and the older snapshot covers all entries before that one.
+//! - A segment is retired only when its successor is in use and the older snapshot covers all entries before the
+//!   successor.
 //!
 //! Never: modifies the segment that the log is writing to.
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "the starter's lints against files and threads apply only to student \
-    code"
+    reason = "the starter's file and thread lints apply only to student code"
 )]
 
 use crate::files::{Blob, Folder};
@@ -37,7 +37,7 @@ pub(crate) struct OpenSegment {
     pub(crate) file: Box<dyn Blob>,
 }
 
-/// The segments of a log, shared by the log thread and the keeper.
+/// A log's segments, shared by the log thread and the keeper.
 pub(crate) struct Pool {
     folder: Arc<dyn Folder>,
     disk: u64,

@@ -10,7 +10,7 @@ use raft::core::{Change, Index, Saved};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Reads the disk of a running server from any thread. See [`Wal::reader`](crate::Wal::reader).
+/// Reads a running server's disk from any thread. See [`Wal::reader`](crate::Wal::reader).
 #[derive(Clone)]
 pub struct DiskReader {
     pub(crate) folder: Arc<dyn Folder>,

@@ -1,7 +1,7 @@
-//! The records of the log and their encoding.
+//! Log records and their encoding.
 //!
-//! A record consists of one byte for its kind, followed by its fields. Numbers are 8 bytes long and little-endian. Byte
-//! strings are preceded by their length.
+//! A record consists of a one-byte kind, followed by its fields. Numbers are 8 bytes long and little-endian. Byte
+//! strings are length-prefixed.
 //!
 //! | kind | record | fields |
 //! |---|---|---|
@@ -21,7 +21,7 @@
 use crate::{Descriptor, Fault};
 use raft::core::{Hard, Index, Server, Term};
 
-/// A record of the log. Its meaning depends on the records before it.
+/// A log record. Its meaning depends on the records before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record<'a> {
     /// The index and term of the last entry so far. Every segment starts with this record, so that it can be read
@@ -40,7 +40,7 @@ pub enum Record<'a> {
         index: Index,
         /// The term of the entry.
         term: Term,
-        /// The command; `None` in the no-op entry of a new leader.
+        /// The command; `None` in a new leader's no-op entry.
         command: Option<&'a [u8]>,
     },
     /// Truncates the log: removes all entries from this index on.

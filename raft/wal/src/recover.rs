@@ -1,4 +1,4 @@
-//! Recovery: determines which batches of a log are valid after a crash.
+//! Recovery: determines which log batches are valid after a crash.
 //!
 //! A server acknowledges only data that a completed sync has made durable. Recovery may therefore discard unsynced
 //! batches at the end of the log, but it must never discard any others. Later batches let it tell the two apart,
@@ -35,8 +35,7 @@ pub fn recover(segments: impl Iterator<Item = Segment>, log: &mut Recovery<'_>) 
     Ok(())
 }
 
-/// Accepts the batches of a segment until no valid successor follows. Returns whether the log continues in the next
-/// segment.
+/// Accepts a segment's batches until no valid successor follows. Returns whether the log continues in the next segment.
 // region lab5: accept batches while their numbers are consecutive; the last one may indicate that the log continues in the next segment
 fn follow(segment: &Segment, log: &mut Recovery<'_>) -> Result<bool, Damage> {
     log.enter(segment);

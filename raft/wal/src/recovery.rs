@@ -7,7 +7,7 @@
 use crate::Fault;
 use crate::segment::{Batch, HEAD, Segment};
 
-/// The end of the log, and the information that its writer needs to continue there.
+/// The end of the log, and the information that the writer needs to resume there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tail {
     /// The number of the segment that the next batch is written to.
@@ -29,7 +29,7 @@ pub struct Tail {
 /// Durable data is missing, or the log contains data that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// The number of the segment.
+    /// The segment number.
     pub segment: u64,
     /// The offset in the segment.
     pub at: usize,

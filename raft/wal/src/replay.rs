@@ -1,4 +1,4 @@
-//! Replays the records of a log to restore the term, the vote, the entries and the snapshots.
+//! Replays log records to restore the term, the vote, the entries and the snapshots.
 //!
 //! Invariants
 //! - `entries` contains the entries after `before`, without a gap.
@@ -22,7 +22,7 @@ pub struct Replay {
     begun: bool,
 }
 
-/// The state from which a server starts, and the snapshots that it retains.
+/// A server's starting state, and the snapshots that it retains.
 #[derive(Default)]
 pub struct RecoveredState {
     pub(crate) saved: Saved,
@@ -96,7 +96,7 @@ impl Replay {
         for (place, (snapshot, kept)) in fallbacks.into_iter().enumerate() {
             let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
             if self.before.0 > base.0 {
-                let what = format!("the log is missing the entries from {} to {}", base.0 + 1, self.before.0);
+                let what = format!("the log is missing entries {} to {}", base.0 + 1, self.before.0);
                 return Err(if refused.is_empty() { what } else { format!("{refused}, and {what}") });
             }
             match snapshot.as_ref().map_or(Ok(()), &mut check) {

@@ -49,7 +49,7 @@ pub struct Segment {
 /// A batch: the records that were written with one sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch<'a> {
-    /// The number of the batch.
+    /// The batch number.
     pub number: u64,
     /// The number of the last batch that was durable when this one was written.
     pub durable: u64,

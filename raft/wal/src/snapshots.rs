@@ -58,7 +58,7 @@ impl Snapshots {
         let name = format!("{}{NEW_SUFFIX}", self.0.next.fetch_add(1, Ordering::Relaxed));
         let written = self.write_as(&name, index, term, fill);
         if written.is_err() {
-            // The file may not exist; if it remains, the next start deletes it. Report the first error.
+            // The file might not exist; if it remains, it is deleted at the next startup. Report the first error.
             let _ = self.0.folder.remove(&name);
         }
         written
@@ -252,7 +252,7 @@ pub struct SnapshotReceiver {
 }
 
 impl SnapshotReceiver {
-    /// Returns the number of bytes received so far, which is the offset to continue from.
+    /// Returns the number of bytes received so far, which is the offset to resume from.
     pub fn offset(&self) -> u64 {
         self.chunks.length()
     }
@@ -272,14 +272,14 @@ impl SnapshotReceiver {
     /// succeeded.
     ///
     /// # Errors
-    /// - If bytes are missing, the transfer can continue.
+    /// - If bytes are missing, the transfer can be resumed.
     /// - If the checksum is wrong or the disk fails, the file is deleted and the transfer must start again.
     pub fn finish(self) -> io::Result<()> {
         let SnapshotReceiver { snapshots, descriptor, name, chunks } = self;
         if chunks.length() < descriptor.length {
             return Err(io::Error::new(
                 io::ErrorKind::UnexpectedEof,
-                "the snapshot is incomplete; continue the transfer",
+                "the snapshot is incomplete; resume the transfer",
             ));
         }
         if chunks.checksum() != descriptor.checksum {

@@ -10,7 +10,7 @@ pub struct Space {
     /// The number of bytes that the server can still store.
     pub free_bytes: u64,
     /// Whether free space has dropped below the reserve. If so, the server should reject client writes until space is
-    /// available again.
+    /// freed.
     pub low: bool,
 }
 

@@ -3,8 +3,8 @@
 //!
 //! Invariants
 //! - The same seed produces the same bytes.
-//! - Every simulated result is possible on a real disk: each byte has the value of the last completed sync or of a
-//!   later write.
+//! - Every simulated result is possible on a real disk: each byte holds the value from the last completed sync or from
+//!   a later write.
 //!
 //! Never: uses a real disk.
 
@@ -34,7 +34,7 @@ pub struct SimulatedLog {
 pub struct CrashImage {
     /// All segments, in order.
     pub segments: Vec<Segment>,
-    /// All batches written before the failure whose segment still exists, in order.
+    /// In order, all batches that were written before the failure and whose segments still exist.
     pub written: Vec<WrittenBatch>,
     drawn: u64,
 }
@@ -42,13 +42,13 @@ pub struct CrashImage {
 /// A batch that was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrittenBatch {
-    /// The number of the batch.
+    /// The batch number.
     pub number: u64,
-    /// The number of its segment.
+    /// The number of the segment that contains the batch.
     pub segment: u64,
-    /// Its offset in the segment.
+    /// The batch's offset in the segment.
     pub begin: usize,
-    /// Its header and records.
+    /// The batch's header and records.
     pub bytes: Vec<u8>,
     /// Whether a completed sync covered the batch, in which case the server may have acknowledged it.
     pub synced: bool,
@@ -197,7 +197,7 @@ enum Change {
         at: usize,
         before: Vec<u8>,
     },
-    /// The previous names. They are durable immediately, because the pool syncs every change to them.
+    /// The previous file names. Name changes are durable immediately, because the pool syncs each one.
     Names(BTreeMap<String, usize>),
     Synced(usize),
 }
@@ -207,7 +207,7 @@ struct State {
     files: Vec<Vec<u8>>,
     names: BTreeMap<String, usize>,
     changes: Vec<Change>,
-    /// The last generated number. Salts only have to be distinct, so a simple counter is enough.
+    /// The most recently generated number. Salts only need to be distinct, so a simple counter is enough.
     last_random: u64,
 }
 
@@ -221,7 +221,7 @@ impl MemoryDisk {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Every change is complete before anything can panic.
+        // No panic can leave a change half done.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,5 +1,5 @@
 //! The log without its threads, on any [`Folder`]. The caller triggers every step that a thread would take, so a test
-//! can crash the disk between any two of them and repeat the run exactly.
+//! can crash the disk between any two steps and replay the run exactly.
 
 use crate::files::Folder;
 use crate::keeper::Keeper;
@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, mpsc};
 use tokio::sync::oneshot;
 
-/// The same parts as in a [`Wal`](crate::Wal), driven by the caller. All methods return the disk's errors.
+/// The components of a [`Wal`](crate::Wal), driven by the caller. All methods propagate disk errors.
 pub struct SteppedLog {
     write_buffer: WriteBuffer,
     log: LogThread,
@@ -72,7 +72,7 @@ impl SteppedLog {
         self.log.rotate()
     }
 
-    /// Writes the empty batch that proves that all earlier batches are durable.
+    /// Writes an empty batch to prove that all earlier batches are durable.
     pub fn write_marker(&mut self) -> io::Result<()> {
         self.log.write_marker()
     }
@@ -100,7 +100,7 @@ impl SteppedLog {
         replies.iter_mut().map(|reply| reply.try_recv().expect("the loop replies to every sync")).collect()
     }
 
-    /// Returns the disk space that the last [`maintain`](Self::maintain) measured.
+    /// Returns the disk space measured by the last call to [`maintain`](Self::maintain).
     pub fn space(&self) -> Space {
         self.keeper.space_gauge.space()
     }
@@ -110,7 +110,7 @@ impl SteppedLog {
         self.write_buffer.committed
     }
 
-    /// Returns what is durable once the buffer has been synced.
+    /// Returns what will be durable once the buffer has been synced.
     pub fn durable(&self) -> Durable {
         self.write_buffer.metadata.durable()
     }

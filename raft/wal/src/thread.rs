@@ -1,7 +1,7 @@
 //! The log thread, which writes batches to disk so that the server's thread never blocks on I/O.
 //!
 //! Invariants
-//! - Batches are written one at a time, in the order in which they were submitted.
+//! - Batches are written one at a time, in submission order.
 //! - After the first error, nothing more is written and every later sync fails.
 //! - The commit index in a batch never exceeds the last entry in the log at that point. Otherwise a restart could find
 //!   different entries there and treat them as committed.
@@ -21,14 +21,14 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the log must be idle before an empty batch is written. That batch proves that the previous one is durable,
-/// and records the commit index. Followers learn the commit index up to one heartbeat later, so the delay is long
-/// enough for a single batch to do both.
+/// How long the log must be idle before an empty batch is written. The empty batch proves that the previous batch is
+/// durable, and records the commit index. Followers learn the commit index up to one heartbeat later, so the delay is
+/// long enough for a single batch to do both.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(60);
 
 /// The data for one sync.
 pub(crate) struct Job {
-    /// The records, preceded by space for the header of the batch.
+    /// The records, preceded by space for the batch header.
     pub(crate) bytes: Vec<u8>,
     /// The state of the log after these records.
     pub(crate) summary: Summary,
@@ -40,9 +40,9 @@ pub(crate) struct Job {
 
 /// A request from the server's thread.
 pub(crate) enum Request {
-    /// Writes a job, or fails if the job could not be created. The sender receives the result.
+    /// Writes a job, or fails if the job could not be created. The result is sent back on the channel.
     Sync(io::Result<Job>, oneshot::Sender<io::Result<()>>),
-    /// Records a new commit index. All entries up to it were in earlier jobs.
+    /// Records a new commit index. All entries up to that index were submitted in earlier jobs.
     Committed(Index),
 }
 
@@ -78,8 +78,8 @@ impl LogThread {
                     }
                 }
                 Ok(Request::Committed(index)) if health.is_ok() => {
-                    // Record the commit index even while the log is idle: if all other servers are lost, only this one
-                    // can tell which entries are committed.
+                    // Record the commit index even while the log is idle: if all other servers are lost, this server is
+                    // the only record of which entries are committed.
                     self.unproven |= index > self.committed;
                     self.commit(index);
                 }
@@ -114,7 +114,7 @@ impl LogThread {
         self.commit(job.committed);
         if job.snapshot {
             if !self.writer.fsync {
-                // The keeper will now delete files that a restart would need if the last batch were lost.
+                // The keeper is about to delete files that a restart would need if the last batch were lost.
                 self.write_marker()?;
             }
             // This cannot fail, because the keeper outlives this thread.

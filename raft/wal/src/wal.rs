@@ -30,7 +30,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;
 
-/// The disk storage of a Raft server: a data directory for its exclusive use.
+/// A Raft server's on-disk storage: a data directory for its exclusive use.
 ///
 /// Clones refer to the same storage, so one can be passed to [`Raft::start_from`](raft::Raft::start_from) while the
 /// caller keeps another. The directory is closed when the last clone is dropped.
@@ -47,7 +47,7 @@ struct Inner {
     committed_before: Index,
     first_segment: String,
     reader: DiskReader,
-    /// `None` only while this is being dropped.
+    /// `None` only during drop.
     requests: Option<mpsc::Sender<Request>>,
     threads: Vec<JoinHandle<()>>,
     /// Keeps the directory locked until the threads have exited.
@@ -55,10 +55,11 @@ struct Inner {
 }
 
 impl Wal {
-    /// Opens a server's data directory, or creates it. Blocks while it reads the log.
+    /// Opens or creates a server's data directory. Blocks while reading the log.
     ///
     /// # Errors
-    /// Returns an error if the directory cannot be used; see [`OpenError`]. The directory is then unchanged.
+    /// Returns an error if the directory cannot be used; see [`OpenError`]. In that case, the directory is left
+    /// unchanged.
     pub fn open(folder: impl AsRef<Path>, identity: &Identity, options: Options) -> Result<Wal, OpenError> {
         let path = folder.as_ref();
         identity.check()?;
@@ -137,7 +138,7 @@ impl Wal {
     }
 
     /// Returns a reader for the committed state that a restart would find. It can be used on any thread while the
-    /// server continues to write. A concurrent change can make a read fail; a retry then succeeds.
+    /// server continues to write. A concurrent change can make a read fail, in which case a retry succeeds.
     pub fn reader(&self) -> DiskReader {
         self.0.reader.clone()
     }
@@ -151,20 +152,20 @@ impl Wal {
         }
     }
 
-    /// Returns the commit index that was found in the log when the directory was opened. More entries may be committed,
-    /// but only the cluster can determine that.
+    /// Returns the commit index found in the log when the directory was opened. More entries may be committed, but only
+    /// the cluster can determine that.
     pub fn committed_at_open(&self) -> Index {
         self.0.committed_before
     }
 
-    /// Returns the highest index that is known to be committed and whose entries are durable on this server, so that
-    /// every later start finds them.
+    /// Returns the highest index known to be both committed and durable on this server. The entries up to that index
+    /// survive any restart.
     pub fn durably_committed(&self) -> Index {
         self.0.reader.committed.load(Ordering::Acquire)
     }
 
-    /// Returns the name of the segment that contained the end of the log when the directory was opened. As long as a
-    /// file with this name exists, it is still that segment.
+    /// Returns the name of the segment that contained the end of the log when the directory was opened. The name is
+    /// never reused for a different segment.
     pub fn first_segment(&self) -> &str {
         &self.0.first_segment
     }

@@ -11,13 +11,13 @@ use std::io;
 #[derive(Debug)]
 pub(crate) struct WriteBuffer {
     pub(crate) metadata: LogMetadata,
-    /// Space for the header of a batch, followed by the records since the last sync.
+    /// Space for the batch header, followed by the records written since the last sync.
     bytes: Vec<u8>,
     /// Whether a snapshot has been written since the last sync.
     snapshot: bool,
     /// The highest index that the server knows to be committed.
     pub(crate) committed: Index,
-    /// The description of an invalid write. Nothing after it may be stored.
+    /// Describes an invalid write, if one occurred. No later write may be stored.
     fault: Option<String>,
 }
 

@@ -1,8 +1,8 @@
 //! Writes batches to the segments, each with one write and one sync.
 //!
 //! Invariants
-//! - A batch is written only after the previous one has been synced. A batch therefore proves that all earlier ones are
-//!   durable, unless syncs are disabled, in which case it records the number of the last durable batch.
+//! - A batch is written only after the previous one has been synced, so each batch proves that all earlier ones are
+//!   durable. If syncs are disabled, each batch instead records the number of the last durable batch.
 //! - Every segment starts with a summary, so a restart does not need the segments before it.
 //!
 //! Never: continues after an error. The caller must discard the writer.
@@ -38,7 +38,7 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Resumes a log at its end, and makes the data that recovery has read durable.
+    /// Resumes a log at its tail, and makes the recovered data durable.
     pub(crate) fn resume(
         pool: Arc<Pool>,
         segment: OpenSegment,
@@ -46,7 +46,7 @@ impl Writer {
         summary: &Summary,
         fsync: bool,
     ) -> io::Result<Writer> {
-        // Erase them in reverse order, so that none of them ever directly follows the log's last batch.
+        // Erase the leftovers in reverse order, so that none of them ever directly follows the log's last batch.
         for leftover in tail.leftovers.iter().rev() {
             segment.file.write_at(*leftover as u64, &[0; 8])?;
         }
@@ -66,7 +66,7 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Returns the name of the current segment's file.
+    /// Returns the current segment's file name.
     pub(crate) fn file_name(&self) -> String {
         file_name(self.segment.number)
     }

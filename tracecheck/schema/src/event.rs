@@ -1,7 +1,7 @@
 //! All events that the kit records, with their fields.
 //!
-//! To add an event, add one line to the list at the end of this file: its trace, its name and its fields. From this
-//! list, the macro above it generates the enum, the names, and the code that writes and reads the JSON form.
+//! To add an event, add a line with its trace, name and fields to the list at the end of this file. The macro above the
+//! list generates the enum, the names, and the JSON serialization code.
 
 use crate::{Index, KvCall, KvOutcome, Node, Op, Server, Stamp, Term, Timer};
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ pub enum Trace {
 }
 
 impl Trace {
-    /// Returns the name that is used in records.
+    /// Returns the name used in records.
     pub fn name(self) -> &'static str {
         match self {
             Trace::Strace => "strace",
@@ -69,7 +69,7 @@ pub enum Kind {
     InstallRequest,
     /// The reply to an InstallSnapshot.
     InstallReply,
-    /// TimeoutNow: a leader transfers its leadership, and the receiver starts an election at once (thesis §3.10).
+    /// TimeoutNow: a leader transfers leadership, and the receiver starts an election immediately (thesis §3.10).
     TimeoutNowRequest,
     /// The reply to a TimeoutNow.
     TimeoutNowReply,
@@ -131,7 +131,7 @@ impl KvKind {
     }
 }
 
-/// The reason a vote was refused. Rule E10 checks that it is valid.
+/// The reason a vote was refused. Rule E10 checks that the reason is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RejectReason {
@@ -149,7 +149,7 @@ pub enum RejectReason {
 
 /// The details of a message beyond its kind and term. Vote requests and AppendEntries have separate events instead.
 ///
-/// These details are only for people reading a trace. No rule uses them, so correct code may send more than the paper
+/// These details are only for human readers. No rule uses them, so correct code is free to send more than the paper
 /// requires. Complete messages are not recorded, because traces would be ten times as long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -164,7 +164,7 @@ pub enum Says {
     Differ {
         /// The term of the follower's entry at prevLogIndex; 0 if its log ends before it.
         term: Term,
-        /// The follower's first index of that term, or the index after its last entry.
+        /// The follower's first index in that term, or the index after its last entry.
         from: Index,
     },
     /// A chunk of a snapshot.
@@ -176,11 +176,11 @@ pub enum Says {
         /// Whether this is the last chunk.
         done: bool,
     },
-    /// The number of bytes of the snapshot that have arrived.
+    /// The number of snapshot bytes received so far.
     Received(u64),
     /// The whole snapshot has arrived.
     Installed,
-    /// The leader is transferring its leadership to this candidate, so the request is valid even though there is a live
+    /// The leader is transferring leadership to this candidate, so the request is valid even though there is a live
     /// leader.
     Successor,
 }
@@ -251,12 +251,12 @@ macro_rules! events {
             /// All actions in this version of the schema.
             pub const ALL: &[Action] = &[ $( Action::$name ),* ];
 
-            /// Returns the name that is used in records.
+            /// Returns the name used in records.
             pub fn name(self) -> &'static str {
                 match self { $( Action::$name => stringify!($name) ),* }
             }
 
-            /// Returns the trace to which the action belongs.
+            /// Returns the trace that the action belongs to.
             pub fn trace(self) -> Trace {
                 match self { $( Action::$name => Trace::$trace ),* }
             }
@@ -274,19 +274,18 @@ events! {
     Strace ServerStart { server_id: Server }
     /// The server has read its disk and is ready to join.
     Strace ServerJoining { server_id: Server }
-    /// The server has reached, for the first time in this incarnation, the commit index that it received from a
-    /// coordinator.
+    /// The server has caught up to a coordinator's commit index for the first time in this incarnation.
     Strace ServerJoined { server_id: Server }
     /// The server's election timer fired: it assumes that the coordinator has failed.
     Strace CoordFail { server_id: Server }
 
-    /// The coordinator assumes that another server has failed, because that server is not replying. It keeps sending
-    /// messages to that server.
+    /// The coordinator assumes that an unresponsive server has failed, but keeps sending it messages.
     Ctrace ServerFail { server_id: Server }
     /// Every server has joined and there is a coordinator, so clients may start. Recorded by the run's controller.
     Ctrace SystemReady {}
 
-    /// The server asks whether it could win an election in `term`. This changes no term and is not a vote.
+    /// The server asks whether it could win an election in `term`. This does not change any server's term and is not a
+    /// vote.
     Etrace PreVoteRequest { server_id: Server, term: Term }
     /// The server would vote for the candidate in `term`.
     Etrace PreVoteConfirm { server_id: Server, candidate_server_id: Server, term: Term }
@@ -298,7 +297,7 @@ events! {
     Etrace VoteRequest { server_id: Server, term: Term }
     /// The server votes for the candidate.
     Etrace VoteConfirm { server_id: Server, candidate_server_id: Server, term: Term }
-    /// The server refuses its vote. `reason` is null if the kit found no valid reason.
+    /// The server refuses to grant its vote. `reason` is null if the kit found no valid reason.
     Etrace VoteReject { server_id: Server, candidate_server_id: Server, term: Term, reason: Option<RejectReason> }
     /// The server received votes from a quorum.
     Etrace ProposalAccepted { server_id: Server, term: Term }
@@ -315,7 +314,7 @@ events! {
     Ltrace AppendConfirm { to: Server, term: Term, match_index: Index }
     /// The server rejected an AppendEntries.
     Ltrace AppendReject { to: Server, term: Term }
-    /// What was on the disk when this incarnation started. Recorded directly after ServerStart, unless the disk was
+    /// The state on disk when this incarnation started. Recorded immediately after ServerStart, unless the disk was
     /// empty. `entries` follow the snapshot, which covers everything up to `snap_index` (0 if there is none).
     Ltrace Restored { term: Term, voted_for: Option<Server>, snap_index: Index, snap_term: Term, entries: Vec<EntryId> }
     /// A write was handed to storage, or made in memory if durability is assumed. If `from` is 0, only the term and
@@ -324,15 +323,14 @@ events! {
     Ltrace LogWrite { term: Term, voted_for: Option<Server>, from: Index, entries: Vec<EntryId> }
     /// The coordinator of `term` considers the entry at `index` committed. One event per index, in order.
     Ltrace CoordCommit { term: Term, index: Index, entry_term: Term, operation: u64 }
-    /// A server that is not the coordinator learned in `term` that the entry at `index` is committed. One event per
-    /// index, in order.
+    /// A non-coordinator learned in `term` that the entry at `index` is committed. One event per index, in order.
     Ltrace ServerCommit { term: Term, index: Index, entry_term: Term, operation: u64 }
     /// The server passed the operation at `index` to its service. A leader's no-op has digest 0 and is never passed to
     /// the service.
     Ltrace Apply { index: Index, operation: u64 }
     /// The service created a snapshot of everything up to `index`; `digest` is the digest of the snapshot's data.
     Ltrace SnapshotTaken { index: Index, term: Term, digest: u64 }
-    /// The server passed a snapshot to its service, which now includes everything up to `index`.
+    /// The server passed a snapshot to its service, whose state now includes everything up to `index`.
     Ltrace SnapshotInstalled { index: Index, term: Term, digest: u64 }
     /// A snapshot was handed to storage to be written.
     Ltrace SnapshotWrite { index: Index, term: Term, digest: u64 }
@@ -341,8 +339,8 @@ events! {
     /// A sync completed, and this state is on disk.
     Ltrace Durable { term: Term, voted_for: Option<Server>, last_index: Index, last_term: Term, snap_index: Index }
 
-    /// For the read `id`, the coordinator has confirmed that it is still the leader. A server that has applied
-    /// everything up to `index` may answer the read.
+    /// The coordinator has confirmed its leadership for read `id`. A server that has applied everything up to `index`
+    /// may serve the read.
     Ltrace ReadPoint { id: u64, index: Index }
 
     /// The entry at `index` contains this configuration. Recorded before each write of the entry. At startup, `index`
@@ -356,9 +354,9 @@ events! {
     Ktrace KvslibStart { client_id: u32 }
     /// A client stops. Recorded after all its other events.
     Ktrace KvslibStop { client_id: u32 }
-    /// An operation is invoked on the client. Recorded by the kit.
+    /// A client operation is invoked. Recorded by the kit.
     Ktrace Invoke { op: Op, call: Box<KvCall> }
-    /// An operation returns from the client. Recorded by the kit.
+    /// A client operation returns. Recorded by the kit.
     Ktrace Return { op: Op, outcome: KvOutcome }
     /// The client considers a server unavailable and switches to another one.
     Ktrace Unavailable { server_id: Server }
@@ -398,14 +396,13 @@ events! {
     Ntrace KvSend { kind: KvKind, to: Node, op: Op }
     /// A key/value service message was delivered and is being handled.
     Ntrace KvRecv { kind: KvKind, from: Node, op: Op }
-    /// A server reported to the run's controller whether it has joined, and the term of the coordinator that it knows
-    /// of.
+    /// A server reported to the run's controller whether it has joined, and the term of its known coordinator.
     Ntrace Told { from: Server, joined: bool, coord_term: Option<Term> }
-    /// A message is sent. `votes_for` and `match_index` contain the promises that it makes, if any.
+    /// A message is sent. `votes_for` and `match_index` hold the vote it grants and the index it acknowledges, if any.
     Ntrace Send { kind: Kind, to: Server, term: Term, votes_for: Option<Server>, match_index: Option<Index>, says: Option<Says> }
     /// A message was delivered and is being handled. `armed` lists the timers that were reset as a result.
     Ntrace Recv { kind: Kind, from: Server, term: Term, armed: Vec<Timer>, says: Option<Says> }
-    /// A timer fired and changed the server's state, and the step has no other event.
+    /// A timer fired and changed the server's state, and the step produced no other event.
     Ntrace TimerFired { timer: Timer }
     /// A message was lost: at random, on a cut link, or because its receiver was down.
     Ntrace Lost { kind: Option<Kind>, from: Server, to: Server, why: String }
@@ -421,7 +418,7 @@ events! {
     Ntrace Crash { server_id: Server }
     /// A node's code printed a line. No rule uses it.
     Ntrace Printed { by: Node, line: String }
-    /// The run failed for this reason, which need not be a rule violation.
+    /// The reason the run failed, which is not necessarily a rule violation.
     Ntrace RunFailed { why: Box<Failed> }
     /// The run ended after `records` records, not counting this one. A trace without this record is truncated.
     Ntrace RunEnd { records: u64, completed: bool }

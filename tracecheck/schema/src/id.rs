@@ -37,7 +37,7 @@ impl From<Server> for Node {
 pub struct Stamp {
     /// The node that recorded it.
     pub node: Node,
-    /// The incarnation: 1 at the first start, incremented at every restart.
+    /// The incarnation: 1 on the first start, incremented on every restart.
     pub inc: u32,
     /// The sequence number within the incarnation, starting at 1.
     pub seq: u64,
@@ -136,7 +136,7 @@ impl<'de> Deserialize<'de> for Node {
     }
 }
 
-/// The binary form of a node. A [`Server`] is serialized in the same way as the corresponding node.
+/// The binary form of a node. A [`Server`] is serialized the same way as the corresponding node.
 #[derive(Serialize, Deserialize)]
 enum Compact {
     Run,

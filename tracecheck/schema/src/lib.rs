@@ -1,6 +1,6 @@
-//! The trace format: the events that servers, clients and test runs record, and their JSON lines.
+//! The trace format: the events that servers, clients and test runs record, and their JSON Lines encoding.
 //!
-//! The types of Raft and of the service come from their own crate (`raftlab-types`) and are re-exported here.
+//! The Raft and service types are defined in a separate crate (`raftlab-types`) and re-exported here.
 //!
 //! [`text`] reads files in any common text encoding. It lives here because every program in the kit needs it and
 //! already depends on this crate.

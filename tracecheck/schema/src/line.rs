@@ -8,7 +8,10 @@ use std::fmt;
 
 /// One line of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant, reason = "there is one header per file, and lines are consumed at once")]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "there is only one header per file, and lines are consumed immediately"
+)]
 pub enum Line {
     /// The first line.
     Header(Header),

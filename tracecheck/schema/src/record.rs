@@ -34,17 +34,17 @@ pub struct RunId {
     pub seed: u64,
 }
 
-/// An event with its time and context.
+/// An event with its timestamp and context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The node that recorded it, the node's incarnation, and the record's sequence number.
     pub at: Stamp,
-    /// Nanoseconds since the start of the run, in virtual or monotonic time. Only for display: events are never ordered
+    /// Nanoseconds since the start of the run, in virtual or monotonic time. For display only: events are never ordered
     /// by time.
     pub t_ns: u64,
     /// What happened.
     pub event: Event,
-    /// The server's state after the step to which this event belongs. Present on every Raft event.
+    /// The server's state after the step that produced this event. Present on every Raft event.
     pub state: Option<State>,
     /// For received messages: the sender's last record before the message was sent.
     pub cause: Option<Stamp>,
@@ -83,8 +83,8 @@ pub struct State {
     pub leader_id: Option<Server>,
     /// The highest index that it knows to be committed.
     pub commit_index: Index,
-    /// The last index of its log.
+    /// Its last log index.
     pub last_index: Index,
-    /// The term of the last entry of its log.
+    /// The term of its last log entry.
     pub last_term: Term,
 }

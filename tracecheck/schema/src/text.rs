@@ -1,7 +1,7 @@
 //! Reads text files in common encodings: UTF-8 or UTF-16, with or without a byte-order mark, and with any line endings.
 //!
-//! All text files that the kit reads go through this module. For example, PowerShell on Windows writes UTF-16 for `>`,
-//! and editors there add a byte-order mark to UTF-8.
+//! All text files that the kit reads go through this module. For example, PowerShell on Windows writes UTF-16 when
+//! output is redirected with `>`, and Windows editors add a byte-order mark to UTF-8.
 //!
 //! - Without a byte-order mark, UTF-16 is detected by a zero byte in the first character. This works because every file
 //!   format in the kit starts with an ASCII character.
@@ -127,7 +127,7 @@ struct Converted<R> {
     big_endian: Option<bool>,
     /// Whether lines end in `\r` alone.
     returns: bool,
-    /// The first bytes of a character whose remaining bytes have not arrived yet.
+    /// The leading bytes of a character that has been only partially read.
     undecoded: Vec<u8>,
     text: Vec<u8>,
     /// The number of bytes of text consumed so far.

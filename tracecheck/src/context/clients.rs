@@ -11,7 +11,7 @@ pub(crate) struct Invocation {
     pub(crate) call: KvCall,
 }
 
-/// The last operation that was invoked on a client.
+/// The last operation invoked on a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastOperation {
     pub(crate) op: Op,
@@ -25,7 +25,7 @@ pub(crate) struct LastOperation {
 pub(crate) struct Clients {
     invoked: FxHashMap<Op, Invocation>,
     work: BTreeMap<u32, LastOperation>,
-    /// The entries that were executed for each operation: index and digest.
+    /// The index and digest of the entries executed for each operation.
     entries: FxHashMap<Op, Vec<(Index, u64)>>,
 }
 

@@ -1,4 +1,4 @@
-//! The commits of the run, as recorded by the leaders (CoordCommit).
+//! The run's commits, as recorded by the leaders (CoordCommit).
 
 use crate::order::Order;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub(crate) struct Commit {
     pub(crate) operation: u64,
 }
 
-/// The commits by index. Most indexes are committed once, so additional commits are stored separately.
+/// The commits, keyed by index. Most indexes are committed once, so additional commits are stored separately.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Commits {
     first: BTreeMap<Index, Commit>,
@@ -43,7 +43,7 @@ impl Commits {
         }
     }
 
-    /// Iterates over the commits of an index.
+    /// Iterates over the commits at an index.
     pub(crate) fn at(&self, index: Index) -> impl Iterator<Item = &Commit> {
         let others = if self.others.is_empty() { None } else { self.others.get(&index) };
         self.first.get(&index).into_iter().chain(others.into_iter().flatten())

@@ -1,8 +1,8 @@
 //! Matches each received AppendEntries to the request that was sent.
 //!
-//! A server records AppendEntry when it creates a message and Send when it sends it. Both happen in the same order, so
-//! the k-th Send to a server corresponds to the k-th AppendEntry for that server. The Recv record names the Send as its
-//! cause.
+//! A server records AppendEntry when it creates a message and Send when it sends it. Messages are sent in creation
+//! order, so the k-th Send to a server corresponds to the k-th AppendEntry for that server. The Recv record names the
+//! Send as its cause.
 
 use super::log::last_of_each_term;
 use super::per_server::PerServer;
@@ -55,9 +55,9 @@ impl Request {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RequestLookup<'a> {
     Request(&'a Request),
-    /// It was sent so long ago that it has been evicted.
+    /// The request was sent so long ago that it has been evicted.
     Forgotten,
-    /// Its sender did not record it.
+    /// The sender did not record the request.
     Unrecorded,
 }
 
@@ -66,7 +66,7 @@ pub(crate) enum RequestLookup<'a> {
 struct Link {
     /// The sender's incarnation.
     inc: u32,
-    /// Created but not sent.
+    /// Messages that have been created but not yet sent.
     waiting: VecDeque<Request>,
     /// Sent messages, each with the incarnation and sequence number of its Send.
     sent: VecDeque<((u32, u64), Request)>,
@@ -74,7 +74,7 @@ struct Link {
     has_evicted: bool,
 }
 
-/// The messages of all servers, by sender and receiver.
+/// All messages, keyed by sender and receiver.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links(PerServer<PerServer<Link>>);
 
@@ -94,10 +94,10 @@ impl Links {
         self.link(from, to, request.at.inc).waiting.push_back(request);
     }
 
-    /// Adds the Send record of an AppendEntries.
+    /// Adds the Send record for an AppendEntries.
     pub(crate) fn note_sent(&mut self, from: Server, to: Server, term: Term, at: Stamp) {
         let link = self.link(from, to, at.inc);
-        // An unsent message of an earlier term was discarded.
+        // Any unsent message from an earlier term has been discarded.
         while link.waiting.front().is_some_and(|first| first.term < term) {
             link.waiting.pop_front();
         }

@@ -23,11 +23,11 @@ impl From<&EntryId> for Slot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EntryLookup {
     Entry(Slot),
-    /// An entry that a snapshot covers or that was compacted.
+    /// An entry that was compacted or is covered by a snapshot.
     Covered,
     /// Nothing, because the log ends before this index.
     Beyond,
-    /// The trace does not show what is there.
+    /// The trace does not show the entry at this index.
     Unknown,
 }
 
@@ -44,7 +44,7 @@ impl EntryLookup {
     }
 }
 
-/// The log of a server.
+/// A server's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Log {
     /// The index and term of the snapshot; both 0 if there is none.
@@ -129,7 +129,7 @@ impl Log {
     pub(crate) fn describe_missing(&self) -> String {
         match self.unknown_upto() {
             0 => "a write is missing".to_owned(),
-            upto => format!("a write of its entries up to {upto} is missing"),
+            upto => format!("a write covering its entries up to {upto} is missing"),
         }
     }
 

@@ -10,7 +10,7 @@ use tracecheck_schema::{Event, Index, Server, Term};
 pub(crate) struct Members {
     /// The initial configuration, used if the log contains none.
     initial: Configuration,
-    /// The configurations from log entries, by index and term of the entry. The configuration of a snapshot is stored
+    /// The configurations from log entries, keyed by the entry's index and term. A snapshot's configuration is stored
     /// under the last entry that the snapshot covers.
     entries: BTreeMap<(Index, Term), Configuration>,
     /// The terms of the committed configuration entries, by index.

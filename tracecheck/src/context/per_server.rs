@@ -2,7 +2,7 @@
 
 use tracecheck_schema::Server;
 
-/// Values by server, created on first mutable access.
+/// Per-server values, created on first mutable access.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PerServer<T>(Vec<T>);
 

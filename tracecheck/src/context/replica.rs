@@ -1,4 +1,4 @@
-//! One server's log and disk, over all its incarnations.
+//! One server's log and disk, across all its incarnations.
 //!
 //! Tracks what the server wrote, what is known to be on its disk, and when it first stored each entry, which is the
 //! basis for judging commits. The disk always holds a prefix of the writes. If the trace assumes durable disks, every
@@ -78,7 +78,7 @@ impl Summary {
     }
 }
 
-/// A write that may not be on the disk yet.
+/// A write that may not be on disk yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Pending {
     pub(crate) write: Write,
@@ -90,13 +90,13 @@ pub(crate) struct Pending {
 /// The disk of a past incarnation.
 #[derive(Clone, Debug)]
 pub(crate) struct OldDisk {
-    /// What is known to have been on the disk.
+    /// What is known to have been on disk.
     pub(crate) image: Image,
-    /// The last record that shows it.
+    /// The last record that shows this disk state.
     pub(crate) at: Option<Stamp>,
     /// Later writes, in order. Any prefix of them may have reached the disk.
     pub(crate) pending: VecDeque<Pending>,
-    /// Whether the trace fully shows the contents of this disk.
+    /// Whether the trace fully determines the contents of this disk.
     pub(crate) known: bool,
 }
 
@@ -125,7 +125,7 @@ struct Confirm {
     entry_term: Option<Term>,
 }
 
-/// What a server has learned from a term's leader through the messages that it accepted.
+/// What a server has learned from a term's leader through accepted messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LeaderUpdates {
     pub(crate) term: Term,
@@ -138,7 +138,7 @@ pub(crate) struct LeaderUpdates {
 /// One server's log and disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replica {
-    /// Everything that was written, whether or not it is on the disk.
+    /// Everything written so far, whether or not it is on disk.
     pub(crate) written: Image,
     /// Entries that were overwritten during the current step.
     pub(crate) replaced: Option<ReplacedEntries>,
@@ -147,10 +147,10 @@ pub(crate) struct Replica {
     pub(crate) snapshot_fits: Option<(Index, bool)>,
     /// The disk as the previous incarnation left it.
     pub(crate) old_disk: Option<Box<OldDisk>>,
-    /// What is known to be on the disk. Used only with real disks.
+    /// What is known to be on disk. Used only with real disks.
     disk: Image,
     disk_at: Option<Stamp>,
-    /// Whether the trace has fully shown the contents of the disk so far.
+    /// Whether the trace so far fully determines the contents of the disk.
     known: bool,
     real: bool,
     pending: VecDeque<Pending>,
@@ -163,12 +163,12 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    /// Returns what is known to be on the disk.
+    /// Returns what is known to be on disk.
     pub(crate) fn durable(&self) -> &Image {
         if self.real { &self.disk } else { &self.written }
     }
 
-    /// Whether the trace fully shows the contents of this incarnation's disk.
+    /// Whether the trace fully determines the contents of this incarnation's disk.
     pub(crate) fn is_known(&self) -> bool {
         self.known && self.durable().log.unknown_upto() == 0
     }
@@ -293,7 +293,7 @@ impl Replica {
         self.copies.get(&term)?.iter().find(|copy| copy.index >= index).copied()
     }
 
-    /// Forgets entries that a leader of this term has committed, because commits do not count them again.
+    /// Forgets entries that a leader of this term has committed, because their replicas never need to be counted again.
     pub(crate) fn forget_copies(&mut self, term: Term, committed: Index) {
         if let Some(copies) = self.copies.get_mut(&term) {
             while copies.front().is_some_and(|first| first.index < committed) {

@@ -5,7 +5,7 @@ use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Server, Stamp, Stat
 /// The cause of a server's current step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Trigger {
-    /// A cause that the trace does not name: a start, a completed write or a client's proposal.
+    /// A cause not identified in the trace: a start, a completed write or a client's proposal.
     #[default]
     Other,
     /// An election timeout.
@@ -24,13 +24,13 @@ pub(crate) struct Step {
     pub(crate) synced: bool,
 }
 
-/// What is known to be on a disk.
+/// What is known to be on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DiskState {
     pub(crate) term: Term,
     pub(crate) voted_for: Option<Server>,
     pub(crate) last_index: Index,
-    /// The record that shows it.
+    /// The record that shows this disk state.
     pub(crate) at: Stamp,
 }
 
@@ -93,8 +93,8 @@ impl ServerView {
         begins_step
     }
 
-    /// A step begins with a message, a timeout, a start or a snapshot from the service, or failing that, with a change
-    /// of state.
+    /// A step begins with a message, a timeout, a start or a snapshot from the service, or, failing that, with a state
+    /// change.
     fn begin_step(&mut self, record: &Record) -> bool {
         let trigger = match record.event {
             Event::Recv { kind, from, term, .. } => {

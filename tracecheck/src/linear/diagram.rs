@@ -31,7 +31,7 @@ impl Explanation {
         let longest = |column: usize| cells.iter().map(|row| cells::width(&row[column])).max().unwrap_or(0);
         let sizes: Vec<usize> = (0..4).map(longest).collect();
         let spaces = sizes.iter().filter(|size| **size > 0).count() * 2 + 2;
-        // If the lines are too long, the call and the result share the space that the other columns leave.
+        // If the lines are too long, the call and the result share the space left by the other columns.
         let room = width.saturating_sub(sizes[0] + sizes[3] + spaces + MIN_BAR_WIDTH).max(16);
         let answer = sizes[2].min((room / 3).max(room.saturating_sub(sizes[1])));
         let call = sizes[1].min(room.saturating_sub(answer));
@@ -81,12 +81,12 @@ impl Explanation {
         let values: Vec<String> = self.could_find.iter().take(4).map(|value| quote(value)).collect();
         if let ([_], 1..=3, false) = (&left[..], self.could_find.len(), self.order.is_empty()) {
             let values = join_or(&values);
-            add("", &format!("To fit into this order, it would have had to find {values}."));
+            add("", &format!("To fit into this order, it would have had to observe {values}."));
         }
         if self.others > 0 {
             let others = match self.others {
-                1 => "One other write on the key may have taken effect at any time; this".to_owned(),
-                more => format!("{more} other writes on the key may have taken effect at any time; this"),
+                1 => "One other write to the key may have taken effect at any time; this".to_owned(),
+                more => format!("{more} other writes to the key may have taken effect at any time; this"),
             };
             add("", &format!("{others} does not resolve the contradiction."));
         }

@@ -16,8 +16,7 @@ pub struct Explanation {
     pub key: String,
     /// The contradiction in one sentence.
     pub sentence: String,
-    /// The smallest set of operations found that cannot be ordered, plus others that provide context, in invocation
-    /// order.
+    /// The smallest conflicting set found, plus other operations for context, in invocation order.
     pub operations: Vec<Operation>,
     /// Whether each operation belongs to that set. The set has no valid order no matter when the other operations,
     /// which are all writes, took effect.
@@ -39,7 +38,7 @@ pub struct Explanation {
     pub could_find: Vec<String>,
 }
 
-/// If shrinking stops with more operations than this, no order is shown, because it would be unreadable.
+/// If more operations than this remain after shrinking, no order is shown, because it would be unreadable.
 const MAX_NEEDED: usize = 200;
 /// The maximum number of additional writes to show. If there are more, none are shown.
 const MAX_WRITES: usize = 3;
@@ -95,7 +94,7 @@ pub(super) fn explain(history: &History, key: u32, (all, from): (&[u32], &[u32])
 /// A placeholder for a value that no operation observed.
 const UNOBSERVED_VALUE: &str = "\0";
 
-/// Returns the values that the operation left out of the closest order could have observed.
+/// Returns the values that could have been observed by the operation omitted from the closest order.
 fn valid_results(
     history: &History,
     shrinker: &mut Shrinker<'_>,
@@ -154,7 +153,7 @@ fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet)
     };
     let mut candidates = core.needed.clone();
     candidates.reverse();
-    // Try reads first, because a wrong result is a more natural suspect than a wrong write.
+    // Try reads first, because a bad read result is a more likely culprit than a bad write.
     candidates
         .sort_by_key(|index| history.get(*index as usize).is_some_and(|operation| !observes(&operation)));
     // If possible, the order should include the outcomes of all writes that are shown.

@@ -17,9 +17,9 @@ pub struct Operation {
     pub call: KvCall,
     /// The outcome.
     pub outcome: KvOutcome,
-    /// The time of the invocation. Operations whose intervals touch are concurrent.
+    /// The invocation time. Operations whose intervals touch are concurrent.
     pub invoked: u64,
-    /// The time of the return, or `None` if it never returned.
+    /// The return time, or `None` if the operation never returned.
     pub returned: Option<u64>,
     /// The location of the invocation: a line number, or any other number that the caller can use to find it. 0 means
     /// none.
@@ -56,7 +56,7 @@ pub enum HistoryError {
     Backwards,
 }
 
-/// The kind of a call, without key and values.
+/// The kind of call, without its key and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Get,
@@ -81,7 +81,7 @@ pub(crate) enum OutcomeKind {
 pub(crate) struct CompactOperation {
     pub(crate) client: u64,
     pub(crate) invoked: u64,
-    /// `u64::MAX` if it never returned or its outcome is unknown, because it may then take effect later.
+    /// `u64::MAX` if the operation never returned or its outcome is unknown, because it can still take effect later.
     pub(crate) returned: u64,
     /// The time at which its client received a result or gave up; `u64::MAX` if never.
     pub(crate) ended: u64,
@@ -105,7 +105,7 @@ pub struct History {
     pub(crate) operations: Vec<CompactOperation>,
     keys: Interner,
     values: Interner,
-    /// The value of every key before the first operation.
+    /// The initial value of every key.
     pub(crate) initial: u32,
     /// The operations that have not returned, by client and the client's operation number.
     pending: FxHashMap<(u64, u64), usize>,
@@ -144,7 +144,7 @@ impl History {
         History::default()
     }
 
-    /// Sets the value of every key before the first operation, which is empty by default.
+    /// Sets the initial value of every key. The default is the empty value.
     pub fn set_initial_value(&mut self, value: &str) {
         self.initial = self.values.intern(value);
     }
@@ -225,7 +225,7 @@ impl History {
         self.now -= 1;
     }
 
-    /// Adds an event of a trace. Events other than `Invoke` and `Return` are ignored.
+    /// Adds a trace event. Events other than `Invoke` and `Return` are ignored.
     ///
     /// # Errors
     ///
@@ -238,7 +238,7 @@ impl History {
         }
     }
 
-    /// Returns the operation with this index. Operations are in the order in which they were invoked or pushed.
+    /// Returns the operation at this index. Operations are stored in the order they were invoked or pushed.
     pub fn get(&self, index: usize) -> Option<Operation> {
         let found = self.operations.get(index)?;
         let key = self.key(found.key).to_owned();

@@ -18,7 +18,7 @@ pub(super) struct KeyOperation {
 pub(super) enum Action {
     Get,
     Put,
-    /// It had no effect and no meaningful result.
+    /// The operation had no effect and no meaningful result.
     Nothing,
     Other,
 }
@@ -68,7 +68,7 @@ impl Keys {
         self.ends.len()
     }
 
-    /// Iterates over the operations of each key, in the order of the keys' numbers.
+    /// Iterates over each key's operations, ordered by key number.
     pub(super) fn iter(&self) -> impl Iterator<Item = &[KeyOperation]> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         starts.zip(&self.ends).map(|(start, end)| &self.operations[start..*end])

@@ -8,9 +8,9 @@
 //! - A search is limited by steps rather than by time, so that the verdict does not depend on the machine.
 //! - Depth-first and breadth-first search alternate, because each is hopeless on some histories that the other decides
 //!   quickly.
-//! - A violation is explained by a few operations that would have no valid order even if the outcomes of all other
-//!   operations were unknown. A set that merely has no valid order in isolation is not enough, because an omitted
-//!   operation might explain it.
+//! - A violation is explained by a small set of operations that would have no valid order even if the outcomes of all
+//!   other operations were unknown. It is not enough for the set to have no valid order in isolation, because an
+//!   omitted operation might explain its results.
 //!
 //! An inconclusive search yields [`Verdict::Unknown`], never a violation.
 
@@ -45,10 +45,10 @@ pub struct Budget {
     /// The maximum number of steps for each key. A step tries one operation in one configuration. A million steps take
     /// about a second, and at most 100 MB.
     pub steps: u64,
-    /// The number of steps for the first depth-first search, on top of two per operation; `None` for breadth-first
-    /// search only. This only affects how quickly a verdict is reached.
+    /// The number of steps for the first depth-first search, in addition to two steps per operation; `None` for
+    /// breadth-first search only. This only affects how quickly a verdict is reached.
     pub depth_first: Option<u64>,
-    /// The maximum number of steps spent shrinking the set of operations that shows a violation.
+    /// The maximum number of steps spent shrinking a counterexample.
     pub explaining: u64,
 }
 
@@ -72,7 +72,7 @@ pub enum Verdict {
     },
     /// The history is not linearizable.
     Violation(Box<Explanation>),
-    /// The budget was too small. The sentence names the key.
+    /// The budget was exhausted. The message names the key.
     Unknown(String),
 }
 
@@ -108,8 +108,8 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
                 )
             }
             Outcome::TooWide(width) => format!(
-                "{width} operations on {name} are pending at once, which is too many for the search; \
-                 distribute them over more keys"
+                "{width} operations on {name} are pending at once, which is too many for the search; spread them \
+                 across more keys"
             ),
         };
         unknown.get_or_insert(why);

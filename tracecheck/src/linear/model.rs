@@ -7,11 +7,11 @@ use super::history::{CompactOperation, EMPTY, History, Kind, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};
 use super::values::Values;
 
-/// How an operation of the history is treated.
+/// How an operation in the history is treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     AsRecorded,
-    /// As if its outcome were unknown.
+    /// Treated as if its outcome were unknown.
     OutcomeForgotten,
 }
 
@@ -26,12 +26,12 @@ pub(crate) struct Problem<'a> {
 }
 
 impl<'a> Problem<'a> {
-    /// Creates a problem. `indexes` contains the key's operations in the history, and how to treat each of them.
+    /// Creates a problem. `indexes` yields the history index of each of the key's operations, and how to treat it.
     pub(crate) fn new(history: &'a History, indexes: impl Iterator<Item = (u32, Mode)>) -> Problem<'a> {
         Problem::with_initial_value(history, Some(history.initial), indexes)
     }
 
-    /// Creates a problem from a subset of the operations. `first` is the key's value before them, or `None` for a value
+    /// Creates a problem from a subset of the operations. `first` is the key's initial value, or `None` for a value
     /// that no operation observes.
     pub(crate) fn with_initial_value(
         history: &'a History,

@@ -1,4 +1,4 @@
-//! The orders that explain a linearizable history.
+//! Finds the valid orders (linearizations) of a linearizable history.
 
 use super::history::History;
 use super::keys::{KeyOperation, Keys};

@@ -10,8 +10,8 @@ const MAX_OPERATIONS: usize = 20;
 /// value.
 const MAX_STATES: usize = 20_000;
 
-/// Returns the values that the key can have when `which` takes effect, over all valid orders of the others. Returns an
-/// empty set if there are too many orders to try. `initial` is the value before the operations.
+/// Returns the values that the key can have when `which` takes effect, over all valid orders of the other operations.
+/// Returns an empty set if there are too many orders to try. `initial` is the key's initial value.
 pub(super) fn values(operations: &[&Operation], which: usize, initial: &str) -> BTreeSet<String> {
     if operations.len() > MAX_OPERATIONS {
         return BTreeSet::new();

@@ -9,7 +9,7 @@ use tracecheck_schema::{KvCall, KvOutcome};
 /// The input for the sentence.
 pub(super) struct Case<'a> {
     pub(super) key: &'a str,
-    /// The value of the key before the first operation.
+    /// The key's initial value.
     pub(super) initial: &'a str,
     /// The operations in invocation order, and whether each belongs to the smallest set.
     pub(super) operations: Vec<(&'a Operation, bool)>,
@@ -21,7 +21,7 @@ pub(super) struct Case<'a> {
     pub(super) could_find: &'a [String],
 }
 
-/// The maximum number of characters of a value that are shown.
+/// The maximum number of characters shown for a value.
 const MAX_VALUE_CHARS: usize = 24;
 
 /// Quotes a value, eliding the middle if it is long.
@@ -72,7 +72,7 @@ impl Case<'_> {
 
 pub(super) fn sentence(case: &Case<'_>) -> String {
     let all = format!(
-        "There is no order of {} on {} that is consistent with real time and with their results.",
+        "There is no order of {} on {} that is consistent with both their timing and their results.",
         pluralize(case.needed().count() as u64, "operation"),
         case.key
     );
@@ -110,10 +110,10 @@ fn describe_result(case: &Case<'_>, operation: &Operation) -> String {
             format!("c{client}'s get of {key} returned {}", quote(value))
         }
         (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => {
-            format!("c{client}'s cas of {key} found {}", quote(from))
+            format!("c{client}'s cas on {key} found {}", quote(from))
         }
         (KvCall::Cas { from, .. }, _) => {
-            format!("c{client}'s cas of {key} did not find {}", quote(from))
+            format!("c{client}'s cas on {key} did not find {}", quote(from))
         }
         _ => format!("{} took effect on {key}", operation_name(operation)),
     }
@@ -182,8 +182,8 @@ fn diverging_appends(case: &Case<'_>) -> Option<String> {
     (one.starts_with(other) && one != other && precedes(first, second)).then(|| {
         let (one, claim, first) = (quote(one), describe_result(case, second), self::operation_name(first));
         format!(
-            "{claim}, although {first} had returned {one} before it was invoked and no operation had \
-             shortened the value."
+            "{claim}, even though {first} had returned {one} before it was invoked and no operation had shortened \
+             the value."
         )
     })
 }
@@ -203,7 +203,7 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     if let Some(over) = over.filter(|_| !appends) {
         let and = if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
         return Some(format!(
-            "{claim}, although {} had returned before it was invoked{and}.",
+            "{claim}, even though {} had returned before it was invoked{and}.",
             operation_name(over)
         ));
     }
@@ -219,7 +219,9 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     (gone && writers.len() <= 1 && !appends).then(|| {
         let seen = observed_value(newer).map(quote).unwrap_or_default();
         let newer = operation_name(newer);
-        format!("{claim}, although {newer} had found {seen} before it was invoked: by then, {overwritten}.")
+        format!(
+            "{claim}, even though {newer} had found {seen} before it was invoked: by then, {overwritten}."
+        )
     })
 }
 
@@ -239,7 +241,10 @@ fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
     });
     append.map(|(append, text)| {
         let (claim, whose) = (describe_result(case, operation), operation_name(append));
-        format!("{claim}, although {whose} had returned before it was invoked: {} is missing.", quote(text))
+        format!(
+            "{claim}, even though {whose} had returned before it was invoked: {} is missing.",
+            quote(text)
+        )
     })
 }
 
@@ -259,8 +264,8 @@ fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let [first, second] = takers[..] else { return None };
     (writers + usize::from(value == case.initial) == 1 && !appends).then(|| {
         format!(
-            "{} and {} both found {} in {}, but the key had this value only once, and the first of the two \
-             had replaced it.",
+            "{} and {} both found {} in {}, but the key held that value only once, and whichever ran first would \
+             have replaced it.",
             operation_name(first),
             operation_name(second),
             quote(&value),

@@ -1,4 +1,4 @@
-//! Finds a few operations that show why a key's history has no valid order.
+//! Finds a small set of operations that shows why a key's history has no valid order.
 //!
 //! An operation is removed by ignoring its outcome: a read then has no result, and a write may have taken effect at any
 //! time after its invocation, or never. This preserves any valid order, so if the reduced history has no valid order,
@@ -6,9 +6,9 @@
 //! subsets, so each operation only has to be tried once.
 //!
 //! If the same values are written repeatedly, the set would have to include every older write of a value, because a
-//! write with an ignored outcome could have produced that value later. For a long history, only the operations after a
-//! cutoff are therefore considered: operations that returned before the cutoff are dropped, and the key may have had
-//! any value at that point.
+//! write with an ignored outcome could have produced that value later. So in a long history, only the operations after
+//! a cutoff are considered: operations that returned before the cutoff are dropped, and the key may have had any value
+//! at that point.
 //!
 //! An inconclusive search never counts as proof that no valid order exists.
 
@@ -21,9 +21,9 @@ use std::collections::BTreeSet;
 /// A set of operations that has no valid order.
 #[derive(Clone, Debug)]
 pub(super) struct ConflictSet {
-    /// Their history indexes, in the order of their returns.
+    /// The operations' history indexes, in return order.
     pub(super) needed: Vec<u32>,
-    /// The other writes that could matter although their outcomes are ignored.
+    /// The other writes that could matter even though their outcomes are ignored.
     pub(super) forgotten: Vec<u32>,
     /// Whether every operation in `needed` is necessary.
     pub(super) minimal: bool,
@@ -32,7 +32,7 @@ pub(super) struct ConflictSet {
     pub(super) prefix: Vec<u32>,
 }
 
-/// The maximum number of steps in the search for one set.
+/// The maximum number of search steps per set.
 const STEPS_PER_SET: u64 = 50_000;
 /// Additional steps for each operation in the set.
 const STEPS_PER_OPERATION: u64 = 32;
@@ -44,7 +44,7 @@ const MAX_INITIAL_VALUES: usize = 64;
 /// Searches for valid orders of subsets of one key's operations.
 pub(super) struct Shrinker<'a> {
     history: &'a History,
-    /// All operations of the key.
+    /// All operations on the key.
     all: &'a [u32],
     /// Operations that had returned by this time are ignored; 0 means that all are considered.
     pub(super) cutoff: u64,
@@ -52,7 +52,7 @@ pub(super) struct Shrinker<'a> {
     steps: u64,
     /// Whether any search was inconclusive.
     undecided: bool,
-    /// The operation at whose return the last search got stuck.
+    /// The operation where the last search got stuck.
     stuck: u32,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Shrinker<'a> {
         let problem = self.problem(kept, first);
         let (returned, open): (Vec<&Step>, Vec<&Step>) =
             problem.steps.iter().partition(|step| step.returns());
-        // Each step checks all open operations, and creating the problem takes time as well.
+        // Each step checks all open operations, and creating the problem also takes time.
         let weight = 1 + open.len() as u64 / 8;
         let allowed = (STEPS_PER_SET + STEPS_PER_OPERATION * returned.len() as u64).min(self.steps / weight);
         let mut steps = allowed;
@@ -167,7 +167,8 @@ impl<'a> Shrinker<'a> {
         if self.steps == 0 {
             return ConflictSet { needed, forgotten: Vec::new(), minimal: false, prefix: Vec::new() };
         }
-        // First remove the last returns, then the first ones, then long runs, and finally single operations.
+        // Remove trailing operations first (in return order), then leading ones, then long runs, and finally single
+        // operations.
         needed.truncate(self.shortest_prefix(&needed));
         let prefix = needed.clone();
         if let Some(last) = self.find_invalid_suffix(&needed) {

@@ -21,11 +21,11 @@ pub(crate) enum Effect {
     Append(u32),
 }
 
-/// An operation that takes effect at one moment between its invocation and its return.
+/// An operation that takes effect at a single point between its invocation and its return.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
     pub(crate) effect: Effect,
-    /// The rank of the invocation among the invocations and returns of the key, starting at 1.
+    /// The rank of the invocation among all invocations and returns for the key, starting at 1.
     pub(crate) invoked: u32,
     /// The rank of the return, or [`NEVER`] if the operation may take effect at any time after its invocation, or not
     /// at all.

@@ -8,10 +8,10 @@ use super::history::History;
 use super::step::{Effect, NEVER, Step, Symbol, UNOBSERVABLE};
 use rustc_hash::FxHashMap;
 
-/// The maximum total length of the observed values that is searched for appended strings.
+/// The maximum total length of observed values to search for appended strings.
 const MAX_SEARCHED_BYTES: usize = 1 << 20;
 
-/// A prefix of observed values.
+/// A prefix of one or more observed values.
 #[derive(Clone, Copy, Debug)]
 struct Prefix {
     /// The range of the observed values with this prefix, by position.
@@ -26,7 +26,7 @@ struct Prefix {
 #[derive(Debug)]
 pub(crate) struct Values<'a> {
     history: &'a History,
-    /// The value before the first operation; `None` for a value that no operation observes.
+    /// The initial value; `None` for a value that no operation observes.
     first: Option<u32>,
     has_appends: bool,
     /// The numbers of the observed values in the history, sorted by their text. Position `p` has the symbol `p + 1`.
@@ -36,13 +36,13 @@ pub(crate) struct Values<'a> {
     prefixes: Vec<Prefix>,
     /// The symbols of prefixes, by length and first observed value.
     symbols: FxHashMap<(usize, u32), Symbol>,
-    /// The results of appends, by the previous value and the appended string.
+    /// The results of appends, keyed by previous value and appended string.
     appended: FxHashMap<(Symbol, u32), Symbol>,
     /// The last return of an operation that observes the value, by position.
     until: Vec<u32>,
     /// The appended strings. Each has one number, even if it is appended several times.
     appends: FxHashMap<&'a str, u32>,
-    /// The lengths of these strings, ascending.
+    /// The lengths of the appended strings, in ascending order.
     append_lengths: Vec<usize>,
     /// The results computed so far, by symbol.
     before_append: FxHashMap<Symbol, BeforeAppend>,
@@ -51,9 +51,9 @@ pub(crate) struct Values<'a> {
 /// What a value was before its last append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BeforeAppend {
-    /// It does not end with any appended string.
+    /// The value does not end with any appended string.
     Never,
-    /// This string was appended to this value.
+    /// The value was formed by appending the given string to the given value.
     By(u32, Symbol),
     /// There are several possibilities.
     Ambiguous,
@@ -153,7 +153,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Returns the value before the first operation.
+    /// Returns the initial value.
     pub(crate) fn initial(&self) -> Symbol {
         self.first.map_or(UNOBSERVABLE, |number| self.symbol(number))
     }

@@ -12,18 +12,18 @@
 use super::history::History;
 use super::keys::{Action, KeyOperation};
 
-/// A put and the gets of its value.
+/// A put and the gets that returned its value.
 #[derive(Clone, Copy, Debug)]
 struct Cluster {
     /// The put; `NONE` for the initial value, or if the put has not been seen yet.
     put: u32,
-    /// Its invocation and its return.
+    /// The put's invocation and return times.
     put_times: (u64, u64),
     /// A get; `NONE` if there is none.
     get: u32,
-    /// The time and the operation of the first return.
+    /// The earliest return: its time and operation.
     first_return: (u64, u32),
-    /// The time and the operation of the last invocation.
+    /// The latest invocation: its time and operation.
     last_invocation: (u64, u32),
 }
 
@@ -41,7 +41,8 @@ pub(super) enum ZoneVerdict {
 /// The clusters of one key. The memory is reused for the next key.
 #[derive(Debug, Default)]
 pub(super) struct Zones {
-    /// For each value, the round in which it was assigned a cluster, and that cluster's index. Each key is one round.
+    /// For each value, the round in which it was assigned a cluster, and that cluster's index. There is one round per
+    /// key.
     clusters_of: Vec<(u32, u32)>,
     round: u32,
     clusters: Vec<Cluster>,
@@ -54,7 +55,7 @@ impl Zones {
         let (round, number) = &mut self.clusters_of[value as usize];
         if *round != self.round {
             *round = self.round;
-            *number = u32::try_from(self.clusters.len()).expect("operation indexes have 32 bits");
+            *number = u32::try_from(self.clusters.len()).expect("operation indexes fit in 32 bits");
             let (first_return, last_invocation) = ((u64::MAX, NONE), (0, NONE));
             self.clusters.push(Cluster {
                 put: NONE,
@@ -85,7 +86,7 @@ impl Zones {
         self.find_overlap().map_or(ZoneVerdict::Linearizable, ZoneVerdict::Violation)
     }
 
-    /// Adds an operation. Returns `false` if zones cannot judge it.
+    /// Adds an operation. Returns `false` if the zone algorithm cannot handle it.
     fn add(&mut self, operation: &KeyOperation) -> bool {
         let KeyOperation { invoked, returned, value, index, action } = *operation;
         if action == Action::Other {
@@ -138,7 +139,8 @@ impl Zones {
             if first < last || never {
                 continue;
             }
-            // The forward zones do not overlap, so among those that start before this one, the last one ends last.
+            // The forward zones do not overlap, so of those that start before this zone, the last to start is also the
+            // last to end.
             let before = self.forward.partition_point(|(from, _, _)| *from < last);
             let zone = before.checked_sub(1).map(|place| self.forward[place]);
             if let Some((_, to, other)) = zone

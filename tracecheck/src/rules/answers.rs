@@ -9,11 +9,11 @@ use tracecheck_schema::{Action, Event, Index, KvOutcome, Op, Record, Server, Sta
 pub(crate) const K4: RuleInfo = RuleInfo {
     id: "K4",
     lab: "3A",
-    sentence: "A server responds to a write only when it knows that the write is committed. The same holds \
-        for a get, unless a quorum confirmed the coordinator after the get was invoked and the response \
+    sentence: "A server responds to a write only when it knows that the write is committed. The same holds for a \
+        get, unless a quorum confirmed the coordinator's leadership after the get was invoked and the response \
         reflects everything committed by then.",
-    source: "Raft §8; thesis §6.4 (ReadIndex); a common error is to answer a get from the coordinator's map \
-        alone",
+    source: "Raft §8; thesis §6.4 (ReadIndex); a common mistake is to serve a get directly from the coordinator's \
+        map",
     explanation: "\
 \"ok\" is a promise that cannot be withdrawn, so the operation must be committed first. If the coordinator is
 deposed while it waits, it does not know the outcome and must say so.
@@ -64,9 +64,9 @@ fn explain_uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Optio
             format!("before it could know that {} had committed it as entry {}", commit.server, commit.index)
         }
         (None, Some((index, _))) => {
-            format!("but no coordinator had committed entry {index}, which contains it")
+            format!("but no coordinator had committed the operation at index {index}")
         }
-        (None, None) => "but no coordinator had committed an entry with this operation".to_owned(),
+        (None, None) => "but no coordinator had committed an entry containing this operation".to_owned(),
     };
     (why, commit.map(|commit| commit.at))
 }
@@ -91,7 +91,8 @@ impl Response<'_> {
 }
 
 impl SafeResponses {
-    /// Whether another server gave the same response causally earlier, in which case this server is only relaying it.
+    /// Whether another server gave the same response earlier in causal order, in which case this server is only
+    /// relaying it.
     fn is_relayed(&self, cx: &Context, this: &Response<'_>) -> bool {
         let given = self.get_responses.get(&this.op).map_or(&[][..], Vec::as_slice);
         given.iter().any(|(at, outcome)| outcome == this.outcome && cx.order.happens_before(*at, this.at))
@@ -102,7 +103,7 @@ impl SafeResponses {
             return tally.met();
         }
         let (why, commit) = explain_uncommitted(cx, cx.clients.entries(this.op));
-        let shown_by = commit.map(|at| (at, "a commit that it could not know about"));
+        let shown_by = commit.map(|at| (at, "a commit that it could not have known about"));
         let expected = format!(
             "{} should have waited for the commit, or reported that the outcome is unknown.",
             this.server
@@ -130,15 +131,18 @@ impl SafeResponses {
         let all_is_there = cx.missing().is_none();
         if all_is_there && self.has_preexisting_logs {
             return tally.unknown(|| {
-                "servers had logs before this trace started, so it does not show what was committed"
-                    .to_owned()
+                "the servers' logs predate this trace, so it does not show what was committed".to_owned()
             });
         }
         // A scripted coordinator records nothing.
         if all_is_there && cx.has_scripted() {
             return;
         }
-        tally.fail_unless_missing(cx.missing(), "the commit or the confirmation behind a response", failure);
+        tally.fail_unless_missing(
+            cx.missing(),
+            "the commit or leadership confirmation that justifies a response",
+            failure,
+        );
     }
 }
 
@@ -155,7 +159,7 @@ impl Rule for SafeResponses {
             }
             _ => return self.reads.observe(cx, server, record),
         };
-        // Without Raft there are no commits. K5 judges what such a service executes.
+        // Without Raft there are no commits. K5 judges what an unreplicated service executes.
         let replicated = cx.server(server).is_some_and(|view| view.state.is_some());
         if !outcome.is_ok() || !replicated {
             return;

@@ -97,11 +97,11 @@ pub(crate) const K2: RuleInfo = RuleInfo {
         and exactly once if the run completes.",
     source: "course design, ktrace",
     explanation: "\
-When a client stops, all its operations have returned, and it sends nothing more. A request that one of its
-tasks still sends has no purpose: nothing waits for the response, and no later Return reports the outcome.
+When a client stops, all its operations have returned, and it sends nothing more. Any request that one of its
+tasks sends later is pointless: nothing waits for the response, and no later Return reports the outcome.
 A late response to an earlier request is caused by the network and is legal.
-Common bugs: a retry in the background that outlives its operation; returning from stop while the last operation
-is still running; recording no KvslibStop if the client was never used.",
+Common bugs: a background retry that outlives its operation; returning from stop while the last operation
+is still running; not recording KvslibStop if the client was never used.",
     example: include_str!("examples/K2.jsonl"),
     wants: CLIENT_EVENTS,
     make: || Box::new(ClientStops::default()),
@@ -141,8 +141,7 @@ impl Rule for ClientStops {
             true => format!("{node} recorded KvslibStop twice."),
             false => format!("{node} recorded {action} after KvslibStop."),
         };
-        let expected =
-            format!("{node} should have recorded KvslibStop last, when it had no more work to do.");
+        let expected = format!("{node} should have recorded KvslibStop last, after finishing all its work.");
         let failure = Failure::new(sentence, expected).shown_by(first, "stopped");
         tally.fail(failure.shown_by(at, "recorded after the stop"));
     }

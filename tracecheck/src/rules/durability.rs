@@ -9,19 +9,19 @@ use tracecheck_schema::{Action, Event, Index, Kind, Record, Says, Server, Stamp}
 pub(crate) const D1: RuleInfo = RuleInfo {
     id: "D1",
     lab: "2C",
-    sentence: "A server sends a reply or a vote request only after the term, vote and entries in it are on \
-        its disk. For AppendEntries, only the term must be on the disk.",
+    sentence: "A server sends a reply or a vote request only after the term, vote and entries that it depends on \
+        are on disk. For AppendEntries, only the term must be on disk.",
     source: "Raft Figure 2 (persistent state, updated on stable storage before responding to RPCs); \
              thesis §10.2.1 (a leader may write in parallel)",
     explanation: "\
 A reply is a promise about the server's term, its vote or its entries, and the receiver relies on it. If the
-server crashes before that data is on its disk, it breaks the promise after the restart: it votes a second time
+server crashes before that data is on disk, it breaks the promise after the restart: it votes a second time
 in the same term, or a committed entry is no longer on a majority.
 So the server writes first, then syncs, and then sends the message. A leader's AppendEntries promises nothing
 about its own log and may be sent at once, but the leader counts itself only after its own write has completed.
-A common bug is to send the reply before the write, or without it. It is not enough that the disk has as many
-entries: they must be the confirmed entries, not the ones that they replaced. Confirming a snapshot requires the
-same as confirming the entries that it covers.",
+A common bug is to send the reply before the write, or without it. Having enough entries on disk is not
+sufficient: they must be the acknowledged entries, not the ones they replaced. Acknowledging a snapshot has the
+same requirements as acknowledging the entries it covers.",
     example: include_str!("examples/D1.jsonl"),
     wants: Wants::Only(&[Action::Send, Action::Recv]),
     make: || Box::new(SyncBeforeSend::default()),
@@ -29,8 +29,8 @@ same as confirming the entries that it covers.",
 
 #[derive(Default)]
 struct SyncBeforeSend {
-    /// The snapshot index of each chunk that was received but not yet answered, by server, incarnation and leader.
-    /// Replies are sent in the order in which the chunks arrived.
+    /// The snapshot index of each chunk that has been received but not yet answered, keyed by server, incarnation and
+    /// leader. Replies are sent in the order the chunks arrived.
     chunks: BTreeMap<(Server, u32, Server), VecDeque<Index>>,
 }
 
@@ -38,9 +38,9 @@ struct SyncBeforeSend {
 struct UnsyncedData {
     /// What the server did, as a clause without a subject.
     text: String,
-    /// The data that should have been on the disk.
+    /// The data that should have been on disk.
     required: String,
-    /// The write of that data, if the server has issued one.
+    /// The write containing that data, if the server has issued one.
     write: Option<Stamp>,
 }
 
@@ -68,19 +68,19 @@ impl SyncBeforeSend {
             let write = pending(&|write| matches!(write, Write::Vote((written, _)) if *written >= term));
             return Some(UnsyncedData { text, required: format!("term {term}"), write });
         }
-        // The disk already has a later term. A vote in the earlier term cannot be repeated, and entries that were
-        // confirmed in it may have been replaced since.
+        // The disk already has a later term. A vote in the earlier term cannot be repeated, and entries acknowledged in
+        // that term may have been replaced since.
         if disk.term != term {
             return None;
         }
         let vote = votes_for.or((kind == Kind::VoteRequest).then_some(server));
         if let Some(candidate) = vote.filter(|candidate| disk.voted_for != Some(*candidate)) {
             let on_disk = match disk.voted_for {
-                None => "that vote was on its disk".to_owned(),
-                other => format!("that vote was on its disk, which had a vote for {}", server_or_none(other)),
+                None => "that vote was on disk".to_owned(),
+                other => format!("that vote was on disk; the disk held a vote for {}", server_or_none(other)),
             };
             let text = if kind == Kind::VoteRequest {
-                format!("requested votes in term {term} before its vote for itself was on its disk")
+                format!("requested votes in term {term} before its vote for itself was on disk")
             } else {
                 format!("sent its vote for {candidate} in term {term} before {on_disk}")
             };
@@ -100,7 +100,7 @@ impl SyncBeforeSend {
         };
         if let Some(upto) = snapshot.filter(|upto| disk.last_index < *upto) {
             let text = format!(
-                "confirmed the snapshot up to entry {upto} while its disk had entries only up to {}",
+                "acknowledged the snapshot up to entry {upto} while its disk had entries only up to {}",
                 disk.last_index
             );
             return Some(UnsyncedData {
@@ -112,7 +112,7 @@ impl SyncBeforeSend {
         let matched = match_index.filter(|_| kind.is_reply())?;
         if disk.last_index < matched {
             let text = format!(
-                "confirmed entries up to {matched} while its disk had entries only up to {}",
+                "acknowledged entries up to {matched} while its disk had entries only up to {}",
                 disk.last_index
             );
             return Some(UnsyncedData { text, required: format!("entry {matched}"), write: has(matched) });
@@ -123,7 +123,7 @@ impl SyncBeforeSend {
         let confirmed = replica.confirmed_term?;
         let held = replica.durable().log.term_at(matched).filter(|held| *held != confirmed)?;
         let text =
-            format!("confirmed entries up to {matched} while entry {matched} on its disk had term {held}");
+            format!("acknowledged entries up to {matched} while entry {matched} on its disk had term {held}");
         Some(UnsyncedData {
             text,
             required: format!("entry {matched} of term {confirmed}"),
@@ -131,7 +131,7 @@ impl SyncBeforeSend {
         })
     }
 
-    /// Returns the last index of the snapshot that this reply confirms.
+    /// Returns the last index of the snapshot that this reply acknowledges.
     fn confirmed_snapshot(&mut self, server: Server, record: &Record) -> Option<Index> {
         match record.event {
             Event::Recv {
@@ -172,19 +172,19 @@ impl Rule for SyncBeforeSend {
         let after = write.filter(|write| answered.is_some_and(|answered| *write > answered));
         let expected = match (write, after) {
             (_, Some(_)) => format!(
-                "{server} should have written {enough} before it answered: a reply waits only for the \
-                 writes that precede it."
+                "{server} should have written {enough} before replying: a reply waits only for the writes that \
+                 precede it."
             ),
             (Some(_), None) => {
-                format!("{server} should have delayed the message until a sync had put {enough} on its disk.")
+                format!("{server} should have delayed the message until {enough} had been synced to disk.")
             }
             (None, _) => {
-                format!("{server} should have written and synced {enough} before it sent the message.")
+                format!("{server} should have written and synced {enough} before sending the message.")
             }
         };
         let failure = Failure::new(format!("{server} {text}."), expected)
             .shown_by(disk.at, "the last known state of its disk")
-            .shown_by_all(after.map(|at| (at, "written after the answer")))
+            .shown_by_all(after.map(|at| (at, "written after the reply")))
             .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.missing_from(server), "a Durable", failure);
     }

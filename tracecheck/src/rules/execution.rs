@@ -15,12 +15,12 @@ pub(crate) const K5: RuleInfo = RuleInfo {
     source: "Raft §8 (the state machine tracks the latest serial number processed for each client, with its response)",
     explanation: "\
 A retry may put an operation into the log twice. The second time, the service returns the first result again and
-changes nothing. For this purpose, it remembers the last operation of each client and its result. This table is
+changes nothing. To do this, it remembers each client's last operation and its result. This table is
 part of the service's state, and of its snapshots.
-The judge replays the log with such a table and compares every result, and every state that was restored from a
+The judge replays the log with a table of its own and compares every result, and every state that was restored from a
 snapshot.
 Common bugs: no table of executed operations, or a single entry for all clients; snapshots without the table;
-computing the result again for a duplicate; a state machine that uses the clock or random numbers.",
+recomputing the result for a duplicate; a state machine that uses the clock or random numbers.",
     example: include_str!("examples/K5.jsonl"),
     wants: Wants::Only(&[
         Action::Apply,
@@ -36,7 +36,7 @@ computing the result again for a duplicate; a state machine that uses the clock 
 /// The maximum number of applied entries retained before any service has executed one. Some runs have no service.
 const MAX_UNEXECUTED: usize = 1024;
 
-/// Formats an operation for a sentence and shortens it if necessary.
+/// Formats an operation for a message, shortening it if necessary.
 fn format_call(call: &KvCall) -> String {
     ellipsize(&call.to_string(), 60)
 }
@@ -53,7 +53,7 @@ struct Executions {
 #[derive(Default)]
 struct Progress {
     inc: u32,
-    /// Entries that Raft applied and the service has not executed: index, digest and Apply record.
+    /// Entries that Raft has applied but the service has not yet executed: index, digest and Apply record.
     pending: VecDeque<(Index, u64, Stamp)>,
     /// Whether any applied entries were dropped because of the limit.
     overflowed: bool,
@@ -81,7 +81,7 @@ fn check_apply_order(
         Some((applied, _, at)) if applied == index => {
             let failure = Failure::new(
                 format!(
-                    "{server} executed a different operation at index {index} than Raft had applied there."
+                    "{server} executed a different operation at index {index} from the one that Raft had applied."
                 ),
                 format!("{server} should have executed the operation that Raft applied at index {index}."),
             );
@@ -168,7 +168,7 @@ impl Execution<'_> {
             let shown = format!("{op} (`{call_text}`) then returned {given} instead of {right}");
             return Some(repeated_write_failure(server, restored, again, replay, &shown));
         }
-        let sentence = format!("{what}, but the correct result at that point of the log is {right}.");
+        let sentence = format!("{what}, but the correct result at that point in the log is {right}.");
         let failure = Failure::new(sentence, format!("{server} should have returned {right}."));
         // A result of the wrong type, such as "ok" instead of a value, does not show the value of the key.
         let shows_state = matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. });
@@ -180,7 +180,7 @@ impl Execution<'_> {
 /// is the server's incarnation.
 fn describe_restore((upto, inc): (Index, u32)) -> (&'static str, String) {
     let since = if inc > 1 { " after the restart" } else { " after it had installed a snapshot" };
-    (since, format!(": the snapshot up to entry {upto} should contain the last result of each client"))
+    (since, format!(": the snapshot up to entry {upto} should contain each client's last result"))
 }
 
 /// Reports a server that executed a write twice. `shown` describes the later result that reveals this, and `restored`
@@ -199,21 +199,21 @@ fn repeated_write_failure(
     let (since, why) = restored.map(describe_restore).unwrap_or_default();
     let sentence = match first {
         Some((first, _)) if restored.is_some() => format!(
-            "{server} executed {op} (`{call}`) again{since}, as entry {again}, although it had already been \
+            "{server} executed {op} (`{call}`) again{since}, as entry {again}, even though it had already been \
              executed as entry {first}: {shown}."
         ),
         Some((first, _)) => {
             format!("{server} executed {op} (`{call}`) twice, as entries {first} and {again}: {shown}.")
         }
         None => format!(
-            "{server} executed {op} (`{call}`) as entry {again}, after a newer operation of the \
-            same client: {shown}."
+            "{server} executed {op} (`{call}`) as entry {again}, after a newer operation from the same client: \
+             {shown}."
         ),
     };
     let expected = match newer {
         Some(newer) if restored.is_none() => format!(
-            "{server} should have changed nothing at entry {again}: it had already executed {newer}, a \
-             newer operation of the same client."
+            "{server} should have changed nothing at entry {again}: it had already executed {newer}, a newer \
+             operation from the same client."
         ),
         _ => format!(
             "{server} should have returned the first result again at entry {again} without changing any \
@@ -221,7 +221,7 @@ fn repeated_write_failure(
         ),
     };
     Failure::new(sentence, expected)
-        .shown_by_all(first.map(|(_, at)| (at, format!("{op} is executed first"))))
+        .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
         .shown_by(write.at, format!("{op} is executed again"))
 }
 
@@ -250,8 +250,8 @@ impl Executions {
         report(cx, this.server, wrong.map(|failure| failure.shown_by(this.at, "executed")), tally);
     }
 
-    /// Judges a get that a server answered from its local state. The trace does not show which state that was, but it
-    /// must be one that the log produced.
+    /// Judges a get that a server served from its local state. The trace does not show which state that was, but it
+    /// must be a state produced by the log.
     fn judge_read(
         &mut self,
         cx: &Context,
@@ -286,15 +286,14 @@ impl Executions {
                     call.key()
                 ),
                 format!(
-                    "{server} should have returned the value that results from the operations in the \
-                    log: {right}."
+                    "{server} should have returned the value produced by the operations in the log: {right}."
                 ),
             ),
         };
         report(cx, server, Some(failure.shown_by(at, "the response")), tally);
     }
 
-    /// Judges a snapshot that a service created. Its data must be the state after the entry that its index names.
+    /// Judges a snapshot that a service created. Its data must match the state after the entry at the snapshot's index.
     fn judge_snapshot(
         &mut self,
         cx: &Context,

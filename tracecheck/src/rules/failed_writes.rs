@@ -45,14 +45,14 @@ struct SentRequest {
 struct OutcomeReport {
     who: Node,
     at: Moment,
-    /// Whether it reported "failed" rather than "unknown".
+    /// Whether the node reported "failed" rather than "unknown".
     failed: bool,
     /// Whether the node was the coordinator when it reported the outcome or when a request arrived.
     was_coordinator: bool,
 }
 
 impl FailedWrites {
-    /// Processes a record. Reports an operation as soon as it has both been reported as failed and taken effect.
+    /// Processes a record. Flags an operation as soon as it has both taken effect and been reported as failed.
     pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
         self.now += 1;
         let (who, at) = (record.at.node, (self.now, record.at));
@@ -124,8 +124,8 @@ impl Write {
     fn judge(&self, op: Op) -> Option<Failure> {
         let (index, executed) = self.executed?;
         let returned = self.reports.iter().find(|one| is_client(one.who, op))?;
-        // Check the client first: regardless of what the servers reported, it must not report a failure if any of them
-        // may have accepted the operation.
+        // Check the client first: regardless of what the servers reported, the client must not report a failure if any
+        // server may have accepted the operation.
         let failed = || std::iter::once(returned).chain(self.reports.iter().filter(|one| one.failed));
         let unsure = failed().find_map(|one| Some((one, Some(self.unresolved_request(one)?))));
         let proposed = || failed().find(|one| one.was_coordinator).map(|one| (one, None));
@@ -138,7 +138,7 @@ impl Write {
             }
             Some(SentRequest { to, .. }) => format!("it had sent a request to {to} and received no response"),
             None if said.was_coordinator => {
-                "it had proposed the operation, and an entry can still be committed later".to_owned()
+                "it had proposed the operation, and the entry could still be committed later".to_owned()
             }
             None => "a server had accepted the operation".to_owned(),
         };

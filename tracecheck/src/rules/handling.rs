@@ -9,17 +9,17 @@ use tracecheck_schema::{Action, Event, KvKind, KvOutcome, Node, Op, Record, Serv
 pub(crate) const K3: RuleInfo = RuleInfo {
     id: "K3",
     lab: "1",
-    sentence: "A server records the arrival of each request once, before it records or does anything else \
-        with it, such as forwarding or answering it. The recorded response is the one that it sends.",
+    sentence: "A server records the arrival of each request once, before recording or doing anything else with it, \
+        such as forwarding or answering it. The response it records is the one it sends.",
     source: "course design, ktrace",
     explanation: "\
 A server records what it does with each request: that it received it from a client, or from a server that
-forwarded it; that it forwards it; and the response that it sends. The network records the same messages. So
+forwarded it; that it forwarded it; and the response that it sent. The network records the same messages. So
 every event needs a message, and every message that was forwarded or answered needs an event. A put is recorded
 with Put events, a get with Get events. The result that a client returns must have been recorded by a server.
 Duplicates and incomplete sequences are legal: requests are retried, responses get lost, and servers crash.
 Common bugs: recording the arrival once per operation instead of once per message; recording PutRecvd for
-forwarded requests as well; recording no PutResult on one of several code paths, or always recording \"done\".",
+forwarded requests as well; omitting PutResult on one of several code paths, or always recording \"done\".",
     example: include_str!("examples/K3.jsonl"),
     wants: Wants::Only(&[
         Action::PutRecvd,
@@ -55,7 +55,7 @@ struct Incarnation {
 /// One operation on one server.
 #[derive(Default)]
 struct OperationState {
-    /// The requests by sender: the client, and servers that forwarded it.
+    /// The requests, grouped by sender: the client, and any servers that forwarded the operation.
     senders: Vec<(Node, Requests)>,
     /// The servers that this server recorded forwarding the operation to.
     forwarded: Vec<Server>,
@@ -63,7 +63,7 @@ struct OperationState {
     has_result: bool,
 }
 
-/// The requests for one operation from one sender: how many arrived, were recorded and were answered.
+/// One sender's requests for one operation: how many arrived, how many were recorded and how many were answered.
 #[derive(Clone, Copy, Default)]
 struct Requests {
     arrived: u32,
@@ -132,17 +132,15 @@ impl Step<'_> {
             let recvd = if to.server().is_some() { "FwdRecvd" } else { "Recvd" };
             let again = if requests.recorded == 0 { "" } else { " again" };
             let failure = Failure::new(
-                format!(
-                    "{server} responded to {to} about {op}{again} without recording {name}{recvd}{again}."
-                ),
+                format!("{server} responded to {to} for {op}{again} without recording {name}{recvd}{again}."),
                 format!("{server} should have recorded {name}{recvd} when the request arrived."),
             );
             return Some(failure.shown_by_all(arrival));
         }
         (!has_result).then(|| {
             let failure = Failure::new(
-                format!("{server} responded to {to} about {op} without recording {name}Result."),
-                format!("{server} should have recorded {name}Result before it sent the response."),
+                format!("{server} responded to {to} for {op} without recording {name}Result."),
+                format!("{server} should have recorded {name}Result before sending the response."),
             );
             failure.shown_by_all(arrival)
         })
@@ -169,7 +167,7 @@ impl Step<'_> {
         (!recorded).then(|| {
             Failure::new(
                 format!("{server} forwarded {op} to {to} without recording {name}Fwd to {to}."),
-                format!("{server} should have recorded {name}Fwd before it sent the message."),
+                format!("{server} should have recorded {name}Fwd before sending the message."),
             )
         })
     }
@@ -264,7 +262,7 @@ impl RequestHandling {
     }
 }
 
-/// Whether the event's name says that its operation is a get; `None` if the name does not say.
+/// Whether the event's name identifies its operation as a get; `None` if the name does not indicate the type.
 fn is_get_event(event: &Event) -> Option<bool> {
     match event {
         Event::PutRecvd { .. }
@@ -310,9 +308,9 @@ impl Rule for RequestHandling {
         }
         match wrong {
             Some(failure) => {
-                let failure = failure.shown_by(record.at, format!("the record about {op}"));
+                let failure = failure.shown_by(record.at, format!("the record for {op}"));
                 let missing = cx.missing_from(server);
-                tally.fail_unless_missing(missing, format_args!("an event of {server} about {op}"), failure);
+                tally.fail_unless_missing(missing, format_args!("an event on {server} for {op}"), failure);
             }
             None if applies => tally.met(),
             None => {}

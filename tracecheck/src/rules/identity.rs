@@ -9,16 +9,16 @@ use tracecheck_schema::{Action, Event, KvCall, KvKind, Node, Op, Record, Stamp};
 pub(crate) const K7: RuleInfo = RuleInfo {
     id: "K7",
     lab: "1",
-    sentence: "Every operation that a server or message refers to was invoked on its client under that number. A \
-        retry keeps the number, and the operation that is executed is the one that was invoked.",
+    sentence: "Every operation that a server or message refers to was invoked on its client with that number. A \
+        retry reuses the number, and the operation that is executed is the one that was invoked.",
     source: "Raft §8 (clients assign unique serial numbers to every command); course design, ktrace",
     explanation: "\
-A client numbers its operations and resends a request with the same number if it receives no response. Only this
-way can servers recognize an operation that they have already executed; with a new number, it is a new
+A client numbers its operations and resends a request with the same number if it receives no response. This is the
+only way for servers to recognize an operation they have already executed; a new number makes it a new
 operation.
-So every operation that a server records must have been invoked on its client before, and must be executed with
+So every operation that a server records must already have been invoked on its client, and must be executed with
 the same key and values. A client sends requests only for its current operation.
-Common bugs: creating the number together with the request, so that every retry gets a new one; sending a
+Common bugs: assigning the number when building the request, so that every retry gets a new one; sending a
 request after its operation has returned; recording an event for an operation that was never invoked.",
     example: include_str!("examples/K7.jsonl"),
     wants: Wants::Only(&[
@@ -41,7 +41,7 @@ request after its operation has returned; recording an event for an operation th
 
 #[derive(Default)]
 struct OperationIds {
-    /// The last operation of each client and its Invoke.
+    /// Each client's last operation and its Invoke.
     last: BTreeMap<u32, (Op, Stamp)>,
 }
 
@@ -51,7 +51,7 @@ impl OperationIds {
         let (node, at) = (record.at.node, record.at);
         if !is_client(node, op) {
             let failure = Failure::new(
-                format!("{node} recorded the Invoke of {op}, which is an operation of another client."),
+                format!("{node} recorded the Invoke of {op}, which belongs to another client."),
                 format!("Operations invoked on {node} should contain its own client number."),
             );
             return tally.fail(failure.shown_by(at, "another client's operation"));
@@ -83,7 +83,8 @@ fn judge_client(cx: &Context, op: Op, client: u32, did: impl Display, record: &R
     if work.as_ref().is_some_and(works_on_it) {
         return tally.met();
     }
-    let silent = |op: Op| format!("{node} should have sent nothing more for {op} after it had returned.");
+    let silent =
+        |op: Op| format!("{node} should not have sent anything more for {op} after the operation returned.");
     let failure = match work {
         None => Failure::new(
             format!("{node} {did} {op} before any operation had been invoked on it."),
@@ -99,11 +100,13 @@ fn judge_client(cx: &Context, op: Op, client: u32, did: impl Display, record: &R
         }
         Some(LastOperation { op: now, asked, .. }) => Failure::new(
             format!("{node} {did} {op} while its current operation was {now}."),
-            format!("{node} should have used the number {now}: a retry keeps the number of its operation."),
+            format!(
+                "{node} should have used the number {now}: a retry reuses the original operation number."
+            ),
         )
         .shown_by(asked, format!("{now} is invoked")),
     };
-    let failure = failure.shown_by(at, format!("the record about {op}"));
+    let failure = failure.shown_by(at, format!("the record for {op}"));
     tally.fail_unless_missing(cx.missing_from(node), format_args!("the Invoke of {op}"), failure);
 }
 

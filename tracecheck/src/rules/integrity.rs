@@ -19,8 +19,8 @@ pub(crate) const T1: RuleInfo = RuleInfo {
     explanation: "\
 A node numbers its records 1, 2, 3 … within an incarnation, and its incarnations 1, 2, 3 …. A gap means that the
 trace does not show everything that happened, so no other rule can be trusted near it.
-The cause is an error in the kit, or lines were removed from the file. RunEnd contains the number of records, so
-missing records at the end are noticed as well.",
+Either the kit has a bug, or lines were removed from the file. RunEnd contains the number of records, so
+missing records at the end are detected as well.",
     example: include_str!("examples/T1.jsonl"),
     wants: Wants::Everything,
     make: || Box::new(SequenceNumbers),
@@ -42,9 +42,9 @@ impl Rule for SequenceNumbers {
                 format!("In incarnation {} of {}, {missing} missing.", at.inc, at.node)
             }
             Some(StampError::MissingIncarnation { .. }) if cx.lost_tails => {
-                // A process that is killed immediately after its start writes no records.
+                // A process that is killed immediately after starting writes no records.
                 return tally.unknown(|| {
-                    format!("there are no records of {} before incarnation {}", at.node, at.inc)
+                    format!("there are no records from {} before incarnation {}", at.node, at.inc)
                 });
             }
             Some(StampError::MissingIncarnation { after: 0 }) => {
@@ -95,7 +95,7 @@ pub(crate) const T2: RuleInfo = RuleInfo {
 A record of a received message names its cause: the sender's last record before the message was sent. These
 references and the order of each node's own records define \"happened before\". If a cause is not in the trace, it
 is unknown what preceded the receive, and rules about quorums cannot be judged.
-If the sender was killed, its last records may never have been written. Then the verdict is unknown.",
+If the sender was killed, its last records may never have been written. In that case, the verdict is unknown.",
     example: include_str!("examples/T2.jsonl"),
     wants: Wants::Everything,
     make: || Box::new(Causes::default()),
@@ -144,8 +144,8 @@ impl Rule for Causes {
                 tally.fail(failure.shown_by(cause, "the cause").shown_by(at, "the effect"));
             } else if end == End::Truncated || cx.may_be_lost(cause) {
                 let why = match cx.order.last(cause.node) {
-                    Some(_) => "its process was killed and may have lost it".to_owned(),
-                    None => format!("the trace has no records of {}", cause.node),
+                    Some(_) => "its process was killed and may not have written the record".to_owned(),
+                    None => format!("the trace has no records from {}", cause.node),
                 };
                 tally.unknown(|| format!("{cause}, the cause of {at}, is missing: {why}"));
             } else {
@@ -196,7 +196,7 @@ impl Rule for Clocks {
         if said > found && cx.order.incarnations(node) > 1 {
             return tally.unknown(|| format!("{} may have lost records when it was killed", node));
         }
-        let known = if cx.order.last(node).is_none() { ", which had no records before" } else { "" };
+        let known = if cx.order.last(node).is_none() { ", which had no earlier records" } else { "" };
         let sentence = format!(
             "The vector clock of {} contains {said} for {node}{known}, but the correct value is {found}.",
             record.at

@@ -52,7 +52,7 @@ impl Linearizability {
         usize::try_from(at).ok()?.checked_sub(1).and_then(|place| self.records.get(place)).copied()
     }
 
-    /// Returns the records of the operations that cannot be ordered, in the order of the trace.
+    /// Returns the records of the operations that cannot be ordered, in trace order.
     fn records_of(&self, operations: &[Operation]) -> Vec<(Stamp, String)> {
         let mut shown: Vec<(u64, String)> = Vec::new();
         for operation in operations.iter().take(MAX_SHOWN) {
@@ -73,8 +73,8 @@ fn expected(found: &Explanation) -> String {
     let could: Vec<String> = found.could_find.iter().map(|value| format!("{value:?}")).collect();
     match could.as_slice() {
         [] => "There should be an order of all operations that explains every result.".to_owned(),
-        [only] => format!("The operation should have found {only}."),
-        several => format!("The operation should have found {}.", join_or(several)),
+        [only] => format!("The operation should have observed {only}."),
+        several => format!("The operation should have observed {}.", join_or(several)),
     }
 }
 
@@ -85,8 +85,7 @@ impl Rule for Linearizability {
         }
         let (Event::Invoke { op, .. } | Event::Return { op, .. }) = record.event else { return };
         if !is_client(record.at.node, op) {
-            return tally
-                .unknown(|| format!("{} recorded an operation of another client, {op}", record.at.node));
+            return tally.unknown(|| format!("{} recorded another client's operation, {op}", record.at.node));
         }
         self.records.push(record.at);
         self.clients.insert(op.client_id);
@@ -95,7 +94,7 @@ impl Rule for Linearizability {
             Err(HistoryError::Mismatch { call, outcome }) => {
                 let failure = Failure::new(
                     format!(
-                        "{op} (`{call}`) returned {outcome}, which is not a valid result of this operation."
+                        "{op} (`{call}`) returned {outcome}, which is not a valid result for this operation."
                     ),
                     "An operation should return the response that its client received.",
                 );
@@ -110,7 +109,7 @@ impl Rule for Linearizability {
             return;
         }
         if cx.lost_tails && self.clients.len() > 1 {
-            // Only messages order the records of different processes, and clients do not exchange any.
+            // Records from different processes are ordered only by messages, and clients do not exchange messages.
             return tally.unknown(|| {
                 "several processes wrote this trace, so it has no common real-time order".to_owned()
             });
@@ -121,7 +120,7 @@ impl Rule for Linearizability {
             linear::Verdict::Violation(found) => {
                 let failure = Failure::new(found.sentence.clone(), expected(&found));
                 let failure = failure.shown_by_all(self.records_of(&found.operations));
-                tally.fail_unless_missing(cx.missing(), "operations of clients", failure);
+                tally.fail_unless_missing(cx.missing(), "client operations", failure);
             }
         }
     }

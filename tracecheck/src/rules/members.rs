@@ -14,9 +14,9 @@ pub(crate) const M1: RuleInfo = RuleInfo {
     sentence: "The set of voters changes either through a joint configuration or by one server at a time.",
     source: "Raft §6 (joint consensus); thesis §4.1 (safety of single-server changes)",
     explanation: "\
-Servers learn of a new configuration one after the other. If a cluster changes from three voters to five in one
-step, there can be two majorities without a common server, and so two leaders in one term, or two entries
-committed at one index. A joint configuration needs majorities of both sets, so there is always a common server.
+Servers learn of a new configuration at different times. If a cluster changes from three voters to five in one
+step, there can be two disjoint majorities, and so two leaders in one term, or two entries
+committed at one index. A joint configuration needs majorities of both sets, so any two quorums overlap.
 The same is true if the sets differ by only one server.
 Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
     example: include_str!("examples/M1.jsonl"),
@@ -46,7 +46,7 @@ fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<Append
     else {
         return None;
     };
-    // Followers copy these entries, and a starting server reads them.
+    // Followers merely copy these entries, and a server that is starting up merely reads them.
     let state = record.state.filter(|state| state.role == Role::Leader)?;
     // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
     let log = cx.log(leader)?;
@@ -74,7 +74,7 @@ impl Rule for SafeTransitions {
         };
         let allowed = match (old.is_joint(), new.is_joint()) {
             (false, true) => new.outgoing == old.voters,
-            // Returning to either set is safe: a majority of either one shares a server with every joint quorum.
+            // Switching to either set is safe: a majority of either set overlaps every joint quorum.
             (true, false) => new.voters == old.voters || new.voters == old.outgoing,
             (true, true) => new == *old,
             (false, false) => new.voters.count_differences(&old.voters) <= 1,
@@ -106,13 +106,13 @@ impl Rule for SafeTransitions {
 pub(crate) const M2: RuleInfo = RuleInfo {
     id: "M2",
     lab: "4A",
-    sentence: "A leader changes the configuration only after the previous change and an entry of its own \
+    sentence: "A leader changes the configuration only after both the previous change and an entry from its own \
         term are committed.",
-    source: "Thesis §4.1, and its erratum of 2015: a leader first commits an entry of its own term",
+    source: "Thesis §4.1 and its 2015 erratum: a leader first commits an entry from its own term",
     explanation: "\
-Two overlapping changes can lead to majorities without a common server, even if each change is safe by itself. A
+Two overlapping changes can lead to disjoint majorities, even if each change is safe by itself. A
 new leader does not know whether the latest change in its log is committed, or whether another leader has
-started a change that it does not have. Once an entry of its own term is committed, it does know: a majority has
+started a change that it does not have. Once an entry from its own term is committed, it does know: a majority has
 its log, and no server without that entry can win an election.
 Common bugs: comparing the last change with the lastApplied of an earlier term; checking only the first of the
 two conditions, as the thesis originally did.",
@@ -143,7 +143,8 @@ impl Rule for OneChangeAtATime {
         } else if own.is_some_and(|own| own < term) {
             Failure::new(
                 format!(
-                    "{server} changed the configuration before it had committed an entry of its own term {term}."
+                    "{server} changed the configuration before it had committed an entry from its current term \
+                     {term}."
                 ),
                 format!("{server} should have waited until its first entry of term {term} was committed."),
             )
@@ -166,10 +167,10 @@ pub(crate) const M3: RuleInfo = RuleInfo {
         when the entry is removed.",
     source: "Raft §6 (a server always uses the latest configuration in its log, regardless of whether it is committed)",
     explanation: "\
-If servers used a configuration only after its commit, they could not count the votes and copies that this
+If servers used a configuration only once it was committed, they could not count the votes and replicas that the
 commit needs. And a server that continues to use a configuration whose entry another leader has removed counts
 different majorities than all other servers.
-Common bugs: applying configurations when they are committed, like commands; not returning to the previous
+Common bugs: applying configurations when they are committed, like commands; not reverting to the previous
 configuration when its entry is replaced.",
     example: include_str!("examples/M3.jsonl"),
     wants: Wants::Only(&[
@@ -225,7 +226,7 @@ impl Rule for UsesLatestConfiguration {
             }
             return;
         }
-        // If the voters are the same, something else differs.
+        // If the voters are the same, the configurations differ in some other way.
         let is_other = counts.voters != latest.voters;
         let shown = |one: &Configuration| match (is_other, one.is_joint()) {
             (true, _) => format_servers(&one.voters),
@@ -256,7 +257,7 @@ impl Rule for UsesLatestConfiguration {
         let failure = failure.shown_by_all(
             reported.last.iter().filter(|_| !says).map(|(_, at)| (*at, "the configuration in use")),
         );
-        let note = if says { "the configuration that it now uses" } else { "the next step" };
+        let note = if says { "the configuration it is now using" } else { "the next step" };
         tally.fail_unless_missing(
             cx.missing_from(server),
             "a configuration",
@@ -272,8 +273,8 @@ pub(crate) const M4: RuleInfo = RuleInfo {
         learner.",
     source: "Raft §6 (new servers join as non-voting members); thesis §4.2.1",
     explanation: "\
-A voter with an empty log counts towards every majority but cannot confirm anything. Until it has caught up, it
-may be impossible to commit entries, although all old voters are running.
+A voter with an empty log counts towards every majority but cannot acknowledge anything. Until it has caught up, it
+may be impossible to commit entries, even though all the old voters are running.
 It does not matter when the learner received the entries, or from which leader: a server that becomes a learner
 for the second time may already have all of them.
 Common bugs: promoting after a fixed time; requiring only a certain fraction of the leader's log, which means
@@ -289,7 +290,7 @@ little if the log has ten million entries.",
     make: || Box::new(LearnersCatchUp::default()),
 };
 
-/// The maximum number of acknowledgements retained per server. Leaders receive them only a few messages later.
+/// The maximum number of acknowledgements retained per server. Each one reaches the leader within a few messages.
 const MAX_ACKS_PER_SERVER: usize = 1024;
 
 #[derive(Default)]
@@ -401,7 +402,7 @@ impl Rule for LearnersCatchUp {
             };
             let failure = Failure::new(
                 format!(
-                    "{leader} made {promoted} a voter when {promoted} was known to have {has}, although \
+                    "{leader} promoted {promoted} to voter when {promoted} was known to have {has}, even though \
                      entry {before} had been committed before it became a learner."
                 ),
                 format!("{leader} should have waited until {promoted} had entry {before}."),

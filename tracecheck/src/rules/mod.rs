@@ -68,7 +68,7 @@ static CATALOGUE: [RuleInfo; 42] = [
     identity::K7,
 ];
 
-/// Returns every rule, in the order in which rules are judged and shown.
+/// Returns every rule, in the order they are judged and displayed.
 pub fn rules() -> &'static [RuleInfo] {
     &CATALOGUE
 }

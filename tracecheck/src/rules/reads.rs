@@ -1,4 +1,4 @@
-//! Confirmed reads: when a get may be answered without being written to the log (for K4).
+//! Confirmed reads: when a get may be served without being written to the log (for K4).
 //!
 //! A coordinator's ReadPoint record makes a get safe if all of these conditions hold:
 //! - After the get was invoked, a quorum of voters was still in the coordinator's term, so no other server can have
@@ -23,7 +23,7 @@ struct ReadPoint {
     position: Position,
     term: Term,
     index: Index,
-    /// The servers that had replied in this term, each with the position at which it sent its last reply.
+    /// The servers that had replied in this term, each with the position of its last reply.
     heard: Box<[(Server, Position)]>,
 }
 
@@ -31,7 +31,7 @@ struct ReadPoint {
 #[derive(Default)]
 struct Coordinator {
     points: Vec<ReadPoint>,
-    /// The current incarnation and term. `heard` applies only to them.
+    /// The current incarnation and term. `heard` is valid only for this pair.
     now: (u32, Term),
     heard: Vec<(Server, Position)>,
     /// For each term that it led, the first commit of an entry from that term.
@@ -104,8 +104,8 @@ impl Reads {
         }
     }
 
-    /// Explains why the get that was invoked at `asked` and answered by `server` at `at` is not safe; returns `None` if
-    /// it is safe. If there are several ReadPoints, the explanation concerns the one that meets the most conditions.
+    /// Explains why the get invoked at `asked` and answered by `server` at `at` is not safe; returns `None` if it is
+    /// safe. If there are several ReadPoints, the explanation describes the one that meets the most conditions.
     pub(super) fn judge(&self, cx: &Context, server: Server, asked: Stamp, at: Stamp) -> Option<UnsafeRead> {
         let position = |one: Server| Some((one, cx.order.first_after(asked, one.into())?));
         let asked = InvokePositions(cx.servers_seen().filter_map(position).collect());
@@ -124,13 +124,13 @@ impl Reads {
             }
         }
         let none = || UnsafeRead::Violation {
-            why: "but no entry with this operation was committed, and no quorum had confirmed the \
-                coordinator since the get was invoked"
+            why: "but no entry containing this operation was committed, and no quorum had confirmed the \
+                coordinator's leadership since the get was invoked"
                 .to_owned(),
             shown_by: None,
             expected: format!(
-                "{server} should have responded only after a quorum had confirmed the coordinator, or after \
-                 the get was committed as a log entry."
+                "{server} should have responded only after a quorum had confirmed the coordinator's leadership, or \
+                 after the get was committed as a log entry."
             ),
         };
         Some(nearest.map_or_else(none, |(_, why)| why))
@@ -172,10 +172,10 @@ impl Coordinator {
             .iter()
             .find(|(term, _, position)| *term == point.term && *position <= seen);
         let Some((_, own, _)) = own.filter(|(_, own, _)| *own <= point.index) else {
-            let why = format!("but {me} had not committed an entry of its own term {} by then", point.term);
+            let why = format!("but {me} had not yet committed an entry from its current term {}", point.term);
             let expected = format!(
-                "{me} should have committed an entry of term {} first, because only then does it know what \
-                 is committed.",
+                "{me} should have committed an entry from term {} first, because only then does it know what is \
+                 committed.",
                 point.term
             );
             return misses(2, why, "confirms the read too early", expected);
@@ -185,7 +185,7 @@ impl Coordinator {
         let committed = self.commits[..before].last().map_or(*own, |(_, index)| (*index).max(*own));
         if point.index < committed {
             let why = format!(
-                "but {me} confirmed the read only up to entry {}, although it had committed entries up to \
+                "but {me} confirmed the read only up to entry {}, even though it had committed entries up to \
                  {committed} when the get was invoked",
                 point.index
             );
@@ -196,8 +196,7 @@ impl Coordinator {
             Some(applied) if applied >= point.index => None,
             Some(applied) => {
                 let why = format!(
-                    "but it had applied entries only up to {applied}, although entries up to {} were \
-                     committed",
+                    "but it had applied entries only up to {applied}, even though entries up to {} were committed",
                     point.index
                 );
                 let expected =
@@ -213,7 +212,7 @@ impl Coordinator {
     }
 }
 
-/// Checks whether a quorum confirmed the coordinator `me` after the get was invoked. If not, returns the reason and
+/// Checks whether a quorum confirmed the leadership of `me` after the get was invoked. If not, returns the reason and
 /// what should have happened.
 fn explain_unconfirmed(
     cx: &Context,

@@ -16,7 +16,7 @@ use tracecheck_schema::{Index, KvCall, KvOutcome, Op, Stamp, state_digest};
 pub(super) enum ExpectedOutcome {
     /// Exactly this result.
     Exactly(KvOutcome),
-    /// Either result: a repeated get may return the first result or read the key again.
+    /// Either result: a retried get may return the first result or read the key again.
     Either(KvOutcome, KvOutcome),
     /// Any result: the client has sent a later operation and is no longer waiting for this one.
     Any,
@@ -45,7 +45,7 @@ pub(super) struct Entry {
     pub(super) first: Index,
 }
 
-/// The last operation of a client.
+/// A client's last operation.
 #[derive(Clone, Debug)]
 struct Session {
     op_id: u64,
@@ -63,7 +63,7 @@ pub(super) struct Replay {
     seen_pairs: FxHashSet<u64>,
     sessions: FxHashMap<u32, Session>,
     entries: BTreeMap<Index, Entry>,
-    /// The index of the last requested digest, and the state at that index.
+    /// The index of the most recently requested digest, and the state at that index.
     checkpoint: (Index, BTreeMap<String, String>),
     /// The digests that have been computed, by index.
     digests: BTreeMap<Index, u64>,
@@ -123,7 +123,7 @@ impl Replay {
         self.entries.get(&index)
     }
 
-    /// Returns the index of the first entry of an operation, and the record that executed it.
+    /// Returns the index of an operation's first entry, and the record of its execution.
     pub(super) fn first_execution(&self, op: Op) -> Option<(Index, Stamp)> {
         let mut entries = self.entries.iter();
         entries.find(|(_, entry)| entry.op == op).map(|(index, entry)| (*index, entry.at))
@@ -156,7 +156,7 @@ impl Replay {
         }
     }
 
-    /// Replays the next entry. `index` follows the last replayed one.
+    /// Replays the next entry. `index` must follow the last replayed index.
     pub(super) fn replay_entry(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, at: Stamp) {
         let (answer, first) = match self.sessions.get(&op.client_id) {
             Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),

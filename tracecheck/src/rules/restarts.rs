@@ -8,8 +8,8 @@ use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State};
 pub(crate) const L9: RuleInfo = RuleInfo {
     id: "L9",
     lab: "2C",
-    sentence: "After a restart, a server has exactly what its last sync covered, possibly followed by the \
-        first few writes after that sync.",
+    sentence: "After a restart, a server has exactly the data covered by its last sync, plus possibly a prefix of \
+        the writes issued after that sync.",
     source: "Raft Figure 2 (persistent state on all servers); §5.1; trace contract (writes reach the disk \
         in order)",
     explanation: "\
@@ -18,7 +18,7 @@ afterwards. Because a disk writes in order, the first few writes after that sync
 server has to learn everything else again.
 So it starts with the term, the vote, the snapshot and the log from its disk, and with nothing else.
 Common bugs: writing the log but not the vote; restoring the log but not the snapshot before it; writing
-appended entries but not the removal of others.",
+appended entries but not truncations.",
     example: include_str!("examples/L9.jsonl"),
     wants: Wants::Only(&[
         Action::ServerStart,
@@ -36,7 +36,7 @@ appended entries but not the removal of others.",
 
 #[derive(Default)]
 struct Restarts {
-    /// Each server's latest start, kept until a record shows what was on its disk.
+    /// Each server's latest start, kept until a record shows the contents of its disk.
     started: PerServer<Option<(Stamp, Option<State>)>>,
 }
 
@@ -102,7 +102,7 @@ impl Restarts {
             }
             let failure = Failure::new(
                 format!("{server} restarted with {is} on its disk, but the disk had contained {was}."),
-                format!("{server} should have restarted with {was}, or with what it wrote after that."),
+                format!("{server} should have restarted with {was}, or with a state that it wrote later."),
             );
             let failure = failure
                 .shown_by_all(old.at.map(|at| (at, "the last known state of its disk")))
@@ -139,7 +139,7 @@ impl Restarts {
             format!("{server} should have restored {disk}."),
         );
         let restored = (at != start).then_some((at, "what its disk contained"));
-        tally.fail(failure.shown_by(start, "the state with which it started").shown_by_all(restored));
+        tally.fail(failure.shown_by(start, "the state it started with").shown_by_all(restored));
     }
 }
 
@@ -166,7 +166,7 @@ impl Rule for Restarts {
 
     fn finish(&mut self, _cx: &Context, _end: End, tally: &mut Tally) {
         if let Some((start, _)) = self.started.iter().flatten().next() {
-            tally.unknown(|| format!("the trace does not show what was on the disk at {start}"));
+            tally.unknown(|| format!("the trace does not show what was on disk at {start}"));
         }
     }
 }

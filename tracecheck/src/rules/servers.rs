@@ -11,7 +11,7 @@ pub(crate) const S1: RuleInfo = RuleInfo {
     source: "course design, strace",
     explanation: "\
 A server that starts, for the first time or after a crash, records this before it does anything else.
-ServerStart also contains the state that the server read from its disk, on which later rules are based.
+ServerStart also contains the state that the server read from disk, which other rules rely on.
 A common bug is work that happens before the start, for example in a task that is spawned too early.",
     example: include_str!("examples/S1.jsonl"),
     wants: Wants::Everything,
@@ -52,7 +52,7 @@ impl Rule for Starts {
 pub(crate) const S2: RuleInfo = RuleInfo {
     id: "S2",
     lab: "2A",
-    sentence: "In each incarnation, ServerJoining and ServerJoined occur at most once, in this order.",
+    sentence: "In each incarnation, ServerJoining and ServerJoined each occur at most once, in that order.",
     source: "course design, strace",
     explanation: "\
 A server is joining once it has read its disk. It has joined when, in this incarnation, it first reaches the
@@ -90,7 +90,7 @@ impl Rule for Joins {
             return tally.met();
         }
         let failure = Failure::new(
-            format!("{server} recorded ServerJoined in incarnation {inc} without ServerJoining before it."),
+            format!("{server} recorded ServerJoined in incarnation {inc} without a preceding ServerJoining."),
             format!("{server} should have recorded ServerJoining first."),
         );
         let failure = failure.shown_by(record.at, "joined");
@@ -108,7 +108,7 @@ pub(crate) const S3: RuleInfo = RuleInfo {
 A server must react to an election timeout: it requests pre-votes, or becomes a candidate in a new term. If it
 does nothing, and all other servers do the same, the cluster never elects a leader again.
 Common bugs: a handler that only resets the timer; a handler that returns early because the server is already a
-candidate, although this second timeout is what resolves a split vote.",
+candidate, even though this second timeout is what resolves a split vote.",
     example: include_str!("examples/S3.jsonl"),
     wants: Wants::Only(&[
         Action::CoordFail,

@@ -8,16 +8,15 @@ use tracecheck_schema::{Action, Event, Index, Node, Record, Server, Stamp, Term}
 pub(crate) const L10: RuleInfo = RuleInfo {
     id: "L10",
     lab: "2D",
-    sentence: "A snapshot covers only committed entries and is written before the log is compacted. \
-        Installing a snapshot neither moves a server backwards nor removes later entries if the log \
-        matches the snapshot.",
+    sentence: "A snapshot covers only committed entries and is written before the log is compacted. Installing a \
+        snapshot never rolls a server back, and keeps later entries if the log matches the snapshot.",
     source: "Raft §7; Figure 13, InstallSnapshot RPC, Receiver implementation 6 (retain log entries following it)",
     explanation: "\
 A snapshot permanently replaces all entries up to its index, so all of them must be committed. The log may be
 compacted only after the snapshot has been written; otherwise, a crash in between would lose both.
 Like any message, InstallSnapshot can be delayed. A snapshot that is older than the server's applied state
 changes nothing. If the log contains the snapshot's last entry, the entries after it may have been acknowledged,
-so they stay.
+so they must be kept.
 Common bugs: clearing the whole log on every InstallSnapshot; installing an outdated snapshot; compacting the
 log in one write and storing the snapshot in a later one.",
     example: include_str!("examples/L10.jsonl"),
@@ -93,14 +92,14 @@ impl ValidSnapshots {
         Some(failure.shown_by(record.at, note))
     }
 
-    /// Checks that installing a snapshot does not move the server backwards.
+    /// Checks that installing a snapshot does not roll the server back.
     fn check_no_rollback(&mut self, server: Server, index: Index, at: Stamp) -> Option<Failure> {
         let before = self.servers.get_mut(server).applied.replace((index, at));
         let (applied, when) = before.filter(|(applied, _)| *applied > index)?;
         let failure = Failure::new(
             format!(
-                "{server} installed a snapshot up to entry {index}, although it had already applied entries \
-                 up to {applied}."
+                "{server} installed a snapshot up to entry {index}, even though it had already applied entries up \
+                 to {applied}."
             ),
             format!("{server} should have ignored a snapshot that is older than its applied state."),
         );
@@ -157,10 +156,10 @@ impl Rule for ValidSnapshots {
                 (index > known).then(|| {
                     let failure = Failure::new(
                         format!(
-                            "{server} took a snapshot up to entry {index}, although its commit index was \
-                             only {known}."
+                            "{server} took a snapshot up to entry {index}, even though its commit index was only \
+                             {known}."
                         ),
-                        format!("{server} should have taken the snapshot up to entry {known} at most."),
+                        format!("{server} should not have taken a snapshot beyond entry {known}."),
                     );
                     failure.shown_by(at, "taken")
                 })
@@ -191,8 +190,8 @@ pub(crate) const L12: RuleInfo = RuleInfo {
     source: "Raft §7 (the snapshot replaces the entries up to its last included index); Figure 13",
     explanation: "\
 A snapshot is the state after a certain entry, and contains the index and term of that entry. Every server that
-applies the log up to there has the same state, so snapshots with the same index have the same data.
-If the index is too low by one, the next entry is applied twice after an install; if it is too high by one, an
+applies the log up to that entry has the same state, so snapshots with the same index have the same data.
+If the index is one too low, the next entry is applied twice after an install; if it is one too high, an
 entry is never applied.
 Common bugs: reading lastApplied for the index after more entries were applied; using the current term instead
 of the term of the entry; storing the data of an older snapshot with a new index.",
@@ -210,7 +209,7 @@ of the term of the entry; storing the data of an older snapshot with a new index
 struct IdenticalSnapshots {
     /// The first snapshot at each index: its term, its digest and the record.
     snapshots: BTreeMap<Index, (Term, u64, Stamp)>,
-    /// The index and the record of each snapshot that a service created, by digest.
+    /// The index and record of each snapshot that a service created, keyed by digest.
     taken: BTreeMap<u64, (Index, Stamp)>,
 }
 
@@ -236,7 +235,7 @@ impl IdenticalSnapshots {
                 Some(origin) => wrong_index_failure(server, index, origin),
                 None => Failure::new(
                     format!(
-                        "{server} has a snapshot up to entry {index} whose data differs from the one on {}.",
+                        "{server} has a snapshot up to entry {index} whose data differs from the snapshot on {}.",
                         at.node
                     ),
                     format!("Both should contain the state after entry {index}."),

@@ -1,4 +1,4 @@
-//! The system as a whole: when clients may start (C1), and which server reports failures (C2).
+//! The system as a whole: when clients may start (C1), and which server may report failures (C2).
 
 use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
@@ -46,7 +46,7 @@ struct Readiness {
 }
 
 impl Readiness {
-    /// Reports a server that the controller could not have known to have joined.
+    /// Reports a server if the controller could not have known that it had joined.
     fn check_all_joined(&self, cx: &Context) -> Option<Failure> {
         let expected =
             "The controller should have waited until every server had reported that it had joined.";
@@ -65,8 +65,8 @@ impl Readiness {
             };
             if joined.is_none_or(|joined| !cx.order.happens_before(joined, told)) {
                 let sentence = format!(
-                    "The controller recorded SystemReady, but {server} had reported that it had \
-                        joined before it actually did."
+                    "The controller recorded SystemReady, but {server} had reported joining before it actually \
+                     joined."
                 );
                 return Some(Failure::new(sentence, expected).shown_by(told, "the report"));
             }
@@ -86,7 +86,7 @@ impl Readiness {
                 Failure::new("The controller recorded SystemReady twice.", expected).shown_by(first, "first"),
             );
         }
-        // If several processes wrote the trace, only messages order their records.
+        // If several processes wrote the trace, their records are ordered only by messages.
         if let Some(early) =
             self.early_invoke.filter(|early| !cx.lost_tails || cx.order.happens_before(*early, at))
         {

@@ -1,4 +1,4 @@
-//! The clients' operations: an order that explains all results, or the operations that contradict each other.
+//! Client operations: either an order that explains all results, or the operations that contradict each other.
 //!
 //! The judge has already determined which of the two applies.
 
@@ -10,14 +10,14 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::Serialize;
 use tracecheck_schema::{Event, Op};
 
-/// The maximum number of steps in the search for an order of a key's operations.
+/// The maximum number of search steps for ordering one key's operations.
 const MAX_SEARCH_STEPS: u64 = 200_000;
 
 /// Collects the operations of the whole run, including parts that the page does not show.
 #[derive(Default)]
 pub(super) struct Clients {
     history: History,
-    /// The operations in history order, each with the numbers of the records that invoke and return it.
+    /// The operations in history order, each with the numbers of its Invoke and Return records.
     operations: Vec<(Op, u64, Option<u64>)>,
     places: FxHashMap<Op, usize>,
     /// The operation in each log entry, by the entry's digest.
@@ -58,7 +58,7 @@ pub(super) struct Contradiction {
     others: usize,
 }
 
-/// The client data of a page.
+/// A page's client data.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ClientData {
@@ -124,8 +124,8 @@ impl Clients {
         u32::try_from(mentioned.sets.insert_full(set).0 + 1).unwrap_or(0)
     }
 
-    /// Returns the client data for the mentioned operations. `verdict` is the judge's verdict on linearizability;
-    /// `before` and `shown` are the numbers of records before and on the page.
+    /// Returns the client data for the referenced operations. `verdict` is the judge's linearizability verdict;
+    /// `before` is the number of records before the page, and `shown` is the number on it.
     pub(super) fn data(
         &self,
         mut mentioned: MentionedOperations,

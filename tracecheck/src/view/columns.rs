@@ -56,7 +56,7 @@ impl From<State> for Belief {
 /// All nodes that record events or have events attributed to them.
 #[derive(Debug, Serialize)]
 pub(super) struct Nodes {
-    /// The nodes with a lane: clients, then servers.
+    /// The nodes that have a lane: clients first, then servers.
     pub(super) lanes: Vec<Node>,
     others: Vec<Node>,
 }
@@ -96,9 +96,9 @@ pub(super) struct Columns {
     action: Vec<u8>,
     phrase: Vec<u32>,
     body: Vec<u32>,
-    /// The server's view at that time, as an index into `beliefs` starting at 1, or 0 if the record has none.
+    /// The server's view at that time, as a one-based index into `beliefs`, or 0 if the record has no state.
     belief: Vec<u32>,
-    /// The number of records back to its cause, or 0 if the cause is not on the page.
+    /// The distance back to its cause, in records, or 0 if the cause is not on the page.
     cause: Vec<u32>,
     /// The operations that it refers to, as a one-based index into the `sets` of `ClientData`, or 0 for none.
     about: Vec<u32>,
@@ -158,7 +158,7 @@ impl Columns {
         columns
     }
 
-    /// Returns the number of a state, as in the column `belief`.
+    /// Returns the number that identifies a state in the `belief` column.
     pub(super) fn belief(&mut self, state: State) -> u32 {
         self.beliefs.intern(state.into()) + 1
     }

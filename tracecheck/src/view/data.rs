@@ -1,4 +1,4 @@
-//! The data of a page as one JSON object.
+//! A page's data, as a single JSON object.
 
 use super::View;
 use super::clients::{ClientData, MentionedOperations};
@@ -21,13 +21,13 @@ pub(super) struct Data {
     /// Whether a write must reach the disk before it counts.
     disks: bool,
     nodes: Nodes,
-    /// The lanes of servers that are simulated by the test.
+    /// The lanes of servers simulated by the test.
     scripted: Vec<usize>,
     /// The number of events omitted before and after the ones on the page.
     left_out: (u64, u64),
     /// Why the trace could not be read completely.
     cut: Option<String>,
-    /// The time of the first event in nanoseconds, or its line.
+    /// The time of the first event in nanoseconds, or its line number.
     start: u64,
     lines: bool,
     verdict: Summary,
@@ -36,9 +36,9 @@ pub(super) struct Data {
     /// Messages that never arrived: the index of the send record, the index of the loss record, and the receiver's
     /// lane.
     gone: Vec<(usize, Option<usize>, Option<usize>)>,
-    /// By lane: the server's view before the first event, numbered as in the records' `belief`.
+    /// For each lane, the server's view before the first event, numbered as in the records' `belief`.
     before: Vec<u32>,
-    /// By lane: the changes to the server's log.
+    /// For each lane, the changes to the server's log.
     logs: Vec<Vec<Change>>,
     /// The log contents that changes refer to by number. Each lists the first index and the term of every run of
     /// entries with the same term.
@@ -68,7 +68,7 @@ impl Data {
         Data {
             file: file.to_owned(),
             run: header.run.name,
-            // A string, because seeds can exceed the integer range of JavaScript.
+            // A string, because seeds can exceed JavaScript's safe integer range.
             seed: header.run.seed.to_string(),
             kit: header.kit,
             disks: header.durability == Durability::Real,

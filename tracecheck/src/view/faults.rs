@@ -31,7 +31,7 @@ pub(super) struct FaultPeriod {
 
 pub(super) struct Faults {
     servers: Vec<Server>,
-    /// The links that are cut, as sender and receiver.
+    /// The cut links, as (sender, receiver) pairs.
     cut: BTreeSet<(Server, Server)>,
     current: BTreeMap<(Server, Fault), FaultPeriod>,
     ended: Vec<FaultPeriod>,
@@ -120,7 +120,7 @@ impl Faults {
         }
     }
 
-    /// Returns all faults, in the order in which they started.
+    /// Returns all faults, ordered by start time.
     pub(super) fn finish(self) -> Vec<FaultPeriod> {
         let mut all: Vec<FaultPeriod> = self.ended.into_iter().chain(self.current.into_values()).collect();
         all.sort_by_key(|period| (period.from, period.server, period.fault));

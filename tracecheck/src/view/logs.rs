@@ -1,8 +1,8 @@
 //! The contents of every server's log after each event.
 //!
-//! A log is stored as runs of entries with the same term, which is all that a page shows. Even a log with a million
-//! entries or an extremely high index therefore needs only a few numbers. Each change holds the complete state of the
-//! log, so the page can look it up without replaying anything.
+//! A log is stored as runs of entries with the same term, which is all that a page shows, so even a log with a million
+//! entries or an extremely high index needs only a few numbers. Each change holds the complete state of the log, so the
+//! page can look it up without replaying anything.
 
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
@@ -25,10 +25,10 @@ pub(super) struct Logs {
 struct Log {
     runs: Runs,
     last: Index,
-    /// The index that the last snapshot covers; 0 if there is none.
+    /// The last index covered by the latest snapshot; 0 if there is none.
     snapshot: Index,
     applied: Index,
-    /// The last index on the disk.
+    /// The last index on disk.
     durable: Index,
     changes: Vec<Change>,
 }
@@ -76,7 +76,7 @@ impl Log {
             Event::ServerStart { .. } => {
                 let changes = std::mem::take(&mut self.changes);
                 *self = Log { changes, ..Log::default() };
-                // If there are entries on the disk, the next record contains them.
+                // If there are entries on disk, the next record contains them.
                 if let Some(state) = record.state.filter(|state| state.last_index > 0) {
                     (self.last, self.durable) = (state.last_index, state.last_index);
                     self.runs = vec![(1, 0)];

@@ -6,14 +6,14 @@ use tracecheck_schema::{Event, Index, Kind, Node, Record, Server, Term};
 /// A message that never arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LostMessage {
-    /// The index of the record that sends it.
+    /// The index of the send record.
     pub(super) sent: usize,
     /// The index of the record that reports the loss, if there is one.
     pub(super) lost: Option<usize>,
     pub(super) to: Node,
 }
 
-/// The kind of a lost message as given by its loss record, which does not distinguish between kinds of service message.
+/// A lost message's kind, as given by its loss record, which does not distinguish between kinds of service message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum MessageKind {
     Raft(Kind),
@@ -63,11 +63,12 @@ fn take_lost(way: &mut VecDeque<SentMessage>, now: u64) -> Option<SentMessage> {
 /// and handling both.
 #[derive(Default)]
 pub(super) struct Heartbeats {
-    /// By link: for each AppendEntries that has been created but not yet sent, whether it is empty.
+    /// For each link, whether each created but unsent AppendEntries is empty.
     unsent: BTreeMap<(Node, Server), VecDeque<bool>>,
-    /// By server: the leader, term and index of its last acknowledgement. A heartbeat reply acknowledges nothing new.
+    /// For each server, the leader, term and index of its last acknowledgement. A heartbeat reply acknowledges nothing
+    /// new.
     confirmed: BTreeMap<Node, (Server, Term, Index)>,
-    /// By server: the heartbeat that it is handling, with the indexes at which it was sent and received, and the time.
+    /// For each server, the heartbeat being handled: the indexes of its send and receive records, and the time.
     handled: BTreeMap<Node, (usize, usize, u64)>,
 }
 

@@ -1,7 +1,8 @@
 //! Creates a web page from a run, with lanes, messages, and the state of every server at any moment.
 //!
-//! The page is a single file that works offline. The same records produce the same bytes, nothing in a trace becomes
-//! markup or code, and a page states what it omits. The verdicts are an input; this module does not judge.
+//! The page is a single file that works offline. The same records produce the same bytes, trace content is never
+//! interpreted as markup or code, and the page says what it omits. The verdicts are an input; this module does not
+//! judge.
 //!
 //! Rows are events in causal order, each below its cause, and a long idle period is shown as a gap labelled with its
 //! length. This keeps every event readable; on a time axis, bursts would overlap and idle periods would waste space.
@@ -57,8 +58,7 @@ pub struct Page {
     pub left_out: (u64, u64),
 }
 
-/// Collects the contents of a page. The records must arrive in the order in which the judge saw them, with causes
-/// first.
+/// Collects the contents of a page. The records must arrive in the order the judge saw them, with causes first.
 pub struct View {
     header: Header,
     verdicts: Verdicts,
@@ -81,8 +81,8 @@ struct Servers {
 }
 
 impl Servers {
-    /// Adds the record with this index on the page. All records before the page have index 0, so only the last change
-    /// remains.
+    /// Adds the record at this index on the page. All records before the page have index 0, so only the last change is
+    /// kept.
     fn add(&mut self, place: usize, record: &Record) {
         self.logs.add(place, record);
         self.faults.add(place, record);
@@ -90,7 +90,7 @@ impl Servers {
 }
 
 impl View {
-    /// Creates a view of a judged run. `violations` contains all violations, in the order in which the page shows them.
+    /// Creates a view of a judged run. `violations` contains all violations, in display order.
     pub fn new(header: &Header, verdicts: Verdicts, violations: Vec<Violation>, options: Options) -> View {
         let first = violations.first().and_then(|violation| violation.witnesses.last());
         let awaited = first.map(|witness| witness.at).filter(|_| options.from.is_none());
@@ -139,8 +139,8 @@ impl View {
         }
     }
 
-    /// Returns the page. `file` is the name of the trace, and `cut` the reason if the trace could not be read
-    /// completely.
+    /// Returns the page. `file` is the trace's file name. `cut` explains why the trace could not be read completely, if
+    /// applicable.
     pub fn page(self, file: &str, cut: Option<&str>) -> Page {
         let (events, left_out) = (self.records.len(), self.left_out);
         let RunId { name, seed } = &self.header.run;

@@ -29,7 +29,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/input.js"),
 );
 
-/// Returns the page of a trace.
+/// Renders the page for a trace.
 pub(super) fn html(title: &str, data: &Data) -> String {
     let data = serde_json::to_string(data).expect("numbers and strings can always be serialized");
     Parts { markup: MARKUP, style: STYLE, script: SCRIPT, asks: false }.with(title, &data)
@@ -49,7 +49,7 @@ pub struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// Returns the page with this data, which must be JSON.
+    /// Renders the page with this data, which must be JSON.
     ///
     /// # Panics
     ///

@@ -28,7 +28,7 @@ struct ViolatedRule {
     source: &'static str,
     sentence: String,
     expected: Option<String>,
-    /// The records that show the violation: the index, if it is on the page; the name; and the note.
+    /// The witness records, each with its index (if it is on the page), name and note.
     witnesses: Vec<(Option<usize>, String, String)>,
 }
 

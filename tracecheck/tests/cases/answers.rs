@@ -60,7 +60,7 @@ impl Script {
     }
 }
 
-/// s2 is the leader of term 2 and has not committed an entry of this term.
+/// s2 is the leader of term 2 and has not committed an entry from that term.
 fn new_coordinator() -> Script {
     let mut script = get_received();
     script.election(2, 3, 2).write(2, &[(3, 2, 0)]).resend_to(GET, &get_call(), 2);
@@ -77,16 +77,16 @@ fn violations() -> Cases {
     };
     Cases::of("K4")
         .fail("a write is answered before it is committed", proposed().answers(PUT, &call, 1, done()).closed(),
-            "s1 responded to c1/1 (`put x = \"a\"`) with ok, but no coordinator had committed an entry with \
+            "s1 responded to c1/1 (`put x = \"a\"`) with ok, but no coordinator had committed an entry containing \
              this operation.",
             &["s1#18 the response"])
         .fail("a server that could not know about the commit",
             put_executed().resend_to(PUT, &call, 3).answers(PUT, &call, 3, done()).closed(),
             "s3 responded to c1/1 (`put x = \"a\"`) with ok, before it could know that s1 had committed it as entry 2.",
-            &["s1#21 a commit that it could not know about", "s3#4 the response"])
+            &["s1#21 a commit that it could not have known about", "s3#4 the response"])
         .fail("a coordinator answers a get without a confirmation", get_received().answer_lost(1, "a"),
-            "s1 responded to c1/2 (`get x`) with \"a\", but no entry with this operation was committed, and \
-             no quorum had confirmed the coordinator since the get was invoked.",
+            "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was committed, and \
+             no quorum had confirmed the coordinator's leadership since the get was invoked.",
             &["s1#28 the response"])
         .fail("a confirmation older than the get",
             put_answered().still_leads(2).asks(GET, &get_call(), 1).read_point(1, 2).answer_lost(1, "a"),
@@ -95,23 +95,23 @@ fn violations() -> Cases {
             &["s1#31 treats its leadership as confirmed", "s1#32 the response"])
         .fail("a confirmation of an older get",
             put_answered().still_leads(2).read_point(1, 2).asks(GET, &get_call(), 1).answer_lost(1, "a"),
-            "s1 responded to c1/2 (`get x`) with \"a\", but no entry with this operation was committed, and \
-             no quorum had confirmed the coordinator since the get was invoked.",
+            "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was committed, and \
+             no quorum had confirmed the coordinator's leadership since the get was invoked.",
             &["s1#32 the response"])
         .fail("a follower answers a get without a confirmation",
             get_received().resend_to(GET, &get_call(), 3).still_leads(2).read_point(1, 2).answer_lost(3, ""),
-            "s3 responded to c1/2 (`get x`) with \"\", but no entry with this operation was committed, and \
-             no quorum had confirmed the coordinator since the get was invoked.",
+            "s3 responded to c1/2 (`get x`) with \"\", but no entry containing this operation was committed, and \
+             no quorum had confirmed the coordinator's leadership since the get was invoked.",
             &["s3#4 the response"])
         .fail("a new coordinator without an entry of its own term", new_coordinator().answer_lost(2, ""),
-            "s2 responded to c1/2 (`get x`) with \"\", but s2 had not committed an entry of its own term 2 by then.",
+            "s2 responded to c1/2 (`get x`) with \"\", but s2 had not yet committed an entry from its current term 2.",
             &["s2#27 confirms the read too early", "s2#28 the response"])
         .fail("a confirmed index older than the get", get_received().still_leads(2).read_point(1, 1).answer_lost(1, ""),
             "s1 responded to c1/2 (`get x`) with \"\", but s1 confirmed the read only up to entry 1, \
-             although it had committed entries up to 2 when the get was invoked.",
+             even though it had committed entries up to 2 when the get was invoked.",
             &["s1#31 confirms the read for an older index", "s1#32 the response"])
         .fail("a follower that has not applied all entries", behind().answer_lost(2, ""),
-            "s2 responded to c1/2 (`get x`) with \"\", but it had applied entries only up to 1, although \
+            "s2 responded to c1/2 (`get x`) with \"\", but it had applied entries only up to 1, even though \
              entries up to 2 were committed.",
             &["s1#33 confirms the read up to this index", "s2#22 the response"])
 }
@@ -126,7 +126,7 @@ fn forwarded_by_s2() -> Script {
     script.read_point(1, 2).result(1, GET, &read, value("a")).answer_forward(1, 2, GET).answers_get(2, "a")
 }
 
-/// The step that commits the first no-op also confirms a get, so their records have this order.
+/// The step that commits the first no-op also confirms a get, which is why the records are in this order.
 fn read_confirmed_with_no_op() -> Script {
     let no_op = [(1, 1, 0)];
     let mut script = Script::led();
@@ -170,8 +170,8 @@ fn undecided() -> Cases {
     Cases::of("K4")
         .unknown("the commit is missing",
             Script::coordinated().asks(PUT, &call, 1).skip(s(1), 3).answers(PUT, &call, 1, done()).closed(),
-            "may include the commit or the confirmation behind a response")
-        .unknown("the log is older than the trace", before(), "servers had logs before this trace started")
+            "may include the commit or leadership confirmation that justifies a response")
+        .unknown("the log is older than the trace", before(), "the servers' logs predate this trace")
         .unknown("the invocation is missing", lost(), "does not show when c1/1 was invoked")
         .vacuous("a coordinator simulated by the test", played())
 }

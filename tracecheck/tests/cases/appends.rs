@@ -8,7 +8,7 @@ pub(super) fn cases() -> Vec<Cases> {
     vec![append_only(), confirms(), conflicts()]
 }
 
-/// s1 has two entries of term 1.
+/// s1 has two entries from term 1.
 fn two_entries() -> Script {
     Script::of(3).start_with(1, 2, &[(1, 1, 11), (2, 1, 12)]).start(2).start(3).clone()
 }
@@ -69,7 +69,7 @@ fn reordered() -> Script {
     script.recv_earlier(2, 1, 1, &[tracecheck::schema::Timer::Election]).agree(2, 1, 1, 1).end()
 }
 
-/// s2 has a snapshot up to entry 5, and acknowledges an entry that it covers.
+/// s2 has a snapshot up to entry 5, and acknowledges an entry covered by that snapshot.
 fn covered_by_snapshot() -> Script {
     let mut script = Script::of(3);
     script.start(1).term(2, 3).log(2, 5, 3).start(2).restored(2, (3, None), (5, 3), &[]);
@@ -82,14 +82,14 @@ fn confirms() -> Cases {
     let played = || Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).appended(1, 2, 1).agree(2, 1, 1, 7).end();
     Cases::of("L2")
         .fail("more entries than in the request", acknowledged((2, 1), &[], 3).end(),
-            "s2 confirmed entries up to 3, but the request that it answered ended at entry 2.",
-            &["s1#2 the request, with entries up to 2", "s2#4 confirms entries up to 3"])
+            "s2 acknowledged entries up to 3, but the request that it answered ended at entry 2.",
+            &["s1#2 the request, with entries up to 2", "s2#4 acknowledges entries up to 3"])
         .fail("more entries than in the log", acknowledged((3, 1), &[(4, 3, 34), (5, 3, 35)], 5).end(),
-            "s2 confirmed entries up to 5, but its own log ended at entry 3.",
-            &["s1#2 the request, with entries up to 5", "s2#4 confirms entries up to 5"])
+            "s2 acknowledged entries up to 5, but its own log ended at entry 3.",
+            &["s1#2 the request, with entries up to 5", "s2#4 acknowledges entries up to 5"])
         .fail("an entry of another leader", acknowledged((3, 2), &[], 3).end(),
-            "s2 confirmed entries up to 3, but its entry 3 has term 1, while s1's has term 2.",
-            &["s1#2 the request, with entries up to 3", "s2#4 confirms entries up to 3"])
+            "s2 acknowledged entries up to 3, but its entry 3 has term 1, while s1's has term 2.",
+            &["s1#2 the request, with entries up to 3", "s2#4 acknowledges entries up to 3"])
         .pass("new entries, the same entries again, and no entries", acknowledged_again(), 3)
         .pass("reordered messages", reordered(), 2)
         .pass("an entry covered by the snapshot", covered_by_snapshot(), 1)
@@ -124,10 +124,10 @@ fn conflicts() -> Cases {
     let has_old = || Script::of(3).start_with(2, 1, &OLD_ENTRIES).clone();
     Cases::of("L11")
         .fail("an old message truncates the log", overwritten((1, 1), &[(2, 1, 12)], 2, &[(2, 1, 12)]),
-            "s2 removed entry 3 although the request that it handled does not cover entry 3.",
+            "s2 removed entry 3 even though the request it was handling does not cover entry 3.",
             &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
         .fail("truncated beyond the entries of the message", overwritten((1, 1), &[(2, 1, 12)], 3, &[]),
-            "s2 removed entry 3 although the request that it handled does not cover entry 3.",
+            "s2 removed entry 3 even though the request it was handling does not cover entry 3.",
             &["s1#2 does not cover entry 3", "s2#4 removed entry 3"])
         .fail("truncated without a message",
             has_old().log(2, 1, 1).timeout(2).write_from(2, 2, &[]).proposal(2, 2).end(),

@@ -14,7 +14,7 @@ fn acknowledges(on_disk: u64) -> Script {
     Script::started(3).real().log(2, on_disk, 1).sync(2).log(2, 7, 1).reply(2, 1, 0, 7).end()
 }
 
-/// s2 has three entries of term 1 on its disk, replaces the third one, and acknowledges the new one.
+/// s2 has three entries from term 1 on disk, replaces the third, and acknowledges the new entry.
 fn replaces(synced: bool) -> Script {
     let mut script = Script::of(3).real();
     script.start(1).start_with(2, 3, &[(1, 1, 11), (2, 1, 12), (3, 1, 13)]).start(3);
@@ -84,27 +84,27 @@ pub(super) fn cases() -> Vec<Cases> {
     let restored = State { term: 4, voted_for: Some(s(1)), ..FRESH };
     let cases = Cases::of("D1")
         .fail("a vote before its sync", vote_requested().sync(2).vote(2, 4, 1).send_vote(2, 1, 4).end(),
-            "s2 sent its vote for s1 in term 4 before that vote was on its disk.",
+            "s2 sent its vote for s1 in term 4 before that vote was on disk.",
             &["s2#3 the last known state of its disk", "s2#4 the message to s1 is sent"])
         .fail("a term before its sync", vote_requested().send(2, Kind::VoteReply, 1, 4).end(),
             "s2 sent a RequestVote reply in term 4 while its disk still had term 0.",
             &["s2#1 the last known state of its disk", "s2#3 the message to s1 is sent"])
         .fail("a vote request before the candidate's own vote is synced",
             real().term(1, 4).sync(1).vote(1, 4, 1).send(1, Kind::VoteRequest, 2, 4).end(),
-            "s1 requested votes in term 4 before its vote for itself was on its disk.",
+            "s1 requested votes in term 4 before its vote for itself was on disk.",
             &["s1#2 the last known state of its disk", "s1#3 the message to s2 is sent"])
         .fail("entries before their sync", acknowledges(5),
-            "s2 confirmed entries up to 7 while its disk had entries only up to 5.",
+            "s2 acknowledged entries up to 7 while its disk had entries only up to 5.",
             &["s2#2 the last known state of its disk", "s2#3 the message to s1 is sent"])
         .fail("the disk still has the replaced entry", replaces(false),
-            "s2 confirmed entries up to 3 while entry 3 on its disk had term 1.",
+            "s2 acknowledged entries up to 3 while entry 3 on its disk had term 1.",
             &["s2#2 the last known state of its disk", "s2#6 the message to s1 is sent"])
         .fail("a snapshot before its sync", installs(false),
-            "s2 confirmed the snapshot up to entry 5 while its disk had entries only up to 0.",
+            "s2 acknowledged the snapshot up to entry 5 while its disk had entries only up to 0.",
             &["s2#3 the last known state of its disk", "s2#8 the message to s1 is sent"])
         .fail("a reply before its write", writes_late(),
-            "s2 confirmed entries up to 2 while its disk had entries only up to 0.",
-            &["s2#3 the last known state of its disk", "s2#6 written after the answer",
+            "s2 acknowledged entries up to 2 while its disk had entries only up to 0.",
+            &["s2#3 the last known state of its disk", "s2#6 written after the reply",
               "s2#7 the message to s1 is sent"])
         .pass("a snapshot after its sync", installs(true), 2)
         .pass("a replaced entry after its sync", replaces(true), 2)

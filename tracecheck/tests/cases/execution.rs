@@ -85,12 +85,12 @@ fn results() -> Cases {
         .fail("an append is applied twice",
             executed(&[(1, 1, append("x", "a"), done()), (1, 2, get("x"), value("aa"))]),
             "s1 executed entry 2, c1/2 (`get x`), and returned \"aa\", but the correct result at that point \
-             of the log is \"a\".",
+             in the log is \"a\".",
             &["s1#3 executed"])
         .fail("one server has a different state",
             executed(&[(1, 1, get("x"), value("")), (2, 1, get("x"), value("a"))]),
             "s2 executed entry 1, c1/1 (`get x`), and returned \"a\", but the correct result at that point \
-             of the log is \"\".",
+             in the log is \"\".",
             &["s2#2 executed"])
         .fail("an older write is executed again, another one has no effect",
             executed(&[
@@ -104,7 +104,7 @@ fn results() -> Cases {
             ]),
             "s1 executed c1/2 (`append x += \"b\"`) twice, as entries 3 and 5: c1/4 (`get x`) then returned \
              \"abcbc\" instead of \"abc\".",
-            &["s1#4 c1/2 is executed first", "s1#6 c1/2 is executed again", "s1#8 executed"])
+            &["s1#4 c1/2 is first executed", "s1#6 c1/2 is executed again", "s1#8 executed"])
         .fail("a repeated get returns the result of a repeated write",
             executed(&[
                 (1, 1, append("x", "a"), done()),
@@ -114,7 +114,7 @@ fn results() -> Cases {
             ]),
             "s1 executed c1/1 (`append x += \"a\"`) twice, as entries 1 and 3: c1/2 (`get x`) then returned \
              \"aa\" instead of \"a\".",
-            &["s1#2 c1/1 is executed first", "s1#4 c1/1 is executed again", "s1#5 executed"])
+            &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#5 executed"])
         .fail("a compare-and-swap fails because a put was executed again",
             executed(&[
                 (1, 1, put("x", "a"), done()),
@@ -124,7 +124,7 @@ fn results() -> Cases {
             ]),
             "s1 executed c1/1 (`put x = \"a\"`) twice, as entries 1 and 3: c1/3 (`cas x \"b\" -> \"c\"`) \
              then returned not swapped instead of swapped.",
-            &["s1#2 c1/1 is executed first", "s1#4 c1/1 is executed again", "s1#5 executed"])
+            &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#5 executed"])
         .pass("two servers, every operation, retries and a repeated get", every_operation(), 26)
 }
 
@@ -166,7 +166,7 @@ fn log() -> Cases {
             "s1 executed entry 2 without a matching Apply from Raft.",
             &["s1#22 executed"])
         .fail("a different digest", first().executes(1, (2, 13), OP, &put("x", "a"), done()).closed(),
-            "s1 executed a different operation at index 2 than Raft had applied there.",
+            "s1 executed a different operation at index 2 from the one that Raft had applied.",
             &["s1#20 applied", "s1#21 executed"])
         .fail("two operations for one entry", learned().executes_second(2, (2, 12)).closed(),
             "s2 executed c1/2 (`put x = \"b\"`) as entry 2, but s1 had executed c1/1 (`put x = \"a\"`) there.",
@@ -213,9 +213,9 @@ fn states() -> Cases {
     Cases::of("K5")
         .fail("a get shows that a write was executed again after a snapshot", after_restoring,
             "s1 executed c1/1 (`append x += \"a\"`) again after it had installed a snapshot, as entry 2, \
-             although it had already been executed as entry 1: c1/2 (`get x`) then returned \"aa\" instead \
+             even though it had already been executed as entry 1: c1/2 (`get x`) then returned \"aa\" instead \
              of \"a\".",
-            &["s1#2 c1/1 is executed first", "s1#4 c1/1 is executed again", "s1#7 the response"])
+            &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#7 the response"])
         .fail("a get returns a value that was never written", never_held,
             "s1 responded to c1/2 (`get x`) with \"b\", a value that x has never had.",
             &["s1#5 the response"])

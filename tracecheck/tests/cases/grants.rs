@@ -15,7 +15,8 @@ fn granted(candidate: (u64, u64), voter: (u64, u64)) -> Script {
     script.campaign(1, 4).grant(1, 2, 4).clone()
 }
 
-/// The vote is lost in a crash before it reaches the disk, and is granted again to a candidate with a different log.
+/// The vote is lost in a crash before it reaches the disk, and is then granted again to a candidate with a different
+/// log.
 fn granted_again() -> Script {
     let entries = [(1, 1, 11), (2, 1, 12)];
     Script::started(3)
@@ -43,17 +44,17 @@ fn inconsistent_candidate() -> Script {
 fn up_to_date() -> Cases {
     Cases::of("E7")
         .fail("a shorter log", granted((2, 3), (3, 3)).end(),
-            "s2 voted for s1 in term 4, although the log of s1 was less up to date: it ends with entry 2 of \
-             term 3, but the log of s2 ends with entry 3 of term 3.",
-            &["s1#5 the log of s1 ends with entry 2 of term 3", "s2#3 the log of s2 ends with entry 3 of term 3"])
+            "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with entry 2 of \
+             term 3, but s2's log ends with entry 3 of term 3.",
+            &["s1#5 s1's log ends with entry 2 of term 3", "s2#3 s2's log ends with entry 3 of term 3"])
         .fail("a longer log that ends with an older term", granted((9, 2), (3, 3)).end(),
-            "s2 voted for s1 in term 4, although the log of s1 was less up to date: it ends with entry 9 of \
-             term 2, but the log of s2 ends with entry 3 of term 3.",
-            &["s1#5 the log of s1 ends with entry 9 of term 2", "s2#3 the log of s2 ends with entry 3 of term 3"])
+            "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with entry 9 of \
+             term 2, but s2's log ends with entry 3 of term 3.",
+            &["s1#5 s1's log ends with entry 9 of term 2", "s2#3 s2's log ends with entry 3 of term 3"])
         .fail("a vote that is granted again after a crash", granted_again(),
-            "s2 voted for s1 in term 4, although the log of s1 was less up to date: it is empty, but the \
-             log of s2 ends with entry 2 of term 1.",
-            &["s1#5 the log of s1 is empty", "s2.2#4 the log of s2 ends with entry 2 of term 1"])
+            "s2 voted for s1 in term 4, even though s1's log was less up to date: it is empty, but \
+             s2's log ends with entry 2 of term 1.",
+            &["s1#5 s1's log is empty", "s2.2#4 s2's log ends with entry 2 of term 1"])
         .pass("equal logs", granted((3, 3), (3, 3)).end(), 1)
         .pass("a shorter log that ends with a newer term", granted((1, 3), (9, 2)).end(), 1)
         .pass("the same vote again, regardless of the logs",
@@ -76,7 +77,7 @@ fn refused(reason: Option<RejectReason>, before: fn(&mut Script), change: fn(&mu
         .clone()
 }
 
-/// s2 refuses its vote because of a live leader, and stays in its term. `before` is applied first.
+/// s2 refuses to vote because it has a live leader, and stays in its term. `before` is applied first.
 fn refused_for_leader(before: fn(&mut Script)) -> Script {
     Script::started(3)
         .then(before)
@@ -87,7 +88,7 @@ fn refused_for_leader(before: fn(&mut Script)) -> Script {
         .end()
 }
 
-/// s2 restores its vote for s3 from its disk.
+/// s2 restores its vote for s3 from disk.
 fn refused_after_restart() -> Script {
     Script::started(3)
         .real()
@@ -112,7 +113,7 @@ fn valid_refusals() -> Cases {
     Cases::of("E10")
         .fail("no reason", refused(None, nothing, same).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: it had not voted in that term, and \
-             the log of s1 is at least as up to date as its own.",
+             s1's log is at least as up to date as its own.",
             &["s2#3 the refusal"])
         .fail("no higher term", refused(Some(HigherTerm), nothing, same).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that its \
@@ -134,8 +135,8 @@ fn valid_refusals() -> Cases {
             &["s2#3 its only vote in that term", "s2#6 the refusal"])
         .fail("equal logs", refused(Some(LogBehind), nothing, same).end(),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that the \
-             candidate's log is less up to date, but the log of s1 is empty, and the log of s2 is empty.",
-            &["s1#5 the log of s1 is empty", "s2#3 the refusal"])
+             candidate's log is less up to date, but s1's log is empty, and s2's log is empty.",
+            &["s1#5 s1's log is empty", "s2#3 the refusal"])
         .fail("no live leader", refused_for_leader(nothing),
             "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
              leader, but it had not heard from a leader in term 0 since it started.",

@@ -29,7 +29,7 @@ fn received() -> Script {
     arrived().received(1, OP, &call()).clone()
 }
 
-/// s1 forwards it to s2.
+/// s1 forwards the request to s2.
 fn forwarded() -> Script {
     received().forward(1, 2, OP, &call()).clone()
 }
@@ -52,31 +52,31 @@ fn unrecorded() -> Cases {
     };
     Cases::of("K3")
         .fail("the arrival is not recorded", arrived().kv_send(s(1), KvKind::Reply, c(1), OP).closed(),
-            "s1 responded to c1 about c1/1 without recording PutRecvd.",
-            &["s1#2 the request arrives", "s1#3 the record about c1/1"])
+            "s1 responded to c1 for c1/1 without recording PutRecvd.",
+            &["s1#2 the request arrives", "s1#3 the record for c1/1"])
         .fail("the second arrival is not recorded", again(),
-            "s1 responded to c1 about c1/1 again without recording PutRecvd again.",
-            &["s1#4 the request arrives", "s1#8 the record about c1/1"])
+            "s1 responded to c1 for c1/1 again without recording PutRecvd again.",
+            &["s1#4 the request arrives", "s1#8 the record for c1/1"])
         .fail("the forwarding is not recorded", received().kv_send(s(1), KvKind::Forward, s(2), OP).closed(),
             "s1 forwarded c1/1 to s2 without recording PutFwd to s2.",
-            &["s1#4 the record about c1/1"])
+            &["s1#4 the record for c1/1"])
         .fail("the recorded server is not the one that receives the request",
             received().tell(s(1), Event::PutFwd { op: OP, to: s(3) }).kv_send(s(1), KvKind::Forward, s(2), OP).closed(),
             "s1 forwarded c1/1 to s2 without recording PutFwd to s2.",
-            &["s1#5 the record about c1/1"])
+            &["s1#5 the record for c1/1"])
         .fail("the arrival of a forwarded request is not recorded", fwd_recvd(),
-            "s2 responded to s1 about c1/1 without recording PutFwdRecvd.",
-            &["s2#2 the request arrives", "s2#3 the record about c1/1"])
+            "s2 responded to s1 for c1/1 without recording PutFwdRecvd.",
+            &["s2#2 the request arrives", "s2#3 the record for c1/1"])
         .fail("the result is not recorded", received().answer(1, OP).closed(),
-            "s1 responded to c1 about c1/1 without recording PutResult.",
-            &["s1#2 the request arrives", "s1#4 the record about c1/1"])
+            "s1 responded to c1 for c1/1 without recording PutResult.",
+            &["s1#2 the request arrives", "s1#4 the record for c1/1"])
         .fail("the result was recorded in an earlier incarnation", earlier(),
-            "s1 responded to c1 about c1/1 without recording PutResult.",
-            &["s1.2#2 the request arrives", "s1.2#4 the record about c1/1"])
+            "s1 responded to c1 for c1/1 without recording PutResult.",
+            &["s1.2#2 the request arrives", "s1.2#4 the record for c1/1"])
         .fail("the forwarding server does not record the result",
             forwarded().result(2, OP, &call, done()).answer_forward(2, 1, OP).answer(1, OP).closed(),
-            "s1 responded to c1 about c1/1 without recording PutResult.",
-            &["s1#2 the request arrives", "s1#7 the record about c1/1"])
+            "s1 responded to c1 for c1/1 without recording PutResult.",
+            &["s1#2 the request arrives", "s1#7 the record for c1/1"])
 }
 
 /// Cases that compare what a client returns with the response that a server recorded.
@@ -109,34 +109,34 @@ fn forged() -> Cases {
     Cases::of("K3")
         .fail("an arrival without a message", invoked().received(1, OP, &call).closed(),
             "s1 recorded PutRecvd for c1/1, but no request for it had arrived from c1.",
-            &["s1#2 the record about c1/1"])
+            &["s1#2 the record for c1/1"])
         .fail("one message is recorded twice", received().received(1, OP, &call).closed(),
             "s1 recorded PutRecvd for c1/1 2 times, but only 1 request for it had arrived from c1.",
-            &["s1#2 the last request that arrived", "s1#4 the record about c1/1"])
+            &["s1#2 the last request that arrived", "s1#4 the record for c1/1"])
         .fail("the message arrived in an earlier incarnation",
             arrived().restart(1, FRESH).received(1, OP, &call).closed(),
             "s1 recorded PutRecvd for c1/1, but no request for it had arrived from c1.",
-            &["s1.2#2 the record about c1/1"])
+            &["s1.2#2 the record for c1/1"])
         .fail("the recorded sender is wrong",
             forwarded().tell(s(2), Event::PutFwdRecvd { op: OP, from: s(3) }).closed(),
             "s2 recorded PutFwdRecvd for c1/1, but no request for it had arrived from s3.",
-            &["s2#4 the record about c1/1"])
+            &["s2#4 the record for c1/1"])
         .fail("a forwarded request is recorded as a client's", forwarded().received(2, OP, &call).closed(),
             "s2 recorded PutRecvd for c1/1, but no request for it had arrived from c1.",
-            &["s2#4 the record about c1/1"])
+            &["s2#4 the record for c1/1"])
         .fail("a forwarding without an arrival", invoked().tell(s(2), Event::PutFwd { op: OP, to: s(1) }).closed(),
             "s2 recorded PutFwd for c1/1, but had not recorded the arrival of a request for it.",
-            &["s2#2 the record about c1/1"])
+            &["s2#2 the record for c1/1"])
         .fail("a result without an arrival", invoked().result(3, OP, &call, done()).closed(),
             "s3 recorded PutResult for c1/1, but had not recorded the arrival of a request for it.",
-            &["s3#2 the record about c1/1"])
+            &["s3#2 the record for c1/1"])
         .fail("a put is recorded as a get", arrived().received(1, OP, &get("x")).closed(),
             "s1 recorded GetRecvd for c1/1, which is `put x = \"a\"`.",
-            &["c1#2 the operation is invoked", "s1#3 the record about c1/1"])
+            &["c1#2 the operation is invoked", "s1#3 the record for c1/1"])
         .fail("the result of a get is recorded as that of a put",
             Script::clerk().asks(OP, &get("x"), 1).result(1, OP, &call, done()).closed(),
             "s1 recorded PutResult for c1/1, which is `get x`.",
-            &["c1#2 the operation is invoked", "s1#4 the record about c1/1"])
+            &["c1#2 the operation is invoked", "s1#4 the record for c1/1"])
 }
 
 /// Requests arrive twice, are forwarded twice and are answered three times.
@@ -159,5 +159,5 @@ fn legal() -> Cases {
         .pass("repeated requests, forwarded twice and answered three times", repeated(), 20)
         .vacuous("only an arrival", arrived().closed())
         .unknown("the message is missing", invoked().skip(s(1), 1).received(1, OP, &call).closed(),
-            "may include an event of s1 about c1/1")
+            "may include an event on s1 for c1/1")
 }

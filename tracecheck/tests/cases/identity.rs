@@ -30,16 +30,16 @@ fn requests() -> Cases {
     Cases::of("K7")
         .fail("a retry with a new number", request(unanswered(), op(1, 2)),
             "c1 sent s2 a request for c1/2 while its current operation was c1/1.",
-            &["c1#2 c1/1 is invoked", "c1#4 the record about c1/2"])
+            &["c1#2 c1/1 is invoked", "c1#4 the record for c1/2"])
         .fail("a retry after the return", request(answered(), OP),
             "c1 sent s2 a request for c1/1, which had already returned.",
-            &["c1#5 returned", "c1#6 the record about c1/1"])
+            &["c1#5 returned", "c1#6 the record for c1/1"])
         .fail("a request between two operations", request(answered(), op(1, 2)),
             "c1 sent s2 a request for c1/2, but c1/1, its last operation, had already returned.",
-            &["c1#5 returned", "c1#6 the record about c1/2"])
+            &["c1#5 returned", "c1#6 the record for c1/2"])
         .fail("a request before any operation", request(Script::clerk(), OP),
             "c1 sent s2 a request for c1/1 before any operation had been invoked on it.",
-            &["c1#2 the record about c1/1"])
+            &["c1#2 the record for c1/1"])
         .fail("an operation that was never invoked",
             forwarded().executes(2, (1, 7), op(1, 9), &call(), done()).closed(),
             "s2 recorded Executed for c1/9, but no such operation had been invoked on c1.",
@@ -62,11 +62,11 @@ fn numbers() -> Cases {
             "c1/4 was invoked on c1 after c1/5, which has a higher number.",
             &["c1#2 c1/5 is invoked", "c1#4 the next Invoke"])
         .fail("another client's number", Script::clerk().invoke(OP, &call).tell(c(1), foreign).closed(),
-            "c1 recorded the Invoke of c2/1, which is an operation of another client.",
+            "c1 recorded the Invoke of c2/1, which belongs to another client.",
             &["c1#3 another client's event"])
         .fail("a return from another operation", Script::clerk().invoke(OP, &call).back(op(1, 2), done()).closed(),
             "c1 returned from c1/2 while its current operation was c1/1.",
-            &["c1#2 c1/1 is invoked", "c1#3 the record about c1/2"])
+            &["c1#2 c1/1 is invoked", "c1#3 the record for c1/2"])
 }
 
 /// A retry through another server, followed by a get.

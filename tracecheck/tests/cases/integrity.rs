@@ -39,7 +39,7 @@ fn received() -> Script {
     Script::started(3).send(1, Kind::AppendReply, 2, 0).recv(2, 1).clone()
 }
 
-/// Two messages cross, and each send names the receipt of the other message as its cause.
+/// Two messages cross in flight, and each send names the receipt of the other message as its cause.
 fn causal_cycle() -> Script {
     let mut script = Script::started(3);
     script.send(1, Kind::AppendReply, 2, 0).send(2, Kind::AppendReply, 1, 0).recv(1, 2).recv(2, 1);
@@ -89,7 +89,7 @@ fn clocks() -> Cases {
             "The vector clock of s2#2 contains 0 for s1, but the correct value is 2.",
             &["s2#2 the wrong clock"])
         .fail("a clock with an unknown node", with_clock(received(), &[(1, 2), (2, 2), (9, 4)]),
-            "The vector clock of s2#2 contains 4 for s9, which had no records before, but the correct value is 0.",
+            "The vector clock of s2#2 contains 4 for s9, which had no earlier records, but the correct value is 0.",
             &["s2#2 the wrong clock"])
         .pass("a correct clock", with_clock(received(), &[(1, 2), (2, 2)]), 1)
         .vacuous("no clock", Script::started(3).end())

@@ -34,7 +34,7 @@ pub(super) fn cases() -> Vec<Cases> {
     let foreign = Event::Return { op: op(2, 1), outcome: done() };
     let cases = Cases::of("K6")
         .fail("a get returns an overwritten value", closed(stale()),
-            "c2's get of x returned \"a\", although c1's put of \"b\" had returned before it was invoked, \
+            "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it was invoked, \
              so \"a\" had been overwritten.",
             &["c1#2 `put x = \"a\"` is invoked", "c1#3 `put x = \"a\"` returns: ok", "c1#4 `put x = \"b\"` is invoked",
               "c1#5 `put x = \"b\"` returns: ok", "c2#2 `get x` is invoked", "c2#3 `get x` returns: \"a\""])
@@ -44,7 +44,7 @@ pub(super) fn cases() -> Vec<Cases> {
             &["c1#2 `append x += \"a\"` is invoked", "c1#3 `append x += \"a\"` returns: ok", "c2#2 `get x` is invoked",
               "c2#3 `get x` returns: \"aa\""])
         .fail("a get without a value in its result", closed(run(&[(1, 1, get("x"), done())])),
-            "c1/1 (`get`) returned ok, which is not a valid result of this operation.",
+            "c1/1 (`get`) returned ok, which is not a valid result for this operation.",
             &["c1#3 returned"])
         .pass("sequential operations, one with an unknown outcome", closed(fine), 5)
         .pass("a put in progress", closed(at_once), 4)
@@ -52,7 +52,7 @@ pub(super) fn cases() -> Vec<Cases> {
         .unknown("records of a client are missing", closed(stale().skip(c(1), 1).invoke(op(1, 9), &get("x")).clone()),
             "the trace is incomplete")
         .unknown("an operation that was never invoked", closed(run(&[]).tell(c(1), foreign).clone()),
-            "an operation of another client, c2/1");
+            "another client's operation, c2/1");
     vec![cases, failed_writes()]
 }
 

@@ -27,14 +27,14 @@ fn matching() -> Cases {
     Cases::of("L5")
         .fail("a different operation", logs(&[(1, 1, 11), (2, 1, 12)], &[(1, 1, 11), (2, 1, 99)]),
             "Entry 2 of term 1 has one operation on s1 and a different one on s2.",
-            &["s1#2 the first record of the entry", "s2#2 the different entry 2 of term 1"])
+            &["s1#2 the first record of the entry", "s2#2 a different entry 2 of term 1"])
         .fail("a different operation on the same server",
             Script::of(2).start_with(1, 3, &[(1, 1, 11)]).write(1, &[(1, 1, 99)]).end(),
             "s1 changed the operation in its entry 1 of term 1.",
-            &["s1#2 the first record of the entry", "s1#3 the different entry 1 of term 1"])
+            &["s1#2 the first record of the entry", "s1#3 a different entry 1 of term 1"])
         .fail("a different previous entry", logs(&[(1, 1, 11), (2, 3, 32)], &[(1, 2, 21), (2, 3, 32)]),
             "Entry 2 of term 3 follows an entry of term 1 on s1, but an entry of term 2 on s2.",
-            &["s1#2 follows an entry of term 1", "s2#2 the different entry 2 of term 3"])
+            &["s1#2 follows an entry of term 1", "s2#2 a different entry 2 of term 3"])
         .fail("a leader sends its entry with the wrong index", sends((1, 1), &[(1, 1, 11)]),
             "s1 sent s2 its entry 1 as entry 2.", &["s1#11 the message"])
         .fail("a leader sends its entries one index early", sends((0, 0), &[(2, 1, 12), (3, 1, 13)]),
@@ -115,7 +115,7 @@ fn compacted_with(second: u64) -> Script {
     script.act(1, written).act(1, Event::LogCompact { upto: 3 }).apply(1, 3, 13).clone()
 }
 
-/// Like `applies`, followed by this many heartbeats from s1.
+/// Like `applies`, followed by `count` heartbeats from s1.
 fn followed_by_heartbeats(indexes: &[u64], count: u32) -> Script {
     applies(indexes).each(0..count, |script, _| script.append_record(1, 2, 1, (0, 0), &[])).clone()
 }
@@ -133,11 +133,11 @@ fn in_order() -> Cases {
             "s1 applied entry 4, but skipped entry 3.",
             &["s1#18 applied up to 2", "s1#19 applies 4"])
         .fail("an entry is applied twice", applies(&[2, 3, 3]).end(),
-            "s1 applied entry 3 again, although it had already applied all entries up to 3.",
+            "s1 applied entry 3 again, even though it had already applied all entries up to 3.",
             &["s1#19 applied up to 3", "s1#20 applies 3"])
         .fail("an entry is applied before it is committed",
             Script::committed(&FOUR_ENTRIES[..2]).write(1, &FOUR_ENTRIES[2..]).apply(1, 2, 12).apply(1, 3, 13).end(),
-            "s1 applied entry 3, although its commit index was only 2.",
+            "s1 applied entry 3, even though its commit index was only 2.",
             &["s1#17 applied up to 2", "s1#18 applies 3"])
         .fail("the commit index decreases",
             Script::committed(&FOUR_ENTRIES).set(1, |state| state.commit_index = 3).timeout(1).end(),
@@ -145,7 +145,7 @@ fn in_order() -> Cases {
             &["s1#17 commit index 4", "s1#18 a lower commit index"])
         .fail("the last committed entry is never applied", followed_by_heartbeats(&[2, 3], 30).end(),
             "s1 has known for 30 heartbeats that entry 4 is committed, but has not applied it.",
-            &["s1#17 commit index 4", "s1#49 entry 4 is not applied yet"])
+            &["s1#17 commit index 4", "s1#49 entry 4 has not been applied yet"])
         .pass("the last committed entry is applied late", followed_by_heartbeats(&[2, 3], 29).apply(1, 4, 14).end(), 3)
         .pass("in order, without the no-op", applies(&[2, 3, 4]).end(), 3)
         .pass("past a configuration that a snapshot compacts in the same step", compacted_with(0).end(), 1)

@@ -12,7 +12,7 @@ const FIRST: Entry = (1, 1, 11);
 const SECOND: Entry = (2, 1, 0);
 const THIRD: Entry = (3, 1, 0);
 
-/// s1 is the leader and has committed an entry of its term.
+/// s1 is the leader and has committed an entry from its own term.
 fn leader() -> Script {
     Script::committed(&[FIRST])
 }
@@ -90,7 +90,7 @@ fn one_change_at_a_time() -> Cases {
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#18 entry 3 changes the configuration; the commit index is 1"])
         .fail("no entry of the leader's term is committed", new_leader(),
-            "s1 changed the configuration before it had committed an entry of its own term 2.",
+            "s1 changed the configuration before it had committed an entry from its current term 2.",
             &["s1#12 entry 3 changes the configuration; the commit index is 0"])
         .fail("the previous change is overwritten", twice_there(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
@@ -131,7 +131,7 @@ fn uses_latest_configuration() -> Cases {
         .unknown("a record of the server is missing", deaf(1), "a configuration")
 }
 
-/// This leader replicates these entries to s2 and commits them.
+/// The leader replicates these entries to s2 and commits them.
 fn replicate_and_commit<'a>(script: &'a mut Script, leader: u8, entries: &[Entry]) -> &'a mut Script {
     let State { last_index, last_term, .. } = script.state(2);
     script.write(leader, entries).replicate(leader, 2, 1, (last_index, last_term), entries);
@@ -210,7 +210,7 @@ fn learners_catch_up() -> Cases {
         }
         script.configure(1, (6, 1, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
-    // s1 makes s4 a voter, but no other server receives the entry. s2, the next leader, continues with s4 as a learner.
+    // s1 promotes s4, but no other server receives the entry. s2, the next leader, still has s4 as a learner.
     let by_the_next = || {
         let mut script = taught().configure(1, THIRD, &[1, 2, 3, 4], &[], &[]).clone();
         let noop = (3, 2, 0);
@@ -236,15 +236,15 @@ fn learners_catch_up() -> Cases {
     };
     Cases::of("M4")
         .fail("the learner has no entries", promote(learning()),
-            "s1 made s4 a voter when s4 was known to have none of the leader's entries, although entry 1 \
+            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
              had been committed before it became a learner.",
             &["s1#22 entry 3: s4 becomes a voter"])
         .fail("a learner for the second time, without the entries in between", twice(false),
-            "s1 made s4 a voter when s4 was known to have entries up to 2, although entry 4 had been \
+            "s1 promoted s4 to voter when s4 was known to have entries up to 2, even though entry 4 had been \
              committed before it became a learner.",
             &["s4#4 has entries up to 2", "s1#44 entry 6: s4 becomes a voter"])
         .fail("the learner's entries are not the leader's", orphans(),
-            "s1 made s4 a voter when s4 was known to have none of the leader's entries, although entry 1 \
+            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
              had been committed before it became a learner.",
             &["s1#25 entry 3: s4 becomes a voter"])
         .pass("the learner has caught up", promote(taught()), 1)

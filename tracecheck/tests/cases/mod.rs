@@ -1,6 +1,6 @@
 //! Traces for each rule, with the expected verdicts.
 //!
-//! The first failing trace of a rule is also its example in the catalogue.
+//! Each rule's first failing trace also serves as its example in the catalogue.
 
 mod answers;
 mod appends;
@@ -28,7 +28,7 @@ use crate::script::Script;
 /// The expected verdict.
 #[derive(Clone, Debug)]
 pub(crate) enum Expect {
-    /// The rule holds, with this number of obligations.
+    /// The rule holds, with this many obligations met.
     Pass(u64),
     Vacuous,
     /// The sentence, and the witnesses in the form `s1#2 note`.

@@ -18,7 +18,7 @@ fn crashed() -> Script {
     script.set(2, |state| (state.term, state.voted_for) = SECOND_TERM).write_vote(2).clone()
 }
 
-/// s2 restarts with these contents on its disk, and restores them.
+/// s2 restarts with these contents on disk, and restores them.
 fn restarted(vote: Vote, entries: &[Entry]) -> Script {
     let (last_index, last_term, _) = entries.last().copied().unwrap_or_default();
     restarted_with_state(
@@ -76,7 +76,7 @@ pub(super) fn cases() -> Vec<Cases> {
             restarted_with_state(first, &ALL_ENTRIES, State { term: 1, last_index: 3, last_term: 1, ..FRESH }),
             "s2 restarted with term 1, votedFor none and a log up to entry 3 of term 1, but its disk \
              contained term 1, votedFor s1 and a log up to entry 3 of term 1.",
-            &["s2.2#1 the state with which it started", "s2.2#2 what its disk contained"])
+            &["s2.2#1 the state it started with", "s2.2#2 what its disk contained"])
         .fail("a durable entry is lost", restarted(first, &ALL_ENTRIES[..1]),
             "s2 restarted with no entry 2 on its disk, but the disk had contained entry 2 of term 1.", LATER_WRITES)
         .fail("a later write without an earlier one", restarted(SECOND_TERM, &ALL_ENTRIES[..2]),

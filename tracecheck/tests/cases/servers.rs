@@ -28,14 +28,14 @@ fn joins() -> Cases {
     let started = || Script::started(3);
     Cases::of("S2")
         .fail("joined without joining first", started().joined(2).end(),
-            "s2 recorded ServerJoined in incarnation 1 without ServerJoining before it.",
+            "s2 recorded ServerJoined in incarnation 1 without a preceding ServerJoining.",
             &["s2#2 joined"])
         .fail("joined twice", started().joining(2).joined(2).joined(2).end(),
             "s2 recorded ServerJoined twice in incarnation 1.",
             &["s2#3 first", "s2#4 second"])
         .fail("joining before a crash, joined after it",
             started().joining(2).restart(2, FRESH).joined(2).end(),
-            "s2 recorded ServerJoined in incarnation 2 without ServerJoining before it.",
+            "s2 recorded ServerJoined in incarnation 2 without a preceding ServerJoining.",
             &["s2.2#2 joined"])
         .pass("again after a restart", started().joining(2).joined(2).restart(2, FRESH).joining(2).end(), 3)
         .vacuous("no server joins", started().end())

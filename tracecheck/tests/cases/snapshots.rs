@@ -10,12 +10,12 @@ pub(super) fn cases() -> Vec<Cases> {
     vec![valid_snapshots(), identical_snapshots()]
 }
 
-/// s1 is the leader, and s2 has its four entries.
+/// s1 is the leader and has replicated its four entries to s2.
 fn replicated() -> Script {
     Script::led().write(1, &ENTRIES).replicate(1, 2, 1, (0, 0), &ENTRIES).clone()
 }
 
-/// s1 sends s2 a snapshot up to `index`. Afterwards, the log of s2 ends at `last`.
+/// s1 sends s2 a snapshot up to `index`. Afterwards, s2's log ends at `last`.
 fn installs(script: &mut Script, index: u64, last: u64) -> Script {
     script.send(1, Kind::InstallRequest, 2, 1).set(2, |state| {
         (state.last_index, state.commit_index) = (last, index.max(state.commit_index));
@@ -34,8 +34,8 @@ fn over_conflicting_log() -> Script {
     script.appended(1, 2, 3).snapshot(2, 2, 3, 7).installed(2, 2, 3, 7).end()
 }
 
-/// An entry from a new leader replaces three entries, and in the same step the service takes a snapshot of the entries
-/// before them.
+/// An entry from a new leader replaces three entries, and in the same step the service takes a snapshot of the
+/// preceding entries.
 fn while_entries_are_replaced() -> Script {
     let (first, new) = ((1, 1, 11), (2, 3, 32));
     let mut script = Script::of(3);
@@ -72,13 +72,13 @@ fn valid_snapshots() -> Cases {
             "s2 installed a snapshot up to entry 1, which matches its own entry 1, but removed its entries 2 to 4.",
             &["s2#11 the last index changes from 4 to 1"])
         .fail("beyond the commit index", Script::committed(&ENTRIES[..2]).taken(1, 3, 1, 7).end(),
-            "s1 took a snapshot up to entry 3, although its commit index was only 2.",
+            "s1 took a snapshot up to entry 3, even though its commit index was only 2.",
             &["s1#16 taken"])
         .fail("of an entry that was never committed", install(2, 3, 4),
             "s2 has a snapshot up to entry 3, but no leader had committed entry 3.",
             &["s2#10 a snapshot up to entry 3"])
         .fail("older than the applied state", installs(&mut applied(), 3, 4),
-            "s2 installed a snapshot up to entry 3, although it had already applied entries up to 4.",
+            "s2 installed a snapshot up to entry 3, even though it had already applied entries up to 4.",
             &["s2#16 applied up to 4", "s2#19 back to entry 3"])
         .fail("the log is compacted before the snapshot is written",
             committed().taken(1, 3, 1, 7).compact(1, 3).snapshot(1, 3, 1, 7).end(),
@@ -110,7 +110,7 @@ fn identical_snapshots() -> Cases {
             "s1 has a snapshot with index 4, but its data is the state after entry 2.",
             &["s1#19 the state after entry 2", "s1#20 a snapshot with index 4 and term 1"])
         .fail("different data", known().taken(1, 3, 1, 7).taken(2, 3, 1, 8).end(),
-            "s2 has a snapshot up to entry 3 whose data differs from the one on s1.",
+            "s2 has a snapshot up to entry 3 whose data differs from the snapshot on s1.",
             &["s1#19 the first record of the snapshot", "s2#14 a snapshot with index 3 and term 1"])
         .fail("a different term than the committed entry", known().taken(1, 3, 2, 7).end(),
             "s1 has a snapshot up to entry 3 with term 2, but entry 3 was committed with term 1.",

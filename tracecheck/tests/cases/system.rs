@@ -9,7 +9,7 @@ pub(super) fn cases() -> Vec<Cases> {
 }
 
 impl Script {
-    /// A server reports to the controller, after its last record, that it has joined.
+    /// After its last record, a server reports to the controller that it has joined.
     fn report_joined(&mut self, from: u8) -> &mut Script {
         let cause = self.last().at;
         let event = Event::Told { from: s(from), joined: true, coord_term: Some(1) };
@@ -40,7 +40,7 @@ fn ready() -> Cases {
             "The controller recorded SystemReady, but s3 had not reported that it had joined.",
             &["s3#3 not reported to the controller", "run#3 SystemReady is recorded"])
         .fail("one server had not joined", told_by(&[1, 2]).joining(3).report_joined(3).joined(3).ready().end(),
-            "The controller recorded SystemReady, but s3 had reported that it had joined before it actually did.",
+            "The controller recorded SystemReady, but s3 had reported joining before it actually joined.",
             &["run#3 the report", "run#4 SystemReady is recorded"])
         .fail("no coordinator", leaderless().ready().end(),
             "The controller recorded SystemReady, but no coordinator had been elected.",

@@ -19,11 +19,11 @@ fn terms() -> Cases {
             "s1 went back from term 5 to term 4.",
             &["s1#2 term 5", "s1#3 a lower term"])
         .fail("a restart forgets the term", real().term(1, 5).timeout(1).sync(1).restart(1, FRESH).end(),
-            "s1 restarted in term 0, although it had stored term 5 on its disk.",
+            "s1 restarted in term 0, even though it had stored term 5 on disk.",
             &["s1#3 term 5", "s1.2#1 a lower term"])
         .fail("a restart forgets the term, with assumed durability",
             started().term(1, 5).timeout(1).restart(1, FRESH).end(),
-            "s1 restarted in term 0, although it had been in term 5.",
+            "s1 restarted in term 0, even though it had already reached term 5.",
             &["s1#2 term 5", "s1.2#1 a lower term"])
         .fail("the disk returns to an older term", real().term(1, 5).sync(1).term(1, 4).sync(1).end(),
             "s1 wrote term 4 to its disk, which already had term 5.",
@@ -38,7 +38,7 @@ fn terms() -> Cases {
         .fail("a candidacy in the term of a received message",
             started().send(2, Kind::VoteReply, 1, 4).term(1, 4).recv(1, 2).proposal(1, 4).end(),
             "s1 became a candidate in term 4, which was not a new term for it.",
-            &["s1#3 learned this term from the message that it was handling"])
+            &["s1#3 learned of this term from the message it was handling"])
         .fail("votes requested without a new term", started().heartbeat(2, 1, 1).timeout(1).ask(1, 1).end(),
             "s1 requested votes in term 1 without starting a new term for the election.",
             &["s1#2 in term 1", "s1#4 requests votes"])
@@ -52,7 +52,7 @@ fn terms() -> Cases {
         .unknown("no end", started(), "3 obligations were met up to that point")
 }
 
-/// s2 is in term 1 when a message with term 3 arrives from s1, and in term `own` afterwards.
+/// s2 is in term 1 when a term 3 message arrives from s1, and is in term `own` afterwards.
 fn receives_term_3(kind: Kind, own: u64) -> Script {
     let mut script = Script::started(3);
     script.term(2, 1);
@@ -133,14 +133,14 @@ fn stale() -> Cases {
     };
     Cases::of("E9")
         .fail("resets a timer", receives(Kind::AppendRequest, 2, &[Timer::Election], nothing).end(),
-            "s1 received an AppendEntries RPC with the old term 2 while it was in term 5, and reset its \
+            "s1 received an AppendEntries RPC with stale term 2 while it was in term 5, and reset its \
              election timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 2"])
         .fail("changes the leader, the vote and the commit index",
             receives(Kind::InstallRequest, 4, &[], |state| {
                 (state.voted_for, state.leader_id, state.commit_index) = (Some(s(3)), Some(s(2)), 3);
             }).end(),
-            "s1 received an InstallSnapshot RPC with the old term 4 while it was in term 5, and changed its \
+            "s1 received an InstallSnapshot RPC with stale term 4 while it was in term 5, and changed its \
              vote from none to s3, changed its leader from none to s2 and moved its commit index from 0 to \
              3.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
@@ -148,25 +148,25 @@ fn stale() -> Cases {
             receives(Kind::VoteReply, 4, &[Timer::Quorum, Timer::Heartbeat], |state| {
                 (state.role, state.leader_id) = (Role::Leader, Some(s(1)));
             }).end(),
-            "s1 received a RequestVote reply with the old term 4 while it was in term 5, and changed its \
+            "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed its \
              role from follower to leader and reset its quorum timer and heartbeat timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("resets a timer because of an old pre-vote",
             receives(Kind::PreVoteRequest, 4, &[Timer::Election], nothing).end(),
-            "s1 received a PreVote request with the old term 4 while it was in term 5, and reset its election timer.",
+            "s1 received a PreVote request with stale term 4 while it was in term 5, and reset its election timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("gives up because an old request was refused", refused(4),
-            "s1 received a RequestVote reply with the old term 4 while it was in term 5, and changed its \
+            "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed its \
              role from candidate to follower.",
             &["s1#2 s1 is in term 5", "s1#4 a message with term 4"])
         .vacuous("gives up because the current request was refused", refused(5))
         .fail("a leader accepts an old entry", leading(|state| (state.last_index, state.last_term) = (4, 4)),
-            "s1 received an AppendEntries RPC with the old term 4 while it was in term 5, and changed the \
-             last index of its log from 3 to 4.",
+            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and changed its \
+             last log index from 3 to 4.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("a leader loses an entry", leading(|state| state.last_index = 2),
-            "s1 received an AppendEntries RPC with the old term 4 while it was in term 5, and changed the \
-             last index of its log from 3 to 2.",
+            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and changed its \
+             last log index from 3 to 2.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .pass("a leader appends its own entry in the same step", leading(|state| state.last_index = 4), 1)
         .pass("changes nothing", receives(Kind::AppendReply, 2, &[], nothing).end(), 1)

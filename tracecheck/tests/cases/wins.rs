@@ -8,7 +8,7 @@ pub(super) fn cases() -> Vec<Cases> {
     vec![quorums(), becomes_leader(), one_leader()]
 }
 
-/// s1 requests votes in term 1, and receives the vote of `voter`.
+/// s1 requests votes in term 1, and receives a vote from `voter`.
 fn voted(servers: u8, voter: u8) -> Script {
     Script::started(servers).campaign(1, 1).grant(1, voter, 1).recv(1, voter).clone()
 }
@@ -60,11 +60,11 @@ fn becomes_leader() -> Cases {
     let won = || voted(3, 2).accepted(1, 1).clone();
     Cases::of("E5")
         .fail("handles the next message instead", won().send(3, Kind::AppendReply, 1, 1).recv(1, 3).end(),
-            "s1 won the election of term 1, but did not become the leader; instead, it handled an \
+            "s1 won the election for term 1, but did not become the leader; instead, it handled an \
              AppendEntries reply from s3.",
             &["s1#8 wins the election", "s1#9 the next step"])
         .fail("has an election timeout instead", won().timeout(1).end(),
-            "s1 won the election of term 1, but did not become the leader; instead, it had an election timeout.",
+            "s1 won the election for term 1, but did not become the leader; instead, it had an election timeout.",
             &["s1#8 wins the election", "s1#9 the next step"])
         .pass("becomes the leader immediately", won().elected(1, 1).end(), 1)
         .vacuous("crashes", won().restart(1, State { term: 1, voted_for: Some(s(1)), ..FRESH }).end())
@@ -87,7 +87,7 @@ fn one_leader() -> Cases {
             elected().set(1, |state| (state.role, state.leader_id) = (Role::Follower, None)).timeout(1)
                 .send(2, Kind::AppendReply, 1, 3).recv(1, 2)
                 .append_record(1, 2, 3, (0, 0), &[]).end(),
-            "s1 sent s2 an AppendEntries RPC in term 3, although it was not the leader.",
+            "s1 sent s2 an AppendEntries RPC in term 3, even though it was not the leader.",
             &["s1#12 sent by a non-leader"])
         .pass("two terms", elected().election(3, 2, 4).end(), 2)
         .unknown("no end", elected().election(3, 2, 4).clone(), "2 obligations were met up to that point")

@@ -11,7 +11,7 @@ fn checker_agrees_with_the_reference() {
     assert!(good > 5_000 && bad > 5_000, "one of the verdicts is too rare: {good} and {bad}");
 }
 
-/// The operations of a real map of registers are linearizable, even with many pending operations.
+/// Histories produced by a real map of registers are linearizable, even with many pending operations.
 #[test]
 fn correct_histories_of_any_size_are_linearizable() {
     let mixes = [[2, 1, 0, 0, 0], [2, 1, 0, 2, 0], [2, 0, 3, 0, 0], [4, 1, 3, 2, 1]];
@@ -42,7 +42,8 @@ fn correct_histories_of_any_size_are_linearizable() {
     assert!(decided > 400, "only {decided} of 480 histories were decided");
 }
 
-/// The two algorithms for gets and puts of unique values agree on histories that are too long for the reference.
+/// The two algorithms for gets and puts of unique values agree on histories that are too long for the reference
+/// implementation.
 #[test]
 fn zones_and_the_search_agree() {
     let (mut good, mut bad) = (0, 0);
@@ -59,7 +60,7 @@ fn zones_and_the_search_agree() {
         };
         let mut operations = make(plan, seed);
         let by_zones = check(&history(&operations), Budget::default());
-        // An append of an empty value has no effect, but the zones algorithm does not support it.
+        // Appending an empty value has no effect, but the zone algorithm does not support it.
         let mut last = operations[0].clone();
         (last.client, last.call) = (99, KvCall::Append { key: "k0".to_owned(), value: String::new() });
         (last.outcome, last.returned) = (KvOutcome::Done {}, Some(last.invoked));

@@ -1,4 +1,4 @@
-//! Random EDN, and randomly damaged histories.
+//! Random EDN values and randomly corrupted histories.
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;

@@ -53,22 +53,22 @@ fn every_contradiction_has_its_own_sentence() {
         ("1 g b 1-2; 2 p:b ok 3-4", "c1's get of x returned \"b\" before c2's put of \"b\" was invoked.", 1),
         (
             "1 p:a ok 1-2; 1 p:b ok 3-4; 2 g a 5-6",
-            "c2's get of x returned \"a\", although c1's put of \"b\" had returned before it was invoked, so \"a\" had been overwritten.",
+            "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it was invoked, so \"a\" had been overwritten.",
             3,
         ),
         (
             "1 p:b ok 1-2; 2 g - 3-4",
-            "c2's get of x found no value, although c1's put of \"b\" had returned before it was invoked.",
+            "c2's get of x found no value, even though c1's put of \"b\" had returned before it was invoked.",
             2,
         ),
         (
             "1 p:a ok 1-2; 2 p:b ok 3-10; 3 g b 4-5; 4 g a 6-7",
-            "c4's get of x returned \"a\", although c3's get had found \"b\" before it was invoked: by then, \"a\" had been overwritten.",
+            "c4's get of x returned \"a\", even though c3's get had found \"b\" before it was invoked: by then, \"a\" had been overwritten.",
             3,
         ),
         (
             "1 a:1 ok 1-2; 2 a:2 ok 3-4; 3 g 1 5-6",
-            "c3's get of x returned \"1\", although c2's append of \"2\" had returned before it was invoked: \"2\" is missing.",
+            "c3's get of x returned \"1\", even though c2's append of \"2\" had returned before it was invoked: \"2\" is missing.",
             2,
         ),
         (
@@ -78,7 +78,7 @@ fn every_contradiction_has_its_own_sentence() {
         ),
         (
             "1 a:1 ok 1-9; 2 a:2 ? 1-9; 3 g 12 2-3; 4 g 1 4-5",
-            "c4's get of x returned \"1\", although c3's get had returned \"12\" before it was invoked and no operation had shortened the value.",
+            "c4's get of x returned \"1\", even though c3's get had returned \"12\" before it was invoked and no operation had shortened the value.",
             2,
         ),
         (
@@ -88,12 +88,12 @@ fn every_contradiction_has_its_own_sentence() {
         ),
         (
             "1 p:a ok 1-2; 2 c:a:b yes 3-6; 3 c:a:c yes 3-6",
-            "c2's cas from \"a\" to \"b\" and c3's cas from \"a\" to \"c\" both found \"a\" in x, but the key had this value only once, and the first of the two had replaced it.",
+            "c2's cas from \"a\" to \"b\" and c3's cas from \"a\" to \"c\" both found \"a\" in x, but the key held that value only once, and whichever ran first would have replaced it.",
             2,
         ),
         (
             "1 p:a ok 1-2; 2 c:a:b no 3-4",
-            "c2's cas of x did not find \"a\", but in every valid order of the other operations, the value of x was \"a\" at that point.",
+            "c2's cas on x did not find \"a\", but in every valid order of the other operations, the value of x was \"a\" at that point.",
             2,
         ),
     ] {
@@ -129,7 +129,7 @@ fn long_histories_are_reduced_to_a_few_operations() {
         );
     }
     let why = explain(&(text + "4 g v298 3001-3002"));
-    assert!(why.sentence.starts_with("c4's get of x returned \"v298\", although c"), "{}", why.sentence);
+    assert!(why.sentence.starts_with("c4's get of x returned \"v298\", even though c"), "{}", why.sentence);
     assert!(why.minimal);
     assert_eq!(why.needed.iter().filter(|needed| **needed).count(), 3, "{}", why.picture(80));
     assert!(why.operations.len() <= 4, "{}", why.picture(80));
@@ -158,7 +158,7 @@ fn explanation_is_printed_completely() {
     assert_eq!((ran.code, ran.err.as_str()), (1, ""));
     let expected = "\
 history.edn: FAIL
-  c2's get of x returned \"a\", although c1's put of \"b\" had returned before it
+  c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it
   was invoked, so \"a\" had been overwritten.
 
 The 3 operations that cannot be ordered on key \"x\"; time runs from left to
@@ -170,7 +170,7 @@ right:
 The closest valid order does not include c2's get:
   1. c1 put \"a\": ok
   2. c1 put \"b\": ok
-To fit into this order, it would have had to find \"b\".
+To fit into this order, it would have had to observe \"b\".
 ";
     assert_eq!(ran.out, expected, "{}", ran.out);
 }

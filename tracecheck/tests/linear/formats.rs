@@ -122,7 +122,7 @@ fn every_format_is_detected() {
         let (code, out) = run_verbose(&cli, name, &bad);
         assert_eq!(code, 1, "{out}");
         assert!(
-            out.contains("c2's get of ") && out.contains(" returned \"1\", although c1's "),
+            out.contains("c2's get of ") && out.contains(" returned \"1\", even though c1's "),
             "{name}: {out}"
         );
     }
@@ -141,7 +141,7 @@ fn outcomes_in_other_formats_are_understood() {
     // A write that timed out may take effect at any later time, or never.
     assert_eq!(codes(jepsen("2")), 0);
     assert_eq!(codes(jepsen("3")), 0);
-    // A cas that failed had no effect, and nil is the initial value.
+    // A failed cas has no effect, and nil is the initial value.
     assert_eq!(codes(jepsen("4")), 1);
     assert_eq!(codes(jepsen("nil")), 1);
     assert_eq!(
@@ -216,7 +216,7 @@ fn unreadable_files_produce_a_one_line_error() {
             "line 3 has `[1 2` with an unclosed bracket",
         ),
         (lines(&j, 3, "INFO  jepsen.util - 1\t:invoke\t:cas\t1"), "line 3 has a :cas without its two values"),
-        (lines(&j, 3, "what?"), "line 3 has none of :invoke, :ok, :fail and :info"),
+        (lines(&j, 3, "what?"), "line 3 does not contain :invoke, :ok, :fail or :info"),
         ("INFO  jepsen.core - Everything looks good!\n".to_owned(), "the file has no client operations"),
         (lines(&t, 3, "{\"TracerIdentity\":"), "line 3 is not JSON"),
         (t.replacen("\"VectorClock\"", "\"Clock\"", 1), "line 1 has no VectorClock"),
@@ -236,7 +236,7 @@ fn unreadable_files_produce_a_one_line_error() {
     assert_eq!(cli.run(&["linearizable"]).code, 2);
 }
 
-/// In a truncated history, a violation is still a violation, but any other verdict is unknown.
+/// In a truncated history, a violation still counts, but any other verdict becomes unknown.
 #[test]
 fn truncated_histories_are_unknown() {
     let cli = Cli::new();

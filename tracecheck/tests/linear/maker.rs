@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use tracecheck::linear::{History, Operation};
 use tracecheck::schema::{KvCall, KvOutcome};
 
-/// The kind of history to create. Probabilities are per thousand.
+/// The kind of history to generate. Probabilities are in parts per thousand.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     pub(crate) clients: u64,
@@ -17,7 +17,7 @@ pub(crate) struct Plan {
     pub(crate) mix: [u32; 5],
     /// The number of distinct values to put; 0 if every put writes a unique value.
     pub(crate) values: u32,
-    /// The probability that an operation's outcome remains unknown. Its client then continues under a new number.
+    /// The probability that an operation's outcome remains unknown. The client then continues with a new ID.
     pub(crate) unknown: u32,
     /// The maximum number of operations with an unknown outcome.
     pub(crate) most_unknown: usize,
@@ -39,14 +39,14 @@ struct Maker {
     random: Pcg64Mcg,
     now: u64,
     made: Vec<Operation>,
-    /// For each client, its number and its pending operation.
+    /// Each client's ID and pending operation.
     clients: Vec<(u64, Option<Pending>)>,
     names: u64,
     unknown: usize,
     /// Operations with an unknown outcome that may still take effect.
     floating: Vec<usize>,
     map: BTreeMap<String, String>,
-    /// The values that each key has had.
+    /// The values that each key has held.
     past: BTreeMap<String, Vec<String>>,
     fresh: u64,
 }
@@ -158,7 +158,7 @@ impl Maker {
         char::from_digit(10 + number, 36).expect("there are at most 26 values").to_string()
     }
 
-    /// Abandons an operation. Its client continues under a new number.
+    /// Abandons an operation. Its client continues with a new ID.
     fn give_up(&mut self, place: usize, index: usize) {
         self.names += 1;
         self.unknown += 1;

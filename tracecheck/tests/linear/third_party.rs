@@ -1,5 +1,5 @@
-//! Format variations that other tools produce, and unsupported ones that must be rejected because a misread history
-//! would be misjudged.
+//! Format variations produced by other tools, including unsupported ones, which must be rejected because a misread
+//! history would be misjudged.
 
 use crate::command::Cli;
 use serde_json::Value;
@@ -12,7 +12,7 @@ fn judge(text: &str, options: &[&str]) -> (i32, Value) {
     (ran.code, ran.json().pop().expect("a line"))
 }
 
-/// Checks each history, and compares the exit code and the sentence.
+/// Judges each history, and asserts the expected exit code and message.
 fn assert_verdicts(cases: &[(&str, i32, &str)]) {
     for (text, code, sentence) in cases {
         let (found, said) = judge(text, &[]);
@@ -64,7 +64,7 @@ fn every_clojure_form_is_supported() {
             1,
             "returned \"2\"",
         ),
-        ("[{:process 0, :type :invoke, :f :read}\n {:process 0, :type :ok, :f :read, :value nil}", 3, "line 2 is cut off"),
+        ("[{:process 0, :type :invoke, :f :read}\n {:process 0, :type :ok, :f :read, :value nil}", 3, "line 2 is truncated"),
         ("[{:process 0, :type :invoke, :f :txn, :value [[:r 1 nil]]}]", 2, "line 1 has an unknown operation `:txn`"),
     ]);
 }
@@ -110,11 +110,7 @@ fn independent_keys_are_judged_separately() {
     assert_verdicts(&[
         (&history("[7 4]"), 0, "4 operations on 2 keys"),
         (&history("[7 3]"), 1, "c1's get of 7 returned \"3\""),
-        (
-            &history("[8 4]"),
-            2,
-            "line 8 has a result for the key 8, although process 1 had invoked an operation on 7",
-        ),
+        (&history("[8 4]"), 2, "line 8 has a result for key 8, but process 1 invoked an operation on 7"),
         (&mixed, 2, "line 9 has no value of the form [key value]"),
     ]);
 }
@@ -131,15 +127,12 @@ fn lines_are_sorted_by_time() {
     assert_verdicts(&[
         (&logs(", :time 400", 1), 0, ""),
         (&logs(", :time 400", 2), 1, "before c0's put of \"2\" was invoked"),
-        // Operations at the same time are concurrent.
+        // Operations with the same timestamp are concurrent.
         (&logs(", :time 700", 2), 0, ""),
-        (&logs("", 1), 2, "line 5 has an earlier :time than line 4, and line 6 has none"),
+        (&logs("", 1), 2, "line 5 has an earlier :time than line 4, but line 6 has no :time"),
     ]);
     let (_, said) = judge(&logs(", :time 400", 1), &[]);
-    assert_eq!(
-        said["notes"][0],
-        "The lines are not in the order of their :time, so they were sorted by time."
-    );
+    assert_eq!(said["notes"][0], "The lines were out of order, so they were sorted by :time.");
     let dates = logs(", :time 400", 2)
         .replace(":time ", ":time #inst \"2024-03-01T10:00:00.")
         .replace("00}", "00Z\"}");
@@ -173,7 +166,7 @@ fn keys_may_have_an_initial_value() {
     assert!(
         said["notes"][0]
             .as_str()
-            .is_some_and(|note| note.contains("(lines 1-2), and the operation was reported as failed")),
+            .is_some_and(|note| note.contains("(lines 1-2), but the operation was reported as failed")),
         "{said}"
     );
 }
@@ -220,7 +213,8 @@ fn diagrams_are_aligned_by_terminal_cells() {
     );
 }
 
-/// A few operations explain the violation in a long history, even if the same values are written repeatedly.
+/// A violation in a long history is explained with just a few operations, even if the same values are written
+/// repeatedly.
 #[test]
 fn long_histories_with_few_values_are_explained_briefly() {
     let mut text = String::new();
@@ -236,7 +230,7 @@ fn long_histories_with_few_values_are_explained_briefly() {
     let needed = said["violation"]["needed"].as_array().map_or(0, Vec::len);
     assert!(code == 1 && needed == 2, "{said}");
     assert!(
-        said["sentence"].as_str().is_some_and(|said| said.contains("returned \"77\", although")),
+        said["sentence"].as_str().is_some_and(|said| said.contains("returned \"77\", even though")),
         "{said}"
     );
     let cli = Cli::new();

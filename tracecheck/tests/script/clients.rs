@@ -42,7 +42,7 @@ pub(crate) fn swapped(swapped: bool) -> KvOutcome {
 }
 
 impl Script {
-    /// Returns a script with three services without Raft, and a client that has started.
+    /// Returns a script with three unreplicated services and a started client.
     pub(crate) fn clerk() -> Script {
         Script::of(3)
             .each(1..=3, |script, number| script.tell(s(number), Event::ServerStart { server_id: s(number) }))
@@ -50,8 +50,8 @@ impl Script {
             .clone()
     }
 
-    /// Returns a script in which s1 is the leader of term 1 among three servers and has committed its no-op with s2,
-    /// and a client has started.
+    /// Returns a three-server script in which s1 is the leader of term 1, has replicated its no-op to s2 and committed
+    /// it, and a client has started.
     pub(crate) fn coordinated() -> Script {
         Script::committed(&[(1, 1, 0)]).begin(1).clone()
     }
@@ -61,7 +61,7 @@ impl Script {
         self.finish(1).end()
     }
 
-    /// s1, the leader of term 1, commits an entry with s2 and applies it.
+    /// s1, the leader of term 1, replicates an entry to s2, commits it and applies it.
     pub(crate) fn commits(&mut self, entry: Entry) -> &mut Script {
         let (index, _, operation) = entry;
         let prev = (index - 1, u64::from(index > 1));
@@ -81,7 +81,7 @@ impl Script {
         self.tell(s(server), Event::Executed { index, operation, op, call: Box::new(call.clone()), outcome })
     }
 
-    /// s1, the leader of term 1 with a log up to `last`, receives a reply that shows that s2 still follows it.
+    /// s1, the leader of term 1 with a log up to `last`, receives a reply showing that s2 still follows it.
     pub(crate) fn still_leads(&mut self, last: Index) -> &mut Script {
         self.replicate(1, 2, 1, (last, 1), &[])
     }
@@ -140,7 +140,7 @@ impl Script {
         self.kv_message(c(op.client_id), KvKind::Request, s(server).into(), op)
     }
 
-    /// A server forwards a request to another one, and both record it.
+    /// A server forwards a request to another server, and both record it.
     pub(crate) fn forward(&mut self, from: u8, to: u8, op: Op, call: &KvCall) -> &mut Script {
         let (sender, receiver) = (s(from), s(to));
         let (fwd, recvd) = match call.is_get() {

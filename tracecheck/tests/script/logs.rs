@@ -24,7 +24,7 @@ impl Script {
         self.act(number, Event::Restored { term, voted_for, snap_index, snap_term, entries })
     }
 
-    /// A server starts with this log on its disk, in term `term`.
+    /// A server starts in term `term` with this log on disk.
     pub(crate) fn start_with(&mut self, number: u8, term: Term, entries: &[Entry]) -> &mut Script {
         let (last_index, last_term, _) = entries.last().copied().unwrap_or_default();
         self.term(number, term).log(number, last_index, last_term).start(number);
@@ -119,7 +119,7 @@ impl Script {
         self.act(follower, Event::AppendConfirm { to: s(leader), term, match_index })
     }
 
-    /// The reply to an accepted AppendEntries is sent.
+    /// Sends the reply to an accepted AppendEntries.
     pub(crate) fn reply(&mut self, follower: u8, leader: u8, term: Term, match_index: Index) -> &mut Script {
         self.send_with(follower, Kind::AppendReply, leader, term, None, Some(match_index))
     }
@@ -194,13 +194,13 @@ impl Script {
         self.act(number, Event::LogCompact { upto })
     }
 
-    /// Returns a script in which s1 is the leader of term 1 with the vote of s2, among three servers with empty logs.
+    /// Returns a script with three servers and empty logs, in which s1 has won term 1 with s2's vote.
     pub(crate) fn led() -> Script {
         Script::started(3).election(1, 2, 1).clone()
     }
 
-    /// Returns a script in which s1, the leader of term 1, has committed these entries with s2. s2 has them, but does
-    /// not know yet that they are committed.
+    /// Returns a script in which s1, the leader of term 1, has replicated these entries to s2 and committed them. s2
+    /// does not yet know that they are committed.
     pub(crate) fn committed(entries: &[Entry]) -> Script {
         Script::led().write(1, entries).replicate(1, 2, 1, (0, 0), entries).commit(1, 1, entries).clone()
     }

@@ -1,7 +1,7 @@
 //! A concise way to write traces by hand: `Script::started(3).timeout(1).timeout(1).end()`.
 //!
-//! A `Script` numbers the records of each node and adds the node's state, so a test contains only what is relevant to
-//! it. It does not validate anything, because tests also need inconsistent traces.
+//! A `Script` numbers each node's records and adds the node's state, so tests contain only the relevant details. It
+//! does not validate anything, because tests also need inconsistent traces.
 
 mod clients;
 mod logs;
@@ -180,7 +180,7 @@ impl Script {
         self.tell(Node::Net, Event::Crash { server_id: s(number) })
     }
 
-    /// The server crashes and restarts with this state. With real disks, a record shows that the disk had the same
+    /// The server crashes and restarts with this state. With real disks, a record shows that the disk held the same
     /// state and no entries.
     pub(crate) fn restart(&mut self, number: u8, restored: State) -> &mut Script {
         self.restart_bare(number, restored);
@@ -263,7 +263,7 @@ impl Script {
         self.tell(s(from), Event::Send { kind, to: s(to), term, votes_for, match_index, says })
     }
 
-    /// The reply that grants a vote is sent.
+    /// Sends the reply that grants a vote.
     pub(crate) fn send_vote(&mut self, voter: u8, candidate: u8, term: Term) -> &mut Script {
         self.send_with(voter, Kind::VoteReply, candidate, term, Some(s(candidate)), None)
     }
@@ -273,12 +273,12 @@ impl Script {
         self.recv_arming(number, from, &[])
     }
 
-    /// Like `recv`, and the server resets timers.
+    /// Like `recv`, but the server also resets timers.
     pub(crate) fn recv_arming(&mut self, number: u8, from: u8, armed: &[Timer]) -> &mut Script {
         self.recv_earlier(number, from, 0, armed)
     }
 
-    /// Like `recv`, but for an earlier message, which was followed by `later` more.
+    /// Like `recv`, but for an earlier message; `later` is the number of messages sent after it.
     pub(crate) fn recv_earlier(
         &mut self,
         number: u8,
@@ -333,7 +333,7 @@ impl Script {
         self.leads(number).accepted(number, term).elected(number, term)
     }
 
-    /// A complete election that `number` wins with the vote of `voter`.
+    /// A complete election that `number` wins with `voter`'s vote.
     pub(crate) fn election(&mut self, number: u8, voter: u8, term: Term) -> &mut Script {
         self.campaign(number, term).grant(number, voter, term).leads(number).recv(number, voter);
         self.wins(number, term)
@@ -344,14 +344,14 @@ impl Script {
         self.send(leader, Kind::AppendRequest, follower, term).appended(leader, follower, term)
     }
 
-    /// Removes the state from the last record of this action.
+    /// Removes the state from the last record with this action.
     pub(crate) fn strip_state(&mut self, action: Action) -> &mut Script {
         let last = self.records.iter_mut().rev().find(|record| record.event.action() == action);
         last.expect("the script has such a record").state = None;
         self
     }
 
-    /// Removes the last record of this action, as if it had been lost or never written.
+    /// Removes the last record with this action, as if it had been lost or never written.
     pub(crate) fn lose(&mut self, action: Action) -> &mut Script {
         let last = self.records.iter().rposition(|record| record.event.action() == action);
         self.records.remove(last.expect("the script has such a record"));
@@ -370,7 +370,7 @@ impl Script {
         self.tell(Node::Run, Event::RunEnd { records, completed: false }).clone()
     }
 
-    /// Returns the trace as the text of a file.
+    /// Returns the trace as file contents.
     pub(crate) fn text(&self) -> String {
         let mut out = Vec::new();
         write_header(&self.header, &mut out);

@@ -25,8 +25,8 @@ const FLAGS: [&str; 9] = [
     "--hide-scrollbars",
     "--remote-debugging-pipe",
 ];
-/// The browser reads from file descriptor 3 and writes to file descriptor 4. As root, it only starts with its sandbox
-/// disabled.
+/// The browser reads from file descriptor 3 and writes to file descriptor 4. When run as root, it will not start unless
+/// its sandbox is disabled.
 const LAUNCH_SCRIPT: &str = r#"[ "$(id -u)" != 0 ] || set -- --no-sandbox "$@"
 exec "$BROWSER" "$@" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 
@@ -45,7 +45,7 @@ pub(crate) struct Browser {
     _profile: TempDir,
 }
 
-/// Returns the browser to start, or why there is none.
+/// Returns the browser to launch, or the reason none is available.
 fn find() -> Result<String, String> {
     let setting = std::env::var(BROWSER_VARIABLE).unwrap_or_default();
     if !cfg!(unix) {
@@ -64,8 +64,8 @@ fn find() -> Result<String, String> {
 }
 
 impl Browser {
-    /// Starts a browser. If there is none, prints that `what` was skipped and why, or panics if `RAFTLAB_BROWSER` is
-    /// `required`.
+    /// Launches a browser. If none is available, prints that `what` was skipped and why, or panics if `RAFTLAB_BROWSER`
+    /// is `required`.
     pub(crate) fn start(what: &str) -> Option<Browser> {
         match find() {
             Ok(browser) => Some(Browser::new(&browser)),

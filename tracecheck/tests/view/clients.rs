@@ -82,5 +82,5 @@ fn histories_from_other_tools_can_be_shown() {
         "{}",
         browser.text("#contradiction")
     );
-    assert!(browser.text("#event").contains("in line 4"), "{}", browser.text("#event"));
+    assert!(browser.text("#event").contains("at line 4"), "{}", browser.text("#event"));
 }

@@ -80,5 +80,5 @@ fn long_runs_are_trimmed_to_the_events_before_the_violation() {
     assert_eq!(cli.run(&["view", &trace, "--limit", "0"]).code, 2);
     assert_eq!(cli.run(&["view", &trace, "--from", "soon"]).code, 2);
     let late = cli.run(&["view", &trace, "--from", "0.010"]);
-    assert!(late.out.contains("The run has more events: 9 before them."), "{}", late.out);
+    assert!(late.out.contains("Some events are not shown: 9 earlier."), "{}", late.out);
 }

@@ -15,7 +15,7 @@ fn elected() -> Script {
     Script::started(3).election(1, 2, 1).heartbeat(1, 2, 1).end()
 }
 
-/// Writes the page of a trace and returns its path.
+/// Writes the page for a trace and returns its path.
 fn page(cli: &Cli, script: &Script, options: &[&str]) -> String {
     let trace = cli.file("run.jsonl", script.text());
     let ran = cli.run(&[&["view", &trace], options].concat());

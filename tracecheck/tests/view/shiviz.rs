@@ -1,4 +1,4 @@
-//! The ShiViz log, parsed the same way that ShiViz parses it.
+//! The ShiViz log, parsed the same way ShiViz parses it.
 
 use super::browser::Browser;
 use super::violating_trace;
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 
-/// Returns the text before the log, and the log, as ShiViz extracts them from a file: the first line is the regular
-/// expression, and the second, which would separate several runs, is empty.
+/// Returns the preamble and the log, as ShiViz extracts them from a file: the first line is the regular expression, and
+/// the second line, which would hold the delimiter between runs, is empty.
 fn exported() -> (String, String, usize) {
     let cli = Cli::new();
     let script = violating_trace("E3");

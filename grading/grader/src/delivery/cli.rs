@@ -19,12 +19,12 @@ pub enum Command {
     Export(Export),
     /// Prepare each student's feedback page for distribution.
     #[command(
-        after_help = "Examples:\n  cargo grade pages class     an archive to upload to Canvas or Moodle, \
-            for submissions as downloaded from there\n  cargo grade pages           a folder with a list \
-            of email addresses, for mail merge"
+        after_help = "Examples:\n  cargo grade pages class     an archive to upload to Canvas or Moodle, if the \
+            submissions were downloaded from there\n  cargo grade pages           a folder with a list of email \
+            addresses, for mail merge"
     )]
     Pages(PagesArguments),
-    /// Merge the grades of several machines that ran `cargo grade run --shard`.
+    /// Merge the grades from several machines that ran `cargo grade run --shard`.
     #[command(
         after_help = "Example:\n  cargo grade merge grades-1 grades-2 grades-3 --out grades\n\nNothing is \
             written if a submission is missing or duplicated, or if kits, seeds or sandboxes differ."
@@ -88,10 +88,10 @@ pub struct BundledArguments {
     /// The folder with the unpacked bundle.
     #[arg(value_name = "DIR")]
     pub bundle: PathBuf,
-    /// The submission. Without one, the command builds what all submissions share.
+    /// The submission. If omitted, only the shared dependencies are built.
     #[arg(value_name = "SUBMISSION", requires = "results")]
     pub submission: Option<PathBuf>,
-    /// The file for the results, rewritten after each test.
+    /// The results file, rewritten after each test.
     #[arg(value_name = "RESULTS")]
     pub results: Option<PathBuf>,
 }
@@ -110,7 +110,7 @@ pub enum Export {
     Moodle(GradebookArguments),
     /// Export the whole class as JUnit XML, which most CI systems can display.
     Junit(ClassArguments),
-    /// Export the whole class as Markdown, for the job summary of GitHub Actions.
+    /// Export the whole class as Markdown, for a GitHub Actions job summary.
     #[command(
         after_help = "Example:\n  cargo grade export github >> \"$GITHUB_STEP_SUMMARY\"\n\nThe summary \
             contains names, which everyone with read access to the repository can see."
@@ -127,7 +127,7 @@ pub enum Export {
     /// Export one submission for CodeGrade's tests.
     #[command(after_help = "Example, in a Custom Test:\n  cargo grade export codegrade >&3")]
     Codegrade(SubmissionArguments),
-    /// Export the anonymized code of the class for a plagiarism checker.
+    /// Export the class's code, anonymized, for a plagiarism checker.
     #[command(after_help = "Example:\n  cargo grade export similarity --for jplag --out similarity")]
     Similarity(SimilarityArguments),
 }
@@ -185,7 +185,7 @@ pub struct GradebookArguments {
     /// The file exported from the platform. It is not modified.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The column for the points of a lab, a part, or the `total` [default: found by its title]. Repeatable.
+    /// The column that receives the points for a lab, a part, or the `total` [default: matched by title]. Repeatable.
     #[arg(long, value_name = "PART=COLUMN")]
     pub column: Vec<String>,
     /// Enter zero for students who submitted nothing [default: leave their cells unchanged].
@@ -206,7 +206,7 @@ pub struct MachinesArguments {
     /// merge`.
     #[arg(long, value_name = "I/N")]
     pub shard: Option<Shard>,
-    /// File with secret seeds from `cargo grade seeds` [default: generate new ones].
+    /// Secret seeds file from `cargo grade seeds` [default: generate new seeds].
     #[arg(long, value_name = "FILE", requires = "is_final")]
     pub seeds: Option<PathBuf>,
 }
@@ -214,7 +214,7 @@ pub struct MachinesArguments {
 /// Arguments of `pages`.
 #[derive(Debug, Args)]
 pub struct PagesArguments {
-    /// The submissions as downloaded from Canvas or Moodle. Their names identify the students.
+    /// The submissions as downloaded from Canvas or Moodle. The file names identify the students.
     #[arg(value_name = "CLASS")]
     pub class: Option<PathBuf>,
     /// Output archive or folder [default: pages.zip, or pages if no class is given].

@@ -1,4 +1,4 @@
-//! Exports grades to platforms, gradebooks and other tools, and distributes grading over several machines.
+//! Exports grades to platforms, gradebooks and other tools, and distributes grading across several machines.
 //!
 //! Invariants: an ungraded result is never exported as a zero, and text written by students is escaped in every format.
 
@@ -14,7 +14,7 @@ pub mod text;
 use labs::error::CliError;
 use std::process::ExitCode;
 
-/// Runs one of the commands of this module.
+/// Runs one of this module's commands.
 ///
 /// # Errors
 /// See [`CliError`].

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// The list of the pages in a folder.
+/// The index file that lists the pages in a folder.
 const LIST: &str = "pages.csv";
 
 /// Runs the command.
@@ -59,8 +59,8 @@ fn warn(store: &Store, book: &Gradebook) -> Result<(), CliError> {
     let secret: BTreeSet<&str> = secret.map(|(name, _)| name.as_str()).collect();
     if !secret.is_empty() {
         note!(
-            "the pages do not show the results of {} yet. Run `cargo grade publish` to include the results \
-             of a final run",
+            "the pages do not show the results for {} yet. Run `cargo grade publish` to include the results of a \
+             final run",
             secret.into_iter().collect::<Vec<_>>().join(", ")
         );
     }
@@ -104,8 +104,8 @@ fn write_folder(book: &Gradebook, pages: Vec<Vec<u8>>, place: &Path) -> Result<E
         note!("no email address for {}. Add addresses to the class list", without_address.join(", "));
     }
     say!(
-        "{0} contains {count} pages. {0}/{LIST} lists the student and address of each, for a mail merge \
-         with attachments.",
+        "{0} contains {count} pages. {0}/{LIST} lists the student and email address for each page, for use in a \
+         mail merge with attachments.",
         place.display()
     );
     Ok(ExitCode::SUCCESS)
@@ -141,8 +141,8 @@ fn write_upload_archive(
     }
     if archive.is_empty() {
         return Err(CliError::usage(
-            "only Canvas and Moodle accept feedback pages, and only if the submissions still have their \
-             downloaded names. To send the pages by email, run `cargo grade pages` without a class",
+            "only Canvas and Moodle accept feedback pages, and only if the downloaded submissions have not been \
+             renamed. To send the pages by email, run `cargo grade pages` without a class",
         ));
     }
     bundle::write(&archive, place)
@@ -162,8 +162,8 @@ fn write_upload_archive(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns who can read a page that the platform attaches to this submission: one student, or the whole group for which
-/// it was submitted.
+/// Returns who can read a page attached to this submission: one student, or the whole group in the case of a group
+/// submission.
 fn readers(index: &Index, book: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
     let found: BTreeSet<usize> = submission
         .submitters

@@ -1,4 +1,4 @@
-//! The share of a class that one of several machines grades.
+//! Sharding: the subset of a class that one machine grades.
 
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;

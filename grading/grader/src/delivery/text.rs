@@ -1,6 +1,6 @@
 //! Sanitizes untrusted text for files that other programs read.
 
-/// Removes terminal control characters and characters that change the writing direction.
+/// Removes terminal and bidirectional control characters.
 pub fn sanitize(text: &str) -> String {
     let replaced = |letter: char| match letter {
         '\n' | '\t' => letter,
@@ -11,12 +11,12 @@ pub fn sanitize(text: &str) -> String {
     text.replace("\r\n", "\n").chars().map(replaced).collect()
 }
 
-/// Returns plain text on a single line. A line break could be used to forge another student's line.
+/// Returns plain text on a single line, because a line break could be used to forge output for another student.
 pub fn single_line(text: &str) -> String {
     sanitize(text).split(['\n', '\t']).map(str::trim_end).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns plain text with at most `most` characters.
+/// Returns plain text, truncated to at most `most` characters.
 pub fn truncate(text: &str, most: usize) -> String {
     let text = sanitize(text);
     match text.char_indices().nth(most) {
@@ -25,7 +25,7 @@ pub fn truncate(text: &str, most: usize) -> String {
     }
 }
 
-/// Returns a single line in which Markdown has no effect.
+/// Returns the text on a single line with Markdown syntax escaped.
 pub fn escape_markdown(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for letter in sanitize(text).chars() {

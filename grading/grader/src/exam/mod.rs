@@ -1,6 +1,6 @@
 //! `cargo grade exam`: gives each student their own code with one planted bug, to find and fix.
 //!
-//! The returned code is graded like any submission: every fix that passes the tests counts.
+//! The returned code is graded like any other submission, so any fix that passes the tests is accepted.
 
 mod returned;
 
@@ -15,13 +15,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-/// The cargo configuration of a checkout, which contains the grader's settings.
+/// A checkout's cargo configuration, which contains the grader's settings.
 const CONFIG: &str = ".cargo/config.toml";
 /// The instructions for the student.
 const TASK: &str = "EXAM.md";
 /// The file in which the student describes the bug.
 const ANSWER: &str = "mistake.txt";
-/// The cargo configuration that locates the vendored crates, wherever the two folders are copied.
+/// The cargo configuration that points to the vendored crates. It works wherever the two folders are copied.
 const VENDOR_CONFIG: &str = "
 [source.crates-io]
 replace-with = \"vendored\"
@@ -101,13 +101,13 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     }
     let shown = out.display();
     say!(
-        "{shown} contains a folder for each of {} students, with instructions in {TASK}. {} describes the \
-         bugs; do not distribute it.",
+        "{shown} contains {} student folders, each with instructions in {TASK}. {} describes the bugs; do not \
+         distribute it.",
         rows.len(),
         solutions.display()
     );
     if arguments.vendor {
-        say!("Machines without network access also need {shown}/{CRATES}, next to the student's folder.");
+        say!("On machines without network access, also copy {shown}/{CRATES} next to the student's folder.");
     }
     say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
     for (id, why) in without {
@@ -116,7 +116,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the folder with the descriptions of the bugs, which is not distributed.
+/// Returns the folder that holds the bug descriptions. It is not given to students.
 fn solutions_folder(out: &Path) -> PathBuf {
     let mut name = out.as_os_str().to_owned();
     name.push("-solutions");
@@ -134,10 +134,10 @@ fn write_error(path: &Path, why: &std::io::Error) -> CliError {
 /// Returns the instructions for the student.
 fn instructions(part: &str, minutes: u32) -> String {
     format!(
-        "# Find the bug: {part}\n\nThis is working code with one small bug in {part}. Some of its tests \
-         fail:\n\n```sh\ncargo labs run {part}\n```\n\n1. Find and fix the bug. Every fix that passes all \
-         tests of the part counts.\n2. Describe the bug in one sentence in `{ANSWER}`.\n\nYou have \
-         {minutes} minutes.\n"
+        "# Find the bug: {part}\n\nThis code works except for one small bug in {part}, which makes some tests \
+         fail:\n\n```sh\ncargo labs run {part}\n```\n\n1. Find and fix the bug. Any fix that passes all of this \
+         part's tests is accepted.\n2. Describe the bug in one sentence in `{ANSWER}`.\n\nYou have {minutes} \
+         minutes.\n"
     )
 }
 
@@ -154,7 +154,8 @@ fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
     Err(CliError::failed("cannot copy the crates. Fix the error above, or omit --vendor"))
 }
 
-/// Plants a bug in a copy of the code at `place`. Returns a description of the bug, or why none could be planted.
+/// Plants a bug in a copy of the code at `place`. Returns a description of the bug, or the reason no bug could be
+/// planted.
 fn plant_bug(
     asker: &QuizGenerator,
     place: &Path,

@@ -1,4 +1,4 @@
-//! Grades the folders returned from an exam, and adds the points to the grades of the part.
+//! Grades the returned exam folders and adds the points to the part's grades.
 
 use super::{ANSWER, solutions_folder};
 use crate::class;
@@ -106,7 +106,7 @@ fn add(store: &Store, id: &str, part: &str, points: f64, what: &str) -> Result<(
     }
 }
 
-/// Returns the folder for the results of the exam, next to the solutions.
+/// Returns the exam results folder, which is next to the solutions.
 fn grades_folder(solutions: &Path) -> PathBuf {
     let name = solutions.to_string_lossy();
     format!("{}-grades", name.trim_end_matches("-solutions")).into()

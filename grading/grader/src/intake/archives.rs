@@ -33,13 +33,13 @@ const EXTENSIONS: [&str; 12] = [
 const DOCUMENTS: [&str; 10] =
     [".docx", ".xlsx", ".pptx", ".odt", ".ods", ".odp", ".epub", ".pages", ".numbers", ".jar"];
 
-/// Returns whether a file has the extension of a document.
+/// Returns whether the file name has a document extension.
 pub(super) fn is_document(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     DOCUMENTS.iter().any(|ending| name.ends_with(ending))
 }
 
-/// Returns the format of a file with these first bytes; `None` if it is not an archive.
+/// Detects the format from a file's first bytes; `None` if it is not an archive.
 pub(super) fn detect_format(beginning: &[u8]) -> Option<ArchiveFormat> {
     let foreign = || UNSUPPORTED.iter().find(|(mark, _)| beginning.starts_with(mark));
     if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"].iter().any(|mark| beginning.starts_with(mark)) {

@@ -1,7 +1,7 @@
-//! Matches the files of a submission with the files of the workspace.
+//! Maps submitted files to workspace files.
 //!
-//! A file is identified by as many of its parent folders as are present: `my-raft/raft/src/core/election.rs`,
-//! `core/election.rs` and a lone `election.rs` are all the same file. The files below a common folder form a tree. If a
+//! A file is identified by its name and whichever parent folders are present: `my-raft/raft/src/core/election.rs`,
+//! `core/election.rs` and a lone `election.rs` are all the same file. The files under a common folder form a tree. If a
 //! file occurs several times, the copy in the most complete tree is used, because the others are usually backups.
 
 use super::collect::{Anomaly, Candidate, Collector};
@@ -10,10 +10,10 @@ use labs::student_files::StudentFiles;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Folders of the kit that contain files with the same names as students' files, for example `tracecheck/src/read.rs`.
+/// Kit folders whose files can share a name with a student file, for example `tracecheck/src/read.rs`.
 const KIT_FOLDERS: [&str; 2] = ["src", "tests"];
 
-/// A possible match between a file of the submission and one of the workspace.
+/// A possible match between a submitted file and a workspace file.
 #[derive(Clone, Copy)]
 struct Match<'a> {
     /// The path in the workspace.
@@ -36,7 +36,8 @@ impl Match<'_> {
         names::display_name(&self.candidate.path.join("/"))
     }
 
-    /// Ranks the matches in one tree: first by matching folders, then by folders with exactly the same letter case.
+    /// Ranks the matches within a tree: first by the number of matching path components, then by how many also match in
+    /// case.
     fn rank(&self) -> (usize, usize) {
         let same =
             self.candidate.path.iter().rev().zip(self.file.rsplit('/')).filter(|(one, two)| one == two);
@@ -44,7 +45,7 @@ impl Match<'_> {
     }
 }
 
-/// Selects the student files among everything that was found, and adds notes about the rest.
+/// Selects the student files from everything that was found, and adds notes about the rest.
 pub(super) fn choose(seen: Collector, list: &StudentFiles) -> ExtractedFiles {
     let open = seen.has_own_core().then(|| list.for_open_style());
     let list = open.as_ref().unwrap_or(list);
@@ -94,14 +95,14 @@ fn add_text(one: &Match<'_>, taken: &mut ExtractedFiles) {
     }
     if let Some(line) = strange {
         taken.notes.push(format!(
-            "{file}, line {line}, contains characters that are not UTF-8. Each was replaced with \u{fffd}. \
-             Save the file as UTF-8."
+            "{file}, line {line}, contains invalid UTF-8. Each invalid character was replaced with \u{fffd}. Save \
+             the file as UTF-8."
         ));
     }
     taken.files.insert(file.to_owned(), text.into_bytes());
 }
 
-/// Returns the other Rust files in the folders of the selected files, by their paths in the workspace.
+/// Returns the workspace paths of the other Rust files that share a folder with a selected file.
 fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<String> {
     let folder = |one: &&Match<'a>| {
         let (_, folder) = one.candidate.path.split_last()?;
@@ -115,7 +116,7 @@ fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<St
     others.iter().filter_map(in_workspace).collect()
 }
 
-/// Finds the workspace file that matches a candidate best.
+/// Finds the workspace file that best matches a candidate.
 fn find_match<'a>(
     candidate: &'a Candidate,
     list: &'a StudentFiles,
@@ -157,7 +158,7 @@ fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
     let folders_tell = matches.iter().any(|one| one.matched_components > 1);
     let is_workspace = matches.iter().any(|one| one.is_full_match);
     let is_kits = |one: &Match<'_>| {
-        // In a workspace every package has a `src` folder, so that name does not tell them apart.
+        // In a workspace every package has a `src` folder, so that name does not distinguish packages.
         let folders = if is_workspace { &one.candidate.path } else { one.root() };
         let in_kit = folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
         !one.is_full_match && folders_tell && in_kit
@@ -235,7 +236,7 @@ fn anomaly_note(odd: Anomaly, count: usize, first: &str) -> String {
     }
 }
 
-/// Returns why the submission needs review, if it does.
+/// Returns the reason the submission needs review, if any.
 fn review_reason(taken: &ExtractedFiles, lost: &[String], list: &StudentFiles) -> Option<String> {
     match (taken.files.is_empty(), lost) {
         (_, [first, ..]) if !taken.missing.is_empty() => Some(first.clone()),

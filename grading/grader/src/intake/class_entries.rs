@@ -10,12 +10,12 @@ use std::io::{self, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Maximum size of a class in a compressed tar archive, which is unpacked to an unnamed temporary file.
+/// Maximum size of a class delivered as a compressed tar archive, which is unpacked to an anonymous temporary file.
 const MAX_CLASS_BYTES: u64 = 8 * 1024 * 1024 * 1024;
 /// Entries indicating that a folder is a single student's work rather than a class.
 const SUBMISSION_MARKERS: [&str; 9] =
     ["raft", "kvserver", "kvclient", "src", "core", "cargo.toml", ".git", "objects", "refs"];
-/// The folder with the vendored crates of an exam, next to the students' folders.
+/// The folder that holds an exam's vendored crates, next to the students' folders.
 pub(crate) const CRATES: &str = "crates";
 /// Course files that may be stored next to the submissions.
 const COURSE_FILES: [&str; 9] = [
@@ -30,7 +30,7 @@ const COURSE_FILES: [&str; 9] = [
     CRATES,
 ];
 
-/// A folder or file of a class.
+/// A folder or file in a class.
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) name: String,
@@ -153,7 +153,7 @@ pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
     loop {
         let mut others = level.iter().filter(|entry| !is_auxiliary(entry));
         let (Some(only), None) = (others.next(), others.next()) else {
-            // A class of one student, whose work consists of several folders, is left as it is.
+            // A single-student class whose submission has several folders is not unwrapped.
             return if is_single_submission(&level) || level.is_empty() { entries } else { level };
         };
         let inner = match (&only.pieces[..], only.is_folder) {

@@ -1,4 +1,4 @@
-//! Collects everything in a submission that may be a student file, and enforces the limits on its size.
+//! Collects all candidate student files in a submission and enforces the size limits.
 
 use super::archives;
 use super::input::Input;
@@ -9,7 +9,7 @@ use std::io::{self, Read};
 
 /// Maximum size of a source file, in bytes.
 const MAX_SOURCE_BYTES: u64 = 1024 * 1024;
-/// Maximum size of an archive inside another one.
+/// Maximum size of a nested archive.
 const MAX_NESTED_ARCHIVE_BYTES: u64 = 256 * 1024 * 1024;
 /// Maximum size of a single submission's archive inside a class archive.
 const MAX_SUBMISSION_ARCHIVE_BYTES: u64 = 1024 * 1024 * 1024;
@@ -25,7 +25,7 @@ const MAX_OTHER_FILES: usize = 2_000;
 /// Folders that never contain student files. Skipping build output also saves time.
 const SKIPPED_FOLDERS: [&str; 5] = ["target", ".git", "__macosx", "node_modules", ".svn"];
 
-/// A file that may be a student file.
+/// A candidate student file.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     /// The path components within the submission.
@@ -65,7 +65,8 @@ pub(super) struct Collector {
     unpack: Unpack,
 }
 
-/// Reads a file that may be an archive. Archives can be nested, so their readers call back into it through the collector.
+/// Reads a file that may be an archive. Archives can be nested, so the archive readers call this function recursively
+/// through the collector.
 type Unpack = fn(&mut Collector, &str, Input, usize);
 
 /// How to handle a file, judging by its name.
@@ -93,8 +94,7 @@ impl Collector {
         }
     }
 
-    /// Returns whether the submission contains a core of the student's own design. In that case the usual Raft files do
-    /// not count.
+    /// Returns whether the submission contains a student-designed core, in which case the usual Raft files are ignored.
     pub(super) fn has_own_core(&self) -> bool {
         let is_own = |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
         self.candidates.iter().any(|one| one.path.last().is_some_and(is_own))
@@ -112,7 +112,8 @@ impl Collector {
         self.anomalies.entry(odd).or_insert_with(|| (0, names::display_name(path))).0 += 1;
     }
 
-    /// Counts a file or folder, and returns how to handle it. `inside` is the number of enclosing archives.
+    /// Counts a file or folder toward the entry limit and returns how to handle it. `inside` is the number of enclosing
+    /// archives.
     pub(super) fn classify(&mut self, path: &str, inside: usize) -> Handling {
         self.entries += 1;
         let (way, leads_out) = names::split_path(path);
@@ -137,7 +138,7 @@ impl Collector {
         }
     }
 
-    /// Counts a folder, and returns whether to enter it.
+    /// Counts a folder toward the entry limit and returns whether to descend into it.
     pub(super) fn should_enter(&mut self, path: &str) -> bool {
         self.entries += 1;
         let name = path.rsplit('/').next().unwrap_or(path);
@@ -203,7 +204,7 @@ impl Collector {
         (self.unpack)(self, path, input, inside);
     }
 
-    /// Records that a part of the submission is damaged.
+    /// Records that part of the submission is corrupt.
     pub(super) fn record_damage(&mut self, path: &str) {
         self.record_read_error(format!(
             "{} is damaged or incomplete. Submit it again.",

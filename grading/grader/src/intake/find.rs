@@ -16,11 +16,11 @@ use std::path::Path;
 pub struct ClassContents {
     /// The submissions, by ID.
     pub submissions: Vec<Submission>,
-    /// Notes about entries that are not submissions or do not count.
+    /// Notes about entries that were ignored or are not submissions.
     pub notes: Vec<String>,
 }
 
-/// Finds the submissions in the folder or archive of a class.
+/// Finds the submissions in a class folder or archive.
 ///
 /// # Errors
 /// Returns an error if the class cannot be read or contains no submission.
@@ -84,7 +84,7 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
     }
     let lost: BTreeSet<String> = told.into_keys().map(|folder| names::display_name(&folder)).collect();
     if !lost.is_empty() {
-        notes.push(format!("{} lists missing folders: {}.", gradescope::FILE, names::list(&lost)));
+        notes.push(format!("{} lists folders that do not exist: {}.", gradescope::FILE, names::list(&lost)));
     }
     ClassContents { submissions, notes }
 }
@@ -166,15 +166,15 @@ fn by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedNa
                 (normalize(student), if is_repository(&entry) { Platform::GitHub } else { Platform::Plain });
             named.who.identifiers.insert(0, student.to_owned());
         }
-        // A platform's number for one student may equal the plain folder name of another.
+        // One student's platform ID can collide with another student's plain folder name.
         let key = (named.platform.uses_commits(), named.key.clone());
         students.entry(key).or_default().push((named, entry));
     }
     students.into_values().collect()
 }
 
-/// Builds a student's submission from the entries that count: all files that were submitted together, or else the
-/// latest one. The result has no ID yet.
+/// Builds a student's submission from the relevant entries: all files that were submitted together, or else the latest
+/// one. The result has no ID yet.
 fn latest_submission(class: &Path, mut all: Vec<(ParsedName, Entry)>, notes: &mut Vec<String>) -> Submission {
     let changed = |entry: &Entry| match &entry.pieces[..] {
         [Piece { place: Location::Disk(path), .. }] => {
@@ -213,7 +213,7 @@ fn latest_submission(class: &Path, mut all: Vec<(ParsedName, Entry)>, notes: &mu
         },
         _ => class.to_owned(),
     };
-    // For a folder, it is unknown which file was submitted last.
+    // With a folder, there is no way to tell which file was submitted last.
     let number = if counting.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
     let pieces = counting.into_iter().flat_map(|(ParsedName { file, .. }, entry)| {
         let keeps_name = entry.is_folder || file.is_empty();

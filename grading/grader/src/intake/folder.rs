@@ -1,4 +1,4 @@
-//! Reads folders on disk without ever leaving them, even if they are modified concurrently.
+//! Reads folders on disk without ever escaping them, even if they are modified concurrently.
 
 use super::collect::{Anomaly, Collector, Handling};
 use super::input::Input;
@@ -36,7 +36,7 @@ pub(super) fn read_piece(seen: &mut Collector, path: &Path, name: &str) {
     }
 }
 
-/// Opens a file, but does not follow links.
+/// Opens a file without following symlinks.
 pub(super) fn open(path: &Path) -> io::Result<File> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -165,7 +165,7 @@ mod system {
     use std::io;
     use std::path::{Path, PathBuf};
 
-    /// A folder. On this system, a link is followed only if it is swapped in just as the file is being opened.
+    /// A folder. On this platform, a symlink is followed only if it is swapped in just as the file is being opened.
     pub(in crate::intake) struct Folder(PathBuf);
 
     fn kind(of: std::fs::FileType) -> Kind {

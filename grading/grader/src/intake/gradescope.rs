@@ -21,7 +21,7 @@ pub(super) struct FolderMetadata {
 pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
     let mut all: BTreeMap<String, FolderMetadata> = BTreeMap::new();
     let mut folder = String::new();
-    // The top-level key of the folder to which the line belongs.
+    // The top-level key of the folder entry that the current line belongs to.
     let mut section = String::new();
     for line in text.lines() {
         let depth = line.len() - line.trim_start().len();
@@ -49,7 +49,7 @@ pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
                     about.who.push(Identity::default());
                 }
                 if let (Some(who), false) = (about.who.last_mut(), value.is_empty()) {
-                    // An email address identifies a person best, followed by a number.
+                    // An email address is the best identifier, followed by a student number.
                     let at = if key == "email" { 0 } else { who.identifiers.len() };
                     who.identifiers.insert(at, value);
                 }
@@ -77,7 +77,7 @@ fn unquote(value: &str) -> String {
     }
 }
 
-/// Parses a time such as `2026-10-01 21:59:00.123456000 Z`. Without a time zone, it is UTC.
+/// Parses a time such as `2026-10-01 21:59:00.123456000 Z`. The time zone defaults to UTC.
 fn parse_time(value: &str) -> Option<Timestamp> {
     let words: Vec<&str> = value.split_whitespace().filter(|word| !word.starts_with(['&', '!'])).collect();
     let [date, time, zone @ ..] = &words[..] else { return value.parse().ok() };

@@ -1,4 +1,4 @@
-//! Random access to bytes for several concurrent readers. The bytes are a file, a part of a file, or decompressed data.
+//! Shared random access to a byte source: a file, part of a file, or decompressed data.
 
 use std::io::{self, Read, Seek, SeekFrom};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ const ZIP64_SIGNATURE: &[u8] = b"PK\x06\x07";
 trait Source: Read + Seek + Send {}
 impl<T: Read + Seek + Send> Source for T {}
 
-/// A reader with its own position over shared bytes.
+/// A reader over shared bytes that keeps its own position.
 pub(super) struct Input {
     source: Arc<Mutex<dyn Source>>,
     start: u64,
@@ -45,8 +45,7 @@ impl Input {
         Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_at: 0, read_budget: left })
     }
 
-    /// Copies the remaining bytes of a reader to an unnamed temporary file. Returns `None` if there are more than
-    /// `most`.
+    /// Copies the rest of a reader to an anonymous temporary file. Returns `None` if it exceeds `most` bytes.
     pub(super) fn copy_of(reader: &mut dyn Read, most: u64) -> io::Result<Option<Input>> {
         let mut copy = tempfile::spooled_tempfile(MAX_BYTES_IN_MEMORY);
         let count = io::copy(&mut reader.take(most + 1), &mut copy)?;
@@ -68,7 +67,7 @@ impl Input {
         Ok(bytes)
     }
 
-    /// Opens a zip archive. Only the archive of a whole class may have more than 65,535 entries.
+    /// Opens a zip archive. Only a whole-class archive may have more than 65,535 entries.
     ///
     /// Before it reads the directory, the `zip` crate reserves memory for as many entries as the archive claims to
     /// have. A sparse file of many gigabytes, which takes no disk space, could claim billions and crash the grader. To

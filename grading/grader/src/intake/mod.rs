@@ -2,8 +2,8 @@
 //!
 //! A class is a folder or an archive with one folder, archive or git repository per student, named according to the
 //! platform's scheme. [`find`] lists the submissions and [`extract`] reads one of them. Only the files listed in
-//! `labs/student-files.toml` are extracted, from wherever they are in the submission. If a submission contains a core
-//! of the student's own design, the file list for the open style applies.
+//! `labs/student-files.toml` are extracted, from wherever they are in the submission. If a submission contains a
+//! student-designed core, the open-style file list applies.
 //!
 //! Invariants: nothing in a submission is executed, not even by git. Nothing is written to disk under a name that a
 //! student chose. Links are not followed, and pipes and devices are not opened. The resources per submission are
@@ -55,29 +55,29 @@ pub struct Submission {
     pub id: String,
     /// The path. Inside an archive: the path of the archive, followed by the path within it.
     pub path: PathBuf,
-    /// The people who submitted it: several if the platform names the members of a group.
+    /// The submitters. There are several if the platform lists the members of a group.
     pub submitters: Vec<Identity>,
     /// The time of submission, if the platform reports it. For a repository: the time of the last commit, according to
     /// the student's clock.
     pub submitted_at: Option<Timestamp>,
     /// Whether the platform's file name marks it as late. Only Canvas does this.
     pub marked_late: bool,
-    /// The platform's number for its last file, if any. Later submissions have higher numbers.
+    /// The platform's number for the last submitted file, if any. Later submissions have higher numbers.
     pub number: u64,
-    /// Whether the student may have forged the number that identifies them, as part of a file name.
+    /// Whether the identifying number could have been forged by the student as part of a file name.
     pub may_be_forged: bool,
-    /// The platform from which it was downloaded.
+    /// The platform the submission was downloaded from.
     pub platform: Platform,
-    /// The name that the platform gave to it, or to its last file.
+    /// The platform's name for the submission, or for its last file.
     platform_name: String,
-    /// The files and folders, in the order of submission as far as it is known.
+    /// The files and folders, in submission order where known.
     pieces: Vec<Piece>,
 }
 
 /// Everything that a platform reports about one person: names, logins, email addresses and numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// The values, the most specific first.
+    /// The identifiers, most specific first.
     pub identifiers: Vec<String>,
 }
 
@@ -94,9 +94,9 @@ pub enum Platform {
     Blackboard,
     /// Brightspace: "Download" in a submission folder.
     Brightspace,
-    /// Repositories of GitHub Classroom or Classroom 50.
+    /// GitHub Classroom or Classroom 50 repositories.
     GitHub,
-    /// Folders or archives with names chosen by people.
+    /// Manually named folders or archives.
     Plain,
 }
 
@@ -118,7 +118,7 @@ impl Platform {
     }
 }
 
-/// A file or folder of a submission. Most submissions consist of one.
+/// A file or folder in a submission. Most submissions have just one.
 #[derive(Clone)]
 struct Piece {
     /// The path in the submission; empty if the folder or archive is the whole submission.
@@ -131,20 +131,20 @@ struct Piece {
 enum Location {
     /// A file or folder on disk.
     Disk(PathBuf),
-    /// An entry of a zip archive that contains the class, by its index.
+    /// An entry in the class's zip archive, identified by index.
     Zipped(Arc<zip::ZipArchive<Input>>, usize),
-    /// Bytes of a tar archive that contains the class.
+    /// A byte range in the class's tar archive.
     Stored(Input),
 }
 
 /// The student files of one submission, with notes about the rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExtractedFiles {
-    /// The files by their path in the workspace, as UTF-8 with `\n` line endings.
+    /// The files, keyed by workspace path, as UTF-8 with `\n` line endings.
     pub files: Files,
-    /// The missing student files, by their path in the workspace. The starter's stubs are used instead.
+    /// The workspace paths of the missing student files. The starter's stubs are used instead.
     pub missing: Vec<String>,
-    /// Other Rust files next to the student files, by their path in the workspace. Most belong to the kit and are never
+    /// The workspace paths of other Rust files found next to the student files. Most belong to the kit and are never
     /// used. Any others were added by the student and have no effect.
     pub ignored: Vec<String>,
     /// Notes for the student and the instructor.
@@ -185,8 +185,8 @@ impl Submission {
         platforms::feedback_path(self.platform, &self.platform_name)
     }
 
-    /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local time without a zone,
-    /// which is initially interpreted in this machine's time zone.
+    /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local times without a
+    /// zone, and those are initially interpreted in this machine's time zone.
     ///
     /// Returns whether the submission has such a timestamp.
     pub fn set_zone(&mut self, zone: &TimeZone) -> bool {

@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 
 /// Maximum length of an ID.
 const MAX_ID_CHARS: usize = 32;
-/// Names that Windows does not allow for files.
+/// File names that are reserved on Windows.
 const RESERVED: [&str; 6] = ["con", "prn", "aux", "nul", "com", "lpt"];
 
 pub(super) fn is_number(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Removes the file name extension of an archive.
+/// Strips an archive extension from a file name.
 pub(super) fn strip_archive_extension(name: &str) -> &str {
     archives::extension_len(name).map_or(name, |length| &name[..name.len() - length])
 }
 
-/// Returns the course's name for a source file, in lowercase. Browsers and platforms append numbers to repeated
-/// uploads, and some platforms accept only text files: `Election (1).rs`, `election-2.rs`, `election.rs.txt`.
+/// Returns the canonical lowercase name of a source file. Browsers and platforms append numbers to repeated uploads,
+/// and some platforms accept only text files: `Election (1).rs`, `election-2.rs`, `election.rs.txt`.
 pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
     let name = if name.ends_with(".rs.txt") { &name[..name.len() - 4] } else { &name };
@@ -63,7 +63,7 @@ pub(super) fn join_path(path: &str, inside: &str) -> String {
 pub(super) fn display_name(name: &str) -> String {
     const MAX_SHOWN_CHARS: usize = 100;
     let plain = |letter: char| {
-        // Characters that change the writing direction can make a name look like another one.
+        // Bidirectional control characters can disguise one name as another.
         let turns =
             matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if letter.is_control() || turns || letter == '`' { '\u{fffd}' } else { letter }

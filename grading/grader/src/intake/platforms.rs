@@ -8,11 +8,11 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use std::collections::BTreeSet;
 
-/// The information in the name of a file or folder.
+/// The information encoded in a file or folder name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ParsedName {
     pub(super) platform: Platform,
-    /// A key that is the same for all files of one student.
+    /// A key shared by all files from the same student.
     pub(super) key: String,
     pub(super) who: Identity,
     pub(super) handed_in: Option<Timestamp>,
@@ -35,8 +35,8 @@ pub(super) struct ParsedName {
 /// | Brightspace | `1234-56789 - Alice Carrol - Oct 1, 2026 1159 PM`, and ` - raft.zip` if it is a file |
 /// | others | `alice`, `alice.zip`, `alice.git` |
 ///
-/// In every format the student's own file name comes last, and could imitate another platform's format with another
-/// student's number. If several patterns match, the one that leaves the longest file name therefore wins.
+/// In every format the student's own file name comes last, so it could imitate another platform's format and contain
+/// another student's number. If several patterns match, the one that leaves the longest file name wins.
 pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
     let canvas = || canvas(name);
     let as_canvas_writes = |named: &ParsedName| {
@@ -94,7 +94,7 @@ fn blackboard(name: &str) -> Option<ParsedName> {
     let (_, login) = person.rsplit_once('_')?;
     let (time, file) = rest.split_at_checked("2026-10-01-23-59-00".len())?;
     let handed_in = local_timestamp(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
-    // A login may contain `_` as well, so the class list is also searched for the text before it.
+    // A login can also contain `_`, so the class list lookup considers the text before the last `_` as well.
     let file = file.trim_start_matches('_');
     Some(ParsedName { handed_in, ..parsed_name(Platform::Blackboard, login, &[login, person], file) })
 }
@@ -140,8 +140,8 @@ fn canvas(name: &str) -> Option<ParsedName> {
     })
 }
 
-/// See [`super::Submission::feedback_path`]. The part of the name that the student chose is removed, because it could
-/// refer to another student.
+/// See [`super::Submission::feedback_path`]. The student-chosen part of the name is removed, because it could refer to
+/// another student.
 pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
     match platform {
         Platform::Canvas => {
@@ -157,7 +157,7 @@ pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
     }
 }
 
-/// Parses Canvas's name for a file of an anonymous assignment. The IDs are case-sensitive.
+/// Parses a Canvas file name from an anonymous assignment. The IDs are case-sensitive.
 fn canvas_anonymous(name: &str) -> Option<ParsedName> {
     let (late, rest) = name.strip_prefix("LATE_").map_or((false, name), |rest| (true, rest));
     let (id, rest) = rest.strip_prefix("anon_")?.split_once('_')?;

@@ -1,8 +1,8 @@
-//! Reads the files of the last commit of a git repository.
+//! Reads the files from a git repository's latest commit.
 //!
 //! Git reads the student's objects, but nothing else from the repository. It runs in a temporary repository that
-//! borrows these objects, so the student's configuration, hooks, filters and attributes have no effect, and git has no
-//! reason to reject a folder that belongs to another user. The commit is determined from three plain files.
+//! borrows those objects, so the student's configuration, hooks, filters and attributes have no effect, and git's
+//! ownership check does not reject a folder owned by another user. The commit is resolved from three plain files.
 //!
 //! Running git in the student's repository with its dangerous features disabled is not an option, because every version
 //! adds new ones. The existing crates that read repositories contain more code than this whole program.
@@ -18,7 +18,7 @@ use std::process::{Child, Command, Stdio};
 /// Maximum size of git's metadata files. They are small, unless the repository has thousands of branches.
 const MAX_GIT_FILE_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Maximum memory that git may allocate at once; beyond it, git fails.
+/// The largest single allocation that git is allowed to make. Larger ones make it fail.
 const MAX_ALLOCATION: &str = "256m";
 
 /// A repository with a commit.
@@ -79,7 +79,7 @@ impl Repository {
         check_self_contained(&objects)?;
         let commit = head(&folder)?;
         let ours =
-            tempfile::tempdir().map_err(|why| format!("a temporary folder cannot be created: {why}"))?;
+            tempfile::tempdir().map_err(|why| format!("a temporary folder could not be created: {why}"))?;
         let format = if commit.len() == 64 { "sha256" } else { "sha1" };
         let write = |name: &str, text: &str| std::fs::write(ours.path().join(name), text);
         let settings = format!(
@@ -88,7 +88,7 @@ impl Repository {
         std::fs::create_dir(ours.path().join("refs"))
             .and_then(|()| write("HEAD", "ref: refs/heads/none\n"))
             .and_then(|()| write("config", &settings))
-            .map_err(|why| format!("a temporary folder cannot be written: {why}"))?;
+            .map_err(|why| format!("a temporary folder could not be written to: {why}"))?;
         let objects = std::path::absolute(history.join("objects")).map_err(|why| why.to_string())?;
         Ok(Repository { objects, commit, scratch: ours })
     }
@@ -115,7 +115,7 @@ impl Repository {
     fn start(&self, arguments: &[&str]) -> Result<KillOnDrop, String> {
         self.git(arguments).spawn().map(KillOnDrop).map_err(|why| match why.kind() {
             io::ErrorKind::NotFound => "git is not installed or not in the PATH".to_owned(),
-            _ => format!("git cannot be started: {why}"),
+            _ => format!("git could not be started: {why}"),
         })
     }
 
@@ -129,7 +129,7 @@ impl Repository {
 
     /// Reads the files of the commit.
     fn read(&self, seen: &mut Collector) -> Result<(), String> {
-        // With `-t` git also lists folders, so that commits with nothing but nested folders reach the limit as well.
+        // With `-t`, git also lists folders, so a commit that contains only nested folders still hits the limit.
         let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", &self.commit])?;
         let mut lines = BufReader::new(listing.output());
         let (mut wanted, mut any) = (Vec::new(), false);
@@ -208,8 +208,8 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Fails if some objects are stored elsewhere, where they could belong to another student, or are not regular files,
-/// which could make git block.
+/// Fails if any objects are stored elsewhere (they could belong to another student) or are not regular files (git could
+/// block on them).
 fn check_self_contained(objects: &Folder) -> Result<(), String> {
     let entries = |folder: &Folder| folder.entries().map_err(|why| why.to_string());
     for (name, kind) in entries(objects)? {
@@ -229,7 +229,7 @@ fn check_self_contained(objects: &Folder) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the commit that is checked out or, in a bare repository, that of the default branch.
+/// Returns the checked-out commit or, in a bare repository, the tip of the default branch.
 fn head(history: &Folder) -> Result<String, String> {
     let head = read_text(history, "HEAD")?;
     let Some(branch) = head.trim().strip_prefix("ref: ") else { return parse_commit_id(&head) };
@@ -273,6 +273,6 @@ fn parse_commit_id(text: &str) -> Result<String, String> {
     if is_name {
         Ok(name.to_owned())
     } else {
-        Err("its branch does not contain a valid commit ID".to_owned())
+        Err("its branch does not point to a valid commit ID".to_owned())
     }
 }

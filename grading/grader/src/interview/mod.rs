@@ -1,5 +1,4 @@
-//! `cargo grade interview`: creates a sheet for each student with questions about their own code, for an interview of a
-//! few minutes.
+//! `cargo grade interview`: generates a sheet of questions about each student's own code, for use in a short interview.
 //!
 //! The questions come from `cargo labs quiz`, run in a checkout of the submission with students' programs in the
 //! sandbox. Students can therefore practise with the same kind of question, and the examiner need not know the code.
@@ -36,7 +35,7 @@ pub(crate) const MAX_CHANGES: &str = "150";
 /// Maximum number of attempts to replace a question that another student already has.
 const MAX_TRIES: u64 = 3;
 
-/// A change in requirements to discuss with the student.
+/// A requirements change to discuss with the student.
 #[derive(Clone, Debug, Deserialize)]
 struct Task {
     part: String,
@@ -94,7 +93,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let part = arguments.part.to_lowercase();
     let rows = submitted_rows(&store, &arguments.student, &part)?;
-    let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("a test parses the tasks");
+    let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks are validated by a test");
     std::fs::create_dir_all(&arguments.out)
         .map_err(|why| CliError::usage(format!("cannot create {}: {why}", arguments.out.display())))?;
     let (kit, count) = (Kit::discover()?, arguments.questions.get());
@@ -109,7 +108,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let mut without = 0;
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
-        // A student who is interviewed separately later gets the same questions.
+        // A student gets the same questions even if their sheet is generated separately later.
         let chance = student_seed(id, arguments.seed);
         let questions = made.get_or_create(number, id, |asked| {
             note!("{} of {}: {id}", number + 1, rows.len());
@@ -130,7 +129,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
             .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
     }
     say!(
-        "{} contains sheets for {} students, for printing or for the screen.",
+        "{} contains sheets for {} students, ready to print or read on screen.",
         arguments.out.display(),
         rows.len()
     );
@@ -142,7 +141,7 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the grades of these students, or of all students, who submitted this part.
+/// Returns the grades of the students who submitted this part, restricted to `students` if any are given.
 ///
 /// # Errors
 /// Returns an error if a student is unknown or nobody submitted the part.
@@ -183,7 +182,7 @@ fn is_solution(own: &Files, solution: &Files, part: &str) -> bool {
     is_same && bodies > 0
 }
 
-/// Creates questions about submissions, and plants bugs in them.
+/// Generates questions about submissions and plants bugs in them.
 pub(crate) struct QuizGenerator {
     pub(crate) kit: Kit,
     /// The directory with the kit's own programs.
@@ -235,7 +234,7 @@ impl QuizGenerator {
         Ok(place)
     }
 
-    /// Runs `quiz` or `hunt` on the code in this folder. Programs that contain this code run in the sandbox.
+    /// Runs `quiz` or `hunt` on the code in this folder. Programs built from that code run in the sandbox.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -266,7 +265,7 @@ impl QuizGenerator {
                 if !asked.contains(&question.key()) {
                     break;
                 }
-                // Another question of the same kind.
+                // Try another question of the same kind.
                 let others = self.quiz(place, part, number + 1, 1, seed.wrapping_add(again))?;
                 *question = others.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
             }
@@ -275,7 +274,7 @@ impl QuizGenerator {
         Ok(Ok(questions))
     }
 
-    /// Creates `count` questions, starting at `number`, which determines their kinds.
+    /// Generates `count` questions starting at `number`. A question's number determines its kind.
     fn quiz(
         &self,
         place: &Path,
@@ -293,10 +292,8 @@ impl QuizGenerator {
         if !questions.is_empty() {
             return Ok(Ok(questions));
         }
-        Ok(
-            Err(error_message(&output)
-                .unwrap_or_else(|| "there is nothing to ask about this code".to_owned())),
-        )
+        Ok(Err(error_message(&output)
+            .unwrap_or_else(|| "no questions could be generated for this code".to_owned())))
     }
 }
 

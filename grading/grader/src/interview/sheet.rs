@@ -1,4 +1,4 @@
-//! The interview sheet for one student, for the examiner. Each question comes with an answer that can be hidden.
+//! The examiner's interview sheet for one student. Each question comes with a collapsible answer.
 
 use super::{Question, Task};
 use crate::gradebook::Row;

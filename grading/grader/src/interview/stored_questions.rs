@@ -8,7 +8,7 @@ use labs::files::Files;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// The folder with one file of questions per student, next to the sheets.
+/// The folder next to the sheets that holds one question file per student.
 const FOLDER: &str = "questions";
 
 /// Returns the cache key for a student's questions: the part, the submission, the kit and the seed.
@@ -132,8 +132,8 @@ mod tests {
         }
     }
 
-    /// Creates questions for a class until it fails for one student. Returns all questions, and the students for whom
-    /// new ones were created.
+    /// Generates questions for a class, stopping at the first student for whom generation fails. Returns all questions
+    /// and the students who got new ones.
     fn ask(out: &Path, stopped_at: &str) -> (Vec<String>, Vec<&'static str>) {
         let store = Store { path: out.to_owned() };
         let ids = ["alice", "bob", "carol"];

@@ -33,7 +33,7 @@ pub fn class(book: &Gradebook) -> String {
 /// Adds a histogram of the points for a lab.
 fn write_histogram(body: &mut String, students: &[&Student], lab: &str) {
     let all = students.iter().map(|student| student.points(lab)).filter(|points| points.most > 0.0);
-    // Points that are not graded yet must not count as zero.
+    // Ungraded points must not count as zero.
     let (points, open): (Vec<_>, Vec<_>) = all.partition(|points| points.open == 0.0);
     let left_out = match open.len() {
         0 => String::new(),

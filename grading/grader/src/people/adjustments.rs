@@ -1,7 +1,7 @@
 //! `adjustments.toml`: manual grade adjustments, stored with the grades. Regrading preserves them.
 //!
 //! New entries are appended, and the rest of the file is never touched. This lets people edit the file by hand, and
-//! lets two commands add adjustments concurrently. Rewriting the whole file could lose one of the updates.
+//! lets two commands add adjustments concurrently. Rewriting the whole file could lose an update.
 
 use crate::naming;
 use labs::suggest;
@@ -34,7 +34,7 @@ pub struct Adjustment {
     pub points: f64,
     /// The reason, which is shown to the student.
     pub why: String,
-    /// The date; `None` for manual entries without one.
+    /// The date; `None` for undated manual entries.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "date")]
     pub date: Option<String>,
 }
@@ -59,7 +59,7 @@ impl Adjustment {
     }
 }
 
-/// A value as people type it, with or without quotes.
+/// A hand-typed value, with or without quotes.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a number, a date or quoted text")]
 enum RawValue {
@@ -118,7 +118,7 @@ impl Adjustments {
     /// Reads the file in the grades folder. If it does not exist, there are no adjustments.
     ///
     /// # Errors
-    /// Returns an error with file and line if the file cannot be read or parsed.
+    /// Returns an error with the file name and line number if the file cannot be read or parsed.
     pub fn load(grades: &Path) -> Result<Adjustments, String> {
         let Some(path) = naming::find_file(grades, FILE)? else { return Ok(Adjustments::default()) };
         let (text, _) = super::read(&path)?;
@@ -177,7 +177,7 @@ impl Adjustments {
     }
 }
 
-/// Parses points as people type them: `+5`, `-2.5` or `2,5`.
+/// Parses a hand-typed point value: `+5`, `-2.5` or `2,5`.
 ///
 /// # Errors
 /// Returns an error if the text is not a number.

@@ -19,8 +19,8 @@ pub(super) fn clean(cell: &str) -> String {
     quoted.or(marked).map(str::to_owned).unwrap_or(cell)
 }
 
-/// Returns an ID or login. The result is empty for the placeholders that spreadsheets and platforms write for a missing
-/// one.
+/// Parses an ID or login. Returns an empty string for the placeholders that spreadsheets and platforms use for missing
+/// values.
 ///
 /// # Errors
 /// Returns an error if a spreadsheet has rounded a long number and lost digits. The message is meant to follow a prefix
@@ -51,7 +51,7 @@ pub(super) fn parse_id(cell: &str) -> Result<String, String> {
         && number.split(['.', ',']).all(digits)
     {
         let (whole, rest) = number.split_once(['.', ',']).unwrap_or((number, ""));
-        // If there are as many digits as the exponent says, nothing was lost.
+        // If the number of digits matches the exponent, no precision was lost.
         return match power.parse::<usize>() {
             Ok(power) if power == rest.len() && whole.len() == 1 => Ok(format!("{whole}{rest}")),
             _ => Err(format!(

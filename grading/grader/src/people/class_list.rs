@@ -10,20 +10,20 @@ use std::path::Path;
 /// A person in the class list.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Person {
-    /// The course's ID for them: the column `id`, or else their login, email address or name.
+    /// The person's course ID: the `id` column, falling back to their login, email address or name.
     pub id: String,
-    /// Their name; empty if the list has none.
+    /// The person's name; empty if the list does not give one.
     pub name: String,
-    /// Their email address; empty if the list has none.
+    /// The person's email address; empty if the list does not give one.
     pub email: String,
-    /// Their section; empty for none.
+    /// The person's section; empty if none.
     pub section: String,
-    /// Their team, whose members submit together. Empty for none, or if it is unclear which of several groups is the
-    /// team.
+    /// The team that the person submits with. Empty if there is none, or if it is unclear which of several groups is
+    /// the team.
     pub group: String,
-    /// Days by which their deadlines are extended.
+    /// The person's deadline extension, in days.
     pub extra_days: f64,
-    /// Their other numbers and logins.
+    /// The person's other IDs and logins.
     pub other_ids: Vec<String>,
 }
 
@@ -42,7 +42,7 @@ pub struct ClassList {
 
 /// Possible delimiters. All of them are tried, because cells may contain commas, too.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
-/// Maximum number of rows above the column names.
+/// Maximum number of rows above the header row.
 const MAX_ROWS_ABOVE_TITLES: usize = 30;
 /// Rows in Canvas exports that are not students.
 const NOT_STUDENTS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"];
@@ -79,7 +79,7 @@ impl ClassList {
         ClassList::parse_with_lines(text, None).map(|(list, _)| list)
     }
 
-    /// Like [`ClassList::parse`], and also returns the line of each person.
+    /// Like [`ClassList::parse`], but also returns each person's line number.
     pub(crate) fn parse_with_lines(text: &str, teams: Option<&str>) -> Result<(ClassList, Vec<u64>), String> {
         // The CSV parser counts lines by their last character, and would otherwise be off by one.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
@@ -134,15 +134,13 @@ impl ClassList {
         let questions = questions.into_iter().chain(teams::similar_names_note(&list.people));
         list.notes.extend(questions.map(|question| format!(": {question}")));
         if list.people.is_empty() {
-            return Err(
-                " contains no students. Add a line for each student below the column names".to_owned()
-            );
+            return Err(" contains no students. Add a line for each student below the header row".to_owned());
         }
         Ok((list, lines))
     }
 }
 
-/// The rows below the column names.
+/// The rows below the header row.
 struct Table {
     delimiter: u8,
     columns: Columns,
@@ -153,7 +151,7 @@ struct Table {
 
 impl Table {
     fn read(text: &str) -> Result<Table, String> {
-        // Excel reads and writes a line `sep=;` with the delimiter.
+        // Excel reads and writes a `sep=;` line that specifies the delimiter.
         let first = text.lines().next().unwrap_or_default().trim();
         let told = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
         let mut best: Option<Table> = None;

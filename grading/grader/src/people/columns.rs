@@ -1,4 +1,4 @@
-//! Recognizes the columns of a class list by the names that people and platforms give them.
+//! Recognizes class list columns from the headers that people and platforms commonly use.
 
 use super::cells::clean;
 use crate::naming::fuzzy_key;
@@ -102,7 +102,7 @@ impl Columns {
         self.known.iter().any(|(field, ..)| tells.contains(field))
     }
 
-    /// Returns whether the name of the group column implies several groups per cell.
+    /// Returns whether the group column's header implies several groups per cell.
     pub(super) fn has_group_lists(&self) -> bool {
         const FIRST_PLURAL_RANK: usize = 5;
         self.known.iter().any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
@@ -143,7 +143,7 @@ pub(super) fn read(row: &StringRecord) -> Result<Columns, String> {
     }
     columns.known.sort_by_key(|(_, rank, place)| (*rank, *place));
     for (at, (field, rank, place)) in columns.known.iter().enumerate() {
-        // People can have several numbers and logins, each of which may identify a submission. All other data must be
+        // A person can have several IDs and logins, any of which may identify a submission. All other columns must be
         // unique.
         let many = matches!(field, Field::Id | Field::Login);
         let other =

@@ -1,4 +1,4 @@
-//! Reproduces how platforms write the names of people and groups in file names, according to their sources and
+//! Reproduces how each platform encodes person and group names in file names, based on its source code and
 //! documentation.
 
 use crate::intake::Platform;
@@ -9,7 +9,7 @@ use unicode_normalization::char::is_combining_mark;
 /// Returns a name as a platform writes it in file names, normalized for comparison.
 pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
     let changed: String = match platform {
-        // `sanitize_file_name` in its `content_zipper.rb` removes everything except Ruby's `[[:word:]]`.
+        // `sanitize_file_name` in Canvas's `content_zipper.rb` removes everything except Ruby's `[[:word:]]`.
         Platform::Canvas => {
             let is_word =
                 |letter: &char| letter.is_alphanumeric() || is_combining_mark(*letter) || *letter == '_';
@@ -27,7 +27,7 @@ pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
     normalize(&changed)
 }
 
-/// Returns a team's name as in GitHub's URLs: "My TEam Näme" becomes `my-team-name`.
+/// Converts a team name to a GitHub URL slug: "My TEam Näme" becomes `my-team-name`.
 fn slug(name: &str) -> String {
     let mut slug = String::new();
     for letter in name.nfc() {

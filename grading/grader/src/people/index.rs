@@ -1,4 +1,4 @@
-//! Finds people by numbers, logins, email addresses and names, without guessing.
+//! Looks up people by ID, login, email address or name, without guessing.
 
 use super::Person;
 use super::file_names::file_name_form;
@@ -6,19 +6,19 @@ use crate::intake::{Identity, Platform};
 use crate::naming::{fuzzy_key, normalize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// People, by their indexes in a list.
+/// A set of people, identified by their list indexes.
 type People = BTreeSet<usize>;
 /// A map from a normalized word to the people it identifies.
 type ByWord = BTreeMap<String, People>;
 
-/// An index of people by everything that identifies them.
+/// An index of people by all of their identifiers.
 #[derive(Default)]
 pub(crate) struct Index {
-    /// By the course's ID.
+    /// By course ID.
     course_ids: ByWord,
     /// By numbers, logins and complete email addresses.
     ids: ByWord,
-    /// By the part of the email address before the `@`.
+    /// By the local part of the email address (before the `@`).
     logins: ByWord,
     names: ByWord,
     groups: ByWord,
@@ -65,7 +65,7 @@ impl Index {
         self.course_ids.get(&normalize_id(id)).or_else(|| self.by_id(id))
     }
 
-    /// Resolves a word typed by an instructor: as an ID, or else as a person's name, or else as a group name.
+    /// Resolves a word typed by an instructor, trying it first as an ID, then as a person's name, then as a group name.
     pub(crate) fn resolve_name(&self, word: &str) -> People {
         let by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
         let found = self.resolve_id(word).or_else(by_name).or_else(|| self.groups.get(&normalize(word)));
@@ -137,8 +137,8 @@ impl Index {
         all.filter_map(|one| Some((before(one.0)?, one.1))).collect()
     }
 
-    /// Returns the prefix that several submissions have before a login, for example `lab2-`. A single occurrence is not
-    /// enough, because `joe-alice` may be a login as well.
+    /// Returns the prefix that precedes the login in several submission names, for example `lab2-`. A single occurrence
+    /// is not enough, because `joe-alice` could itself be a login.
     pub(crate) fn common_prefix<'a>(&self, names: impl Iterator<Item = &'a String>) -> Option<String> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for name in names {
@@ -165,7 +165,7 @@ fn index_file_names(platform: Platform, people: &[Person]) -> (Platform, ByWord,
         // On these platforms each site chooses the order of first and last names.
         let has_order = matches!(platform, Platform::Canvas | Platform::Moodle | Platform::Brightspace);
         for name in if has_order { name_rotations(&person.name) } else { name_forms(&person.name) } {
-            // Moodle puts the team's name before that of each member.
+            // Moodle prefixes each member's name with the team name.
             if platform == Platform::Moodle && !person.group.is_empty() {
                 add(&mut names, file_name_form(platform, &format!("{}-{name}", person.group)), at);
             }

@@ -16,8 +16,8 @@ pub struct Lateness {
     pub by: Option<SignedDuration>,
 }
 
-/// Returns how late a submission is for a student with this many extra days; `None` if it is on time or its time is
-/// unknown. Days are counted in this machine's time zone.
+/// Returns how late a submission is, allowing for the student's extra days; `None` if it is on time or its submission
+/// time is unknown. Days are counted in this machine's time zone.
 pub fn lateness(submission: &Submission, extra_days: f64, deadline: Option<Timestamp>) -> Option<Lateness> {
     lateness_in(&TimeZone::system(), submission, extra_days, deadline)
 }
@@ -66,7 +66,7 @@ impl fmt::Display for Lateness {
 pub struct LateRule {
     /// The penalty for each day or partial day, as a percentage of the possible points.
     pub a_day: f64,
-    /// The percentage of the possible points below which the penalty does not reduce a grade.
+    /// The minimum grade after the penalty, as a percentage of the possible points.
     pub at_least: f64,
 }
 

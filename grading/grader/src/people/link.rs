@@ -1,4 +1,4 @@
-//! Matches submissions with students, for the naming scheme of any platform.
+//! Matches submissions to students, whichever platform's naming scheme is used.
 
 use super::index::Index;
 use super::{ClassList, Person};
@@ -6,12 +6,12 @@ use crate::intake::{Identity, Platform, Submission};
 use crate::naming::normalize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The result of matching a class with its submissions.
+/// The result of matching students to submissions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MatchedClass {
-    /// All students, in the order of the class list.
+    /// All students, in class list order.
     pub people: Vec<MatchedStudent>,
-    /// IDs of submissions that match nobody in the class list.
+    /// IDs of submissions that do not match anyone in the class list.
     pub unmatched: Vec<String>,
     /// Notes about ambiguous, missing and duplicate submissions.
     pub notes: Vec<String>,
@@ -22,11 +22,12 @@ pub struct MatchedClass {
 pub struct MatchedStudent {
     /// The student.
     pub person: Person,
-    /// The ID of the submission that counts for them: their own or their group's. `None` if there is none.
+    /// The ID of the submission that counts for this student, either their own or their group's; `None` if there is
+    /// none.
     pub submission: Option<String>,
 }
 
-/// Finds the submission of each student. Without a class list, the class consists of everyone who submitted.
+/// Finds each student's submission. Without a class list, the class consists of everyone who submitted.
 pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
     let Some(list) = list else { return link_without_list(submissions) };
     let index = Index::new(&list.people);
@@ -66,8 +67,8 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClas
                 let own = last.into_iter().chain(all.iter().rev().copied()).find(|(_, is_own)| *is_own);
                 last = own.or(last);
                 format!(
-                    "it is unclear which was submitted last. Students who submitted their own are graded on that \
-                     one, and the others on {id}"
+                    "it is unclear which was submitted last. Students who submitted are graded on their own \
+                     submission, and the rest on {id}"
                 )
             };
             let sentence =
@@ -91,7 +92,7 @@ pub fn link(list: Option<&ClassList>, submissions: &[Submission]) -> MatchedClas
     }
     if !linked.unmatched.is_empty() {
         linked.notes.push(format!(
-            "Submissions that match nobody in the class list: {}.",
+            "Submissions that do not match anyone in the class list: {}.",
             linked.unmatched.join(", ")
         ));
     }
@@ -128,7 +129,7 @@ fn doubtful_teams(
     apart
 }
 
-/// Returns the people who submitted each submission, without the other members of their groups.
+/// Returns the actual submitters of each submission, excluding their other group members.
 fn owners(
     index: &Index,
     list: &ClassList,
@@ -151,8 +152,8 @@ fn owners(
         let mut owners = BTreeSet::new();
         for who in &submission.submitters {
             let found = index.find(submission.platform, who).and_then(|found| {
-                // A number in a file name chosen by the student proves nothing unless the name before it belongs to the
-                // same person.
+                // A number in a student-chosen file name is trusted only if the preceding name belongs to the same
+                // person.
                 let name = Identity { identifiers: who.identifiers.iter().take(1).cloned().collect() };
                 let is_known = !submission.may_be_forged
                     || index.find(submission.platform, &name).as_ref() == Ok(&found);

@@ -1,10 +1,10 @@
-//! Reads what an instructor specifies about students and points.
+//! Reads the instructor's configuration for students and points.
 //!
 //! There are four sources, all optional: `class.csv` lists the class ([`ClassList`]), and [`link`] finds each student's
 //! submission; `rubric.toml` changes points, seeds, limits and deadlines ([`Rubric`]); `adjustments.toml` contains
 //! manual adjustments ([`Adjustments`]). [`lateness`] compares submission times with deadlines.
 //!
-//! Invariant: the meaning of invalid input is never guessed. Each error gives the line number and says what to write
+//! Invariant: invalid input is reported, never guessed at. Each error gives the line number and says what to write
 //! instead.
 
 mod adjustments;
@@ -30,7 +30,7 @@ pub use rubric::Rubric;
 
 use std::path::Path;
 
-/// Returns the text of a file written by a person, and its name for use in messages.
+/// Returns the contents of a hand-written file, and its name for use in messages.
 fn read(path: &Path) -> Result<(String, String), String> {
     let name = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
     match tracecheck::text::read(path) {

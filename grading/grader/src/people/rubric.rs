@@ -5,7 +5,7 @@
 //! deadline = 2026-10-01T23:59:00              # or one for each part, in a table [deadline]
 //! late = "10% a day, at least 50%"            # without it, late submissions are marked but not penalized
 //! late-days = 4                               # free late days for each student per term
-//! teams = "Team"                              # for students in several groups: the prefix of team names
+//! teams = "Team"                              # for students in several groups: the team name prefix
 //! seeds = 100                                 # runs of each test
 //! data-loss = "50%"                           # maximum for a part whose tests show that acknowledged data can be lost
 //! hidden = ["lab2d", "lab2b_05_figure8"]      # parts and tests whose results students do not see
@@ -27,7 +27,7 @@ use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A course's grading rules. Everything that is not specified keeps its default.
+/// A course's grading rules. Unspecified settings keep their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rubric {
@@ -43,7 +43,7 @@ pub struct Rubric {
     pub minutes: Option<u64>,
     /// The memory limit in megabytes.
     pub megabytes: Option<u64>,
-    /// The maximum fraction of a part's points that can be earned if its tests show that acknowledged data can be lost.
+    /// The cap on a part's score, as a fraction of its points, if its tests show that acknowledged data can be lost.
     pub data_loss: Option<f64>,
     /// The deadlines, by part.
     pub deadlines: BTreeMap<String, Timestamp>,
@@ -52,13 +52,13 @@ pub struct Rubric {
     /// The number of free late days per term; `None` if the course has no such budget.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub late_days: Option<u64>,
-    /// The prefix of team names, for students who are in several groups.
+    /// The team name prefix, for students who are in several groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub teams: Option<String>,
     /// The course's time zone, for example `Europe/Berlin`; `None` for this machine's time zone.
     pub zone: Option<String>,
-    /// Whether the course's spreadsheets use semicolons between cells, and decimal commas. This is determined from the
-    /// class list.
+    /// Whether the course's spreadsheets use semicolon delimiters and decimal commas. This is inferred from the class
+    /// list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub semicolons: bool,
     /// Notes about ambiguous settings.
@@ -73,14 +73,14 @@ impl Rubric {
         self.zone.as_ref().and_then(|name| TimeZone::get(name).ok()).unwrap_or_else(TimeZone::system)
     }
 
-    /// Returns the points of a test.
+    /// Returns a test's point value.
     pub fn worth(&self, test: &Listed) -> f64 {
         self.points.get(&test.name).copied().unwrap_or(f64::from(test.points))
     }
 }
 
-/// Distributes the points of a part over those of its tests that have no explicit points, in proportion to the default
-/// points. All results are whole hundredths, and their sum is exact.
+/// Distributes a part's points among the tests that have no explicit value, in proportion to their default points. Each
+/// share is a multiple of 0.01, and the shares add up exactly.
 pub(super) fn distribute_points(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
     let all: u32 = tests.iter().map(|test| test.points).sum();
     let hundredths = (points * 100.0).round();

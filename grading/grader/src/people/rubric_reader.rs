@@ -1,4 +1,4 @@
-//! Parses `rubric.toml` and reports errors with their line and what to write instead.
+//! Parses `rubric.toml`. Errors give the line number and a suggested fix.
 
 use super::Rubric;
 use super::rubric::distribute_points;
@@ -96,9 +96,9 @@ fn read_setting(
             }
         },
         "late" => {
-            let text = item
-                .as_str()
-                .ok_or_else(|| invalid_value(item, "expected text, for example `late = \"10% a day\"`"))?;
+            let text = item.as_str().ok_or_else(|| {
+                invalid_value(item, "expected a string, for example `late = \"10% a day\"`")
+            })?;
             rubric.late = Some(text.parse().map_err(|why| SettingError(item.span(), why))?);
         }
         "late-days" => rubric.late_days = Some(parse_count(item, "late-days", 4)?),
@@ -106,7 +106,7 @@ fn read_setting(
             let teams = item.as_str().map(str::trim).filter(|teams| !teams.is_empty());
             rubric.teams = Some(
                 teams
-                    .ok_or_else(|| invalid_value(item, "expected text, for example `teams = \"Team\"`"))?
+                    .ok_or_else(|| invalid_value(item, "expected a string, for example `teams = \"Team\"`"))?
                     .to_owned(),
             );
         }
@@ -273,8 +273,8 @@ fn parse_zone(item: &Item) -> ParseResult<String> {
     Ok(known.iana_name().unwrap_or(name).to_owned())
 }
 
-/// Parses a deadline in its own time zone, or else in the course's. If neither is set, the result depends on the
-/// machine, and a note says so.
+/// Parses a deadline in its own time zone, falling back to the course's. If neither is set, the result is
+/// machine-dependent and a note is added.
 fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
     let zone = rubric.time_zone();
     let text = item.as_str().map(str::to_owned).or_else(|| item.as_datetime().map(ToString::to_string));
@@ -291,8 +291,8 @@ fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
         if rubric.zone.is_none() && rubric.notes.is_empty() {
             let name = zone.iana_name().unwrap_or("Europe/Berlin");
             rubric.notes.push(format!(
-                "a deadline has no time zone, so this machine reads it as {time}. Other machines may \
-                 differ: write `zone = \"{name}\"` at the top of the file"
+                "a deadline has no time zone, so this machine interprets it as {time}. Other machines may interpret \
+                 it differently, so add `zone = \"{name}\"` at the top of the file"
             ));
         }
         Some(time.timestamp())

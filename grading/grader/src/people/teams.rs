@@ -1,7 +1,8 @@
 //! Determines which group in a class list is a student's team, whose members submit together.
 //!
-//! Moodle lists all groups of a person in one cell: the lab section and the project team. The course's `rubric.toml`
-//! specifies which of them are teams. Without this setting, the instructor is asked, and no submissions are shared.
+//! Moodle lists all of a person's groups in one cell, such as the lab section and the project team. The course's
+//! `rubric.toml` specifies which of them are teams. Without that setting, the grader asks the instructor and does not
+//! share any submissions.
 
 use super::Person;
 use crate::naming::normalize;
@@ -37,7 +38,7 @@ const NO_GROUP: [&str; 27] = [
     "sin grupos",
     "nessun gruppo",
 ];
-/// Separators between several groups.
+/// Separators between group names.
 const SEPARATORS: [char; 3] = [',', ';', '|'];
 
 /// Returns whether this is a placeholder for "no group".
@@ -101,8 +102,7 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
         };
         questions.push(format!(
             "it is unclear which groups are teams: {who} is in {}{others}. Until this is specified, these students \
-             do not share submissions. Add the prefix of team names to rubric.toml, for example `teams = \
-             \"{example}\"`",
+             do not share submissions. Add the team name prefix to rubric.toml, for example `teams = \"{example}\"`",
             groups.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" and ")
         ));
     }
@@ -134,7 +134,7 @@ pub(super) fn similar_names_note(people: &[Person]) -> Option<String> {
     })?;
     let names: Vec<String> = alike.values().map(|name| format!("`{name}`")).collect();
     Some(format!(
-        "{} count as different groups. If they are the same, use the same spelling everywhere",
+        "{} are treated as different groups. If they are the same group, spell the name consistently",
         names.join(" and ")
     ))
 }

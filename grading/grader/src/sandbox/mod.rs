@@ -1,8 +1,8 @@
 //! Runs programs that contain student code with minimal privileges.
 //!
-//! Each program is supervised by another process, the watcher. It limits time, memory, disk space and output, and kills
-//! everything that the program started, even if the grader itself is killed. The isolation uses Linux's own mechanisms.
-//! It is set up from inside, by a process that then executes the program:
+//! Each program is supervised by a separate process, the watcher. The watcher limits time, memory, disk space and
+//! output, and kills everything the program started, even if the grader itself is killed. Isolation relies on Linux
+//! kernel mechanisms and is set up from the inside, by a process that then executes the program:
 //!
 //! | level | isolation |
 //! |---|---|
@@ -62,7 +62,7 @@ impl std::fmt::Display for Level {
     }
 }
 
-/// A sandbox that has been tested and works on this machine.
+/// A sandbox that has been verified to work on this machine.
 #[derive(Clone, Debug)]
 pub struct Sandbox {
     level: Level,
@@ -83,7 +83,7 @@ pub struct Job<'a> {
     pub directory: &'a Path,
     /// Files and folders that the program may read and execute.
     pub readable: &'a [PathBuf],
-    /// Folders with full access. If the grader runs as root, they belong to another user while the program runs.
+    /// Folders with full access. If the grader runs as root, they are owned by another user while the program runs.
     pub writable: &'a [PathBuf],
     /// The resource limits.
     pub limits: Limits,
@@ -104,7 +104,7 @@ impl Sandbox {
         Sandbox::at(Level::Contained).map_err(|why| format!("{full}; {why}"))
     }
 
-    /// Returns a sandbox of this level, if a program can be started in it.
+    /// Returns a sandbox at this level, provided that a program can be started in it.
     ///
     /// # Errors
     /// Returns an error that says what is missing and how to fix it.
@@ -114,7 +114,7 @@ impl Sandbox {
         doctor::check_starts(&sandbox).map(|()| sandbox)
     }
 
-    /// Returns a sandbox of this level. This system supports only the lowest one.
+    /// Returns a sandbox at this level. This platform supports only the lowest level.
     ///
     /// # Errors
     /// Returns an error if a higher level is requested.
@@ -147,7 +147,8 @@ impl Sandbox {
         command
     }
 
-    /// Returns the command that starts this program. The caller adds its arguments. On this system there are no limits.
+    /// Returns the command that starts this program. The caller adds its arguments. No limits are enforced on this
+    /// platform.
     #[cfg(not(target_os = "linux"))]
     pub fn command(&self, work: &Job<'_>) -> Command {
         let mut command = Command::new(work.program);

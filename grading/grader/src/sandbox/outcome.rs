@@ -14,11 +14,11 @@ const SIGNAL_BASE: i32 = 128;
 pub enum LimitKind {
     /// The running time.
     Time,
-    /// The memory of all its processes together.
+    /// Total memory across all of the program's processes.
     Memory,
-    /// The disk space in its folders.
+    /// Disk usage in the program's folders.
     Disk,
-    /// The output.
+    /// The amount of output.
     Output,
 }
 

@@ -1,4 +1,4 @@
-//! The description of a program that the watcher receives, as one line of JSON in its arguments.
+//! The job description that is passed to the watcher as a single-line JSON argument.
 
 use super::{Job, Level};
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ impl Limits {
     };
 }
 
-/// A [`Job`] in the form that the watcher receives.
+/// A [`Job`] in the form passed to the watcher.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Plan {
     pub(super) level: Level,

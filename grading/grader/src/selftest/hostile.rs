@@ -31,10 +31,10 @@ pub struct HostileSubmission {
     pub held: bool,
     /// Text that the reason shown to the student must contain.
     pub says: String,
-    /// The name under which a platform exports it; empty for its own name.
+    /// The file name in a platform export; empty to use the submission's own name.
     #[serde(default)]
     pub called: String,
-    /// The number of the student who owns it; empty if nothing identifies them.
+    /// The owner's student number; empty if nothing identifies the owner.
     #[serde(default)]
     pub owner: String,
 }
@@ -64,8 +64,8 @@ pub fn load_all(kit: &Kit) -> Result<Vec<HostileSubmission>, String> {
     Ok(all)
 }
 
-/// The files and listener that hostile submissions attack. They are created for this purpose, so a gap in the isolation
-/// does no harm.
+/// The decoy files and listener that hostile submissions attack. They exist only for this purpose, so a hole in the
+/// sandbox does no harm.
 #[derive(Debug)]
 pub struct Targets {
     folder: tempfile::TempDir,
@@ -102,8 +102,8 @@ impl Targets {
 }
 
 impl HostileSubmission {
-    /// Returns the files of the submission: the starter's stubs with its code, and any additional files. `test` is the
-    /// name of the test to run, for submissions that claim to have passed it; `aims` are the targets.
+    /// Returns the submission's files: the starter's stubs with the hostile code inserted, plus any extra files. `test`
+    /// is the name of the test to run, for submissions that claim to have passed it; `aims` are the targets.
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.

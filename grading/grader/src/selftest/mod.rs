@@ -1,6 +1,6 @@
 //! `cargo grade selftest`: grades hostile submissions, followed by a correct one.
 //!
-//! Each hostile submission is based on the bare starter, which earns no points, so every passed test is a
+//! Each hostile submission is based on the bare starter, which earns no points, so any passing test indicates a
 //! vulnerability.
 
 pub mod hostile;
@@ -31,7 +31,7 @@ pub struct SelftestArguments {
     /// Only run submissions whose names start with NAME.
     #[arg(long, value_name = "NAME")]
     pub only: Option<String>,
-    /// The sandbox [default: the strongest one that works here].
+    /// The sandbox [default: the strongest available].
     #[arg(long, value_enum, value_name = "SANDBOX")]
     pub sandbox: Option<Level>,
 }
@@ -53,8 +53,8 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     if all.is_empty() {
         return Err(CliError::usage("no submission has a name with this prefix".to_owned()));
     }
-    let aims = Targets::new()
-        .map_err(|why| CliError::failed(format!("cannot prepare the targets of the submissions: {why}")))?;
+    let aims =
+        Targets::new().map_err(|why| CliError::failed(format!("cannot set up the attack targets: {why}")))?;
     let mut holes = 0;
     let mut say = |name: &str, outcome: &Outcome, began: Instant| {
         let word = if outcome.is_as_it_should_be { "ok  " } else { "HOLE" };
@@ -83,7 +83,7 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
         }
         if arguments.only.is_none() {
             let began = Instant::now();
-            say("the solution, at the end", &grade_reference(&grader, &workshop)?, began);
+            say("the solution (run last)", &grade_reference(&grader, &workshop)?, began);
         }
     }
     say!(

@@ -1,4 +1,4 @@
-//! Tests of the contents of a bundle, and of what it must not contain.
+//! Tests for what a bundle must and must not contain.
 
 use grader::delivery::bundle::{BundleConfig, tree};
 use grader::kit::Kit;
@@ -16,7 +16,7 @@ fn kit() -> Kit {
     Kit::load(root).expect("the course tree is complete")
 }
 
-/// Returns the files that the compiler reads in addition to this one, for example through `include_str!`.
+/// Returns the additional files that this file pulls into the build, for example through `include_str!`.
 fn included_files(path: &str, text: &str) -> Vec<String> {
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
     let include = |line: &str| {
@@ -79,7 +79,7 @@ fn a_bundle_contains_a_kit_but_no_solution() {
             assert!(place.path().join(&named).is_file(), "{path} names {named}, which is not in the bundle");
         }
     }
-    // Both workspaces are complete, and neither claims the packages of the other.
+    // Both workspaces are complete, and neither includes the other's packages as members.
     for (workspace, package) in [("", "grader"), ("starter", "raft")] {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);

@@ -1,4 +1,4 @@
-//! Tests with gradebooks in the formats of Canvas and Moodle. The people are fictional.
+//! Tests that use Canvas and Moodle gradebooks. All names are fictional.
 
 use super::{class, row};
 use grader::delivery::export::gradebook::{self, FilledGradebook, Platform, fill};
@@ -81,7 +81,7 @@ fn an_ambiguous_name_gets_no_points() {
     );
     let (text, notes) = filled(vec![ana("ana1", "ana1@uni.example", passed)], moodle, Platform::Moodle);
     assert!(text.ends_with(",-\n") && notes.contains("not in the gradebook: ana1."), "{text}{notes}");
-    // Canvas submissions contain no email address, but a number.
+    // Canvas submissions identify students by number, not by email address.
     let canvas = "Student,ID,Section,Lab 2\n\"Sample, Ana\",1002,A,\n";
     for (number, points) in [("1001", ""), ("1002", "5")] {
         let mut row = ana("sampleana", "", passed);

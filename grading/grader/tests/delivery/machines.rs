@@ -1,4 +1,4 @@
-//! Tests of grading a class on several machines and merging the results.
+//! Tests for grading a class on several machines and merging the results.
 
 use super::row;
 use grader::decisions::{Decision, Verdict};
@@ -25,7 +25,7 @@ fn final_run_student(id: &str, first: u64) -> Student {
     student
 }
 
-/// Creates the grades folders of `of` machines that graded the class.
+/// Creates the grades folders for a class that was sharded across `of` machines.
 fn graded_shards(place: &Path, of: u64) -> MergeArguments {
     let mut folders = Vec::new();
     for number in 1..=of {

@@ -7,7 +7,7 @@ use std::io::Read;
 use std::path::Path;
 use std::process::Command;
 
-/// Runs `cargo grade pages` next to the grades folder, and returns its output.
+/// Runs `cargo grade pages` in the grades folder's parent directory, and returns its output.
 fn run_pages(place: &Path, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_grade"));
     let output =

@@ -1,4 +1,4 @@
-//! Tests of exports for platforms and CI systems, with text that students could use for attacks.
+//! Tests that exports for platforms and CI systems handle malicious student text safely.
 
 use super::{class, row};
 use grader::delivery::cli::Tool;

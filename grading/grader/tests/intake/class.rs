@@ -1,4 +1,4 @@
-//! Tests with classes in the naming schemes of platforms. The people are fictional.
+//! Tests for classes that use each platform's naming scheme. All names are fictional.
 
 use super::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, random, tar, zip};
 use grader::intake::{Platform, Submission, extract, find};
@@ -37,7 +37,7 @@ fn reads_canvas_classes() {
     let all: Vec<(&str, Vec<u8>)> = CANVAS.iter().map(|name| (*name, bytes(name))).collect();
     let all: Vec<(&str, &[u8])> = all.iter().map(|(name, bytes)| (*name, &bytes[..])).collect();
     let export = Fixture::with_files(&[("submissions.zip", &zip(&all))]);
-    // The class as a folder, as a downloaded archive, and as an archive inside a folder.
+    // The class can be a folder, a downloaded archive, or an archive inside a folder.
     for found in [
         Fixture::with_files(&all).find(),
         export.find(),
@@ -59,7 +59,7 @@ fn reads_canvas_classes() {
     }
 }
 
-/// A student's own file name may imitate any platform's name for another student.
+/// A student could name a file to look like another student's submission on any platform.
 #[test]
 fn a_file_name_cannot_claim_another_students_identity() {
     let inner = [
@@ -132,7 +132,7 @@ fn the_last_of_several_canvas_archives_counts() {
         let made = Fixture::with_files(&[(first, &old), (second, &new)]);
         assert_eq!(extract(&made.find().submissions[0], &list()).files[ELECTION], b"new", "{first}");
     }
-    // A file that was submitted separately later replaces the one in the archive.
+    // A file submitted separately at a later time replaces the copy in the archive.
     let made = Fixture::with_files(&[
         ("garcía_10008_99999_raft.zip", &old),
         ("garcía_10008_500020_election.rs", b"new"),
@@ -254,7 +254,7 @@ fn ids_are_safe_and_unique() {
     }
 }
 
-/// A later submission never takes over another student's ID, and with it the grades: 文, 闻 and 温 have similar
+/// A later submission never takes over another student's ID or grades, even though 文, 闻 and 温 have similar
 /// transliterations.
 #[test]
 fn ids_do_not_depend_on_other_submissions() {
@@ -271,7 +271,7 @@ fn ids_do_not_depend_on_other_submissions() {
     }
 }
 
-/// Some Windows programs write file names in capitals.
+/// Some Windows programs write file names in uppercase.
 #[test]
 fn course_files_are_found_in_any_letter_case() {
     let made = Fixture::with_files(&[

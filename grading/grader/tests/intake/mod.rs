@@ -79,14 +79,14 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     packed.finish().expect("writing to memory succeeds")
 }
 
-/// Reads a submission that is a single file.
+/// Reads a single-file submission.
 fn extract_file(name: &str, bytes: &[u8]) -> ExtractedFiles {
     let made = Fixture::new();
     let path = made.add(name, bytes);
     intake::extract(&Submission::from_path(&path), &list())
 }
 
-/// Reads a submission that is a folder.
+/// Reads a folder submission.
 fn extract_folder(files: &[(&str, &[u8])]) -> ExtractedFiles {
     intake::extract(&Submission::from_path(Fixture::with_files(files).path()), &list())
 }
@@ -104,7 +104,7 @@ fn assert_note(notes: &[String], words: &str) {
     assert!(notes.iter().any(|note| note.contains(words)), "no note contains `{words}`: {notes:#?}");
 }
 
-/// Returns pseudorandom numbers below a limit, determined by the seed.
+/// Returns a seeded generator of pseudorandom numbers below a given limit.
 pub(crate) fn random(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed;
     move |below| {

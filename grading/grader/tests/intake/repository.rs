@@ -1,4 +1,4 @@
-//! Tests of git repositories: the last commit counts, and nothing configured in the repository runs.
+//! Tests for git repositories: the last commit is graded, and nothing configured in the repository is executed.
 
 use super::{CODE, ELECTION, Fixture, assert_note, files, ids, list};
 use grader::intake::{ExtractedFiles, Platform, Submission, extract};

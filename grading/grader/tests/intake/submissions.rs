@@ -126,7 +126,7 @@ fn text_is_normalized_to_utf8_and_lf_without_changing_the_code() {
     }
     let latin = extract_folder(&[("election.rs", b"fn f() {}\n// \xe9\n")]);
     assert_eq!(latin.files[ELECTION], "fn f() {}\n// \u{fffd}\n".as_bytes());
-    assert_note(&latin.notes, "line 2, contains characters that are not UTF-8");
+    assert_note(&latin.notes, "line 2, contains invalid UTF-8");
 }
 
 #[test]

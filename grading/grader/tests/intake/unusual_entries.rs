@@ -122,7 +122,7 @@ fn damaged_and_unsupported_files_are_held_for_review() {
 #[test]
 fn decompression_bombs_and_huge_numbers_of_files_are_limited() {
     let zeros = vec![0; 64 << 20];
-    // A decompression bomb with the name of a student file is read only up to the size limit of a source file.
+    // A decompression bomb named like a student file is read only up to the source file size limit.
     let taken = extract_file("a.zip", &zip(&[("raft/src/core/read.rs", &zeros), (ELECTION, CODE)]));
     assert_extracted_with_note(&taken, "larger than 1 MiB");
     assert!(taken.review_reason.is_some(), "what was too large may have been the student's work");
@@ -146,8 +146,8 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
     let real = zip(&[(ELECTION, CODE)]);
     let list_at =
         real.windows(4).position(|four| four == b"PK\x01\x02").expect("the archive has a central directory");
-    // The file is large enough for this many entries, so the zip crate would reserve memory for them. Only its end
-    // takes disk space.
+    // The file is large enough to hold this many entries, so the zip crate would reserve memory for them. It is sparse,
+    // so only the tail uses disk space.
     let claimed = 1_u64 << 30;
     let length_of_all = claimed * 48;
     let mut end = real[list_at..real.len() - 22].to_vec();

@@ -24,7 +24,7 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     );
     let path = grades.join("adjustments.toml");
     let text = std::fs::read_to_string(&path).expect("the file exists");
-    // A manual entry without a final newline, a date or a part.
+    // A hand-written entry with no trailing newline, date or part.
     let edited = format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
     std::fs::write(&path, &edited).expect("the folder is writable");
     assert_eq!(Adjustments::append(grades, adjustment("alice", "total", -1.0)), Ok(AppendOutcome::New));

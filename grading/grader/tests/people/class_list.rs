@@ -1,4 +1,4 @@
-//! Tests with `class.csv` in the forms in which people and platforms save it.
+//! Tests for the various ways in which people and platforms save `class.csv`.
 
 use super::{CLASS, class};
 use crate::intake::random;
@@ -118,7 +118,7 @@ Milo,Bright,1002,milo@example.org,\"Lab B, Team 1\"
 Ana,Frost,1003,ana@example.org,No groups
 ";
 
-/// Returns the group of each person.
+/// Returns each person's group.
 fn groups(list: &ClassList) -> Vec<&str> {
     list.people.iter().map(|person| person.group.as_str()).collect()
 }

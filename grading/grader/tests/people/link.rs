@@ -1,4 +1,4 @@
-//! Tests of matching submissions with students.
+//! Tests for matching submissions to students.
 
 use super::class;
 use grader::intake::{self, Submission};
@@ -53,7 +53,7 @@ fn matches_names_in_the_form_of_each_platform() {
         let linked = linked(&names);
         let [alice, bob, carol] = assigned_submissions(&linked)[..] else { panic!("expected three") };
         assert!(alice != "-" && alice == bob && carol != "-", "{names:?}: {linked:?}");
-        assert_note(&linked, "Submissions that match nobody in the class list");
+        assert_note(&linked, "Submissions that do not match anyone in the class list");
     }
 }
 
@@ -115,14 +115,14 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
     let (id, linked) = hers(&["joe_10016_999999_x_10020_500040_x.rs", "rossigiulia_10016_500018_x.rs"]);
     assert_eq!(id.as_deref(), Some("rossigiulia"));
     assert_note(&linked, "joe may belong to 10016 (Giulia Rossi)");
-    // A file of his that has the same name as one of hers is still attributed to him.
+    // Joe's file is still attributed to him even if it has the same name as one of Giulia's.
     let (id, linked) =
         hers(&["pranksterjoe_10020_500040_x_10016_999999_x.rs", "rossigiulia_10016_500018_x.rs"]);
     assert_eq!(
         (id.as_deref(), linked.people[1].submission.as_deref()),
         (Some("rossigiulia"), Some("pranksterjoe"))
     );
-    // He uses her name, and the class list does not contain Moodle's numbers.
+    // Joe uses Giulia's name, and the class list does not contain Moodle IDs.
     let both =
         ["Giulia Rossi_2001_assignsubmission_file_x.rs", "Giulia Rossi_2002_assignsubmission_file_x.rs"];
     let (id, linked) = hers(&both);
@@ -167,7 +167,7 @@ fn without_a_class_list_everyone_who_submitted_is_the_class() {
     assert_eq!(linked.people[0].person.id, "alice");
 }
 
-/// Creates two groups of two people, of whom the first and the third submitted.
+/// Creates two groups of two people. Only the first and third person have submitted.
 fn two_groups(one: &str, other: &str) -> MatchedClass {
     let list = format!(
         "id;name;group\nzoe;Zoe Quell;{one}\nmilo;Milo Bright;{one}\nana;Ana Frost;{other}\njuno;Juno Hale;{other}\n"
@@ -175,7 +175,7 @@ fn two_groups(one: &str, other: &str) -> MatchedClass {
     link(Some(&ClassList::parse(&list).expect("a list")), &submissions(&["zoe/x.rs", "ana/x.rs"]))
 }
 
-/// Grades never depend on similar names.
+/// Grading never relies on fuzzy name matching.
 #[test]
 fn similar_groups_are_different_groups() {
     for (one, other) in [
@@ -194,7 +194,7 @@ fn similar_groups_are_different_groups() {
         );
     }
     let list = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
-    assert!(list.notes[0].contains("`Team 1` and `Team-1` count as different groups"), "{list:?}");
+    assert!(list.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"), "{list:?}");
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn placeholders_are_not_groups() {
     let linked = link(Some(&list), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
     assert_eq!(assigned_submissions(&linked), ["a", "b", "c", "-"]);
     assert_note(&linked, "It is unclear whether `lonely` is a team: 3 of its 4 members submitted separately");
-    // One of thirty students in a lab section has submitted so far.
+    // Only one of the thirty students in a lab section has submitted so far.
     let section: String = (10..40).map(|number| format!("s{number},Lab A\n")).collect();
     let list = ClassList::parse(&format!("id,groups\n{section}")).expect("a list");
     let linked = link(Some(&list), &submissions(&["s20/x.rs"]));
@@ -247,7 +247,7 @@ fn a_platforms_spelling_matches_the_original_name() {
     let linked = link(Some(&list("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
     assert_eq!(assigned_submissions(&linked), ["-", "-", "-"]);
     assert_note(&linked, "may belong to zoe or milo or ana");
-    // Moodle puts the team's name before that of each member.
+    // Moodle prefixes each member's name with the team name.
     let list = ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
     let linked = link(Some(&list), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
     assert_eq!(assigned_submissions(&linked), ["team-1-zoe-quell", "-"]);

@@ -85,7 +85,7 @@ fn warns_about_deadlines_without_a_time_zone() {
     assert_eq!(parts.deadlines["lab2b"].to_string(), "2026-10-02T03:59:00Z");
     let released = read(&format!("[deadline]\nlab2a = {time}\nlab2b = {time}"));
     assert_eq!((released.deadlines.len(), released.notes.len()), (2, 1));
-    assert!(released.notes[0].contains("write `zone = "), "{:?}", released.notes);
+    assert!(released.notes[0].contains("add `zone = "), "{:?}", released.notes);
     assert!(read(&format!("deadline = {time}Z")).notes.is_empty());
     assert_rejected(
         "seeds = 5\nzone = \"Berlin\"",
@@ -123,7 +123,7 @@ fn errors_include_the_line_number() {
         "[limits]\nmemory = 5",
         "line 2: unknown limit `memory`; expected one of seconds, minutes, megabytes",
     );
-    assert_rejected("late = 10", "line 1: expected text, for example `late = \"10% a day\"`");
+    assert_rejected("late = 10", "line 1: expected a string, for example `late = \"10% a day\"`");
     let share = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` \
         for no limit";
     for wrong in ["0.5", "\"half\"", "\"150%\""] {

@@ -3,7 +3,7 @@
 //! Invariants
 //! - A key is never overwritten, and a certificate is replaced only by a newer one for the same key, so the two always
 //!   match.
-//! - No certificate is replaced before all new ones are written.
+//! - No certificate is replaced until all the new ones have been written.
 
 use crate::tls::x509::subject_alt_names;
 use crate::tls::{ANY_SERVER, server_name};
@@ -25,7 +25,7 @@ const VALIDITY_YEARS: i32 = 10;
 /// certificate.
 const CA_COMMON_NAME: &str = "raftlab cluster authority";
 
-/// A server or client that receives a certificate.
+/// A server or client that a certificate is issued to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holder {
     /// The base name of its files: `NAME.pem` and `NAME-key.pem`.
@@ -86,8 +86,8 @@ fn read_key(path: &Path) -> io::Result<KeyPair> {
     KeyPair::from_pem(&text).map_err(|why| io::Error::other(format!("cannot use {}: {why}", path.display())))
 }
 
-/// Creates `ca.pem`, `ca-key.pem`, and the files of each holder in `folder`. An existing certificate authority is
-/// reused. Returns the new files.
+/// Creates `ca.pem`, `ca-key.pem`, and each holder's files in `folder`. An existing certificate authority is reused.
+/// Returns the new files.
 ///
 /// # Errors
 /// Returns an error if a file already exists or cannot be written.

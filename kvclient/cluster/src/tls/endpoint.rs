@@ -20,7 +20,7 @@ use std::time::{Duration, Instant, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
-/// Interval between checks for replaced files.
+/// How often to check whether the files have been replaced.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The certificate files, all in PEM format.
@@ -75,7 +75,7 @@ struct LoadedConfig {
     config: Arc<Config>,
     changed: [Option<SystemTime>; 3],
     looked: Instant,
-    /// The last logged reason for not using the current files.
+    /// The most recently logged reason for rejecting the current files.
     refused: Option<String>,
 }
 
@@ -89,7 +89,7 @@ impl std::fmt::Debug for Tls {
     }
 }
 
-/// The certificate of the other side.
+/// The peer's certificate.
 #[derive(Clone, Debug)]
 pub struct PeerCertificate(CertificateDer<'static>);
 
@@ -155,7 +155,7 @@ impl Tls {
                         let why = Some(why.to_string());
                         if present.refused != why {
                             tracing::error!(
-                                "cannot use the new certificates, so the previous ones stay in use: {}",
+                                "cannot use the new certificates; keeping the previous ones: {}",
                                 why.as_deref().unwrap_or_default()
                             );
                             present.refused = why;
@@ -182,8 +182,8 @@ impl Tls {
             // A server without TLS closes the connection when it receives a TLS handshake.
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => io::Error::new(
                 ErrorKind::ConnectionAborted,
-                "the server closed the connection during the TLS handshake. It may have no certificate; \
-                 either all servers and clients use TLS, or none",
+                "the server closed the connection during the TLS handshake. It may not have a certificate; either \
+                 all servers and clients must use TLS, or none",
             ),
             _ => explain_tls_error(why),
         })

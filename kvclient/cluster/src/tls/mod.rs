@@ -6,8 +6,8 @@
 //!
 //! Invariants
 //! - Both sides present a certificate, and both certificates must be issued by the same CA.
-//! - Updated certificates, keys and CAs apply to new connections without a restart. Files that other servers would
-//!   reject never replace working ones.
+//! - Updated certificates, keys and CAs apply to new connections without a restart. Working files are never replaced by
+//!   files that other servers would reject.
 //!
 //! Decision: ring provides the cryptography. Rejected: aws-lc, which adds a minute to the build for a post-quantum key
 //! exchange.

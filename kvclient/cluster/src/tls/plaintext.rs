@@ -16,7 +16,7 @@ pub type Socket<S> = Join<Chain<Cursor<Vec<u8>>, ReadHalf<S>>, WriteHalf<S>>;
 const HANDSHAKE: u8 = 0x16;
 /// How long to drain the rest of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// Minimum interval between log messages with the same text.
+/// Minimum interval between identical log messages.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Inspects the first byte of a connection. A plain HTTP request gets an explanatory response, because people often
@@ -37,8 +37,8 @@ pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Soc
     }
     if first[0] != HANDSHAKE {
         warn_limited(
-            "rejected a connection without TLS: this server requires it. Either all servers and clients use \
-             TLS, or none",
+            "rejected a connection without TLS: this server requires it. Enable TLS on all servers and clients, or \
+             on none",
         );
     }
     Ok(join(Cursor::new(first).chain(from), to))
@@ -50,8 +50,8 @@ fn rejection_error(why: &'static str) -> io::Error {
 }
 
 fn tls_required_response() -> String {
-    let why = "this server requires TLS. Use https:// and a certificate of the cluster, for example `curl \
-        --cacert ca.pem --cert kv.pem --key kv-key.pem`";
+    let why = "this server requires TLS. Use https:// and a certificate issued by the cluster's CA, for example \
+        `curl --cacert ca.pem --cert kv.pem --key kv-key.pem`";
     let body = format!("{{\"success\":false,\"error\":\"{why}\"}}\n");
     let length = body.len();
     format!(
@@ -59,7 +59,7 @@ fn tls_required_response() -> String {
     )
 }
 
-/// Logs a rate-limited warning about clients, some of which retry several times per second.
+/// Logs a rate-limited warning about a client. Some clients retry several times per second.
 pub fn warn_limited(why: &'static str) {
     static LAST_LOGGED: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
     let mut said = LAST_LOGGED.lock().unwrap_or_else(PoisonError::into_inner);

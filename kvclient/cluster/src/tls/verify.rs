@@ -88,7 +88,7 @@ pub fn explain_tls_error(why: io::Error) -> io::Error {
         Some(Error::AlertReceived(
             BadCertificate | CertificateUnknown | DecryptError | UnknownCA | UnsupportedCertificate,
         )) => {
-            "the server rejected the client certificate. It must be valid now, and issued by the cluster's \
+            "the server rejected the client certificate. It must be currently valid and issued by the cluster's \
              certificate authority"
         }
         _ => return why,

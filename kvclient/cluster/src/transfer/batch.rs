@@ -1,8 +1,8 @@
 //! Groups entries into batches whose writes can run concurrently.
 //!
 //! Invariants
-//! - A batch contains each key only once, and batches are in file order. If they are written one after another, the
-//!   last value of each key wins.
+//! - A key appears at most once per batch, and batches are in file order, so writing them sequentially leaves each key
+//!   with its last value.
 //! - Entries that precede an error are delivered before that error.
 
 use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_all};

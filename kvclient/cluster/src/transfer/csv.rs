@@ -1,12 +1,12 @@
-//! Reads CSV with a key and its value in each row.
+//! Reads CSV files with one key/value pair per row.
 //!
 //! - A header names the `key` and `value` columns, and may name others. Without a header, there must be exactly two
 //!   columns.
-//! - Only columns with other names are ignored. A row with more cells than the header is an error.
+//! - Only these other named columns are ignored. A row with more cells than the header is an error.
 //! - The first line determines the delimiter: comma, semicolon or tab. If it is ambiguous, the user must specify it.
 //!   Guessing was rejected, because part of a value could end up in a key.
-//! - A file that is not declared as CSV must look like it: see [`Evidence`]. In many other formats, lines also contain
-//!   one comma each.
+//! - A file that is not declared as CSV must look like CSV (see [`Evidence`]), because many other formats also have one
+//!   comma per line.
 
 use crate::transfer::quotes::QuoteChecker;
 use crate::transfer::{ETCD, Entry, ReadError};
@@ -82,7 +82,7 @@ pub(crate) fn read<E>(
     for row in rows.byte_records().skip(usize::from(titles.is_some())) {
         let row = row.map_err(|why| ReadError::Invalid(why.to_string()))?;
         let line = before + row.position().map_or(0, csv::Position::line);
-        // Spreadsheets also write empty rows.
+        // Spreadsheet exports can contain empty rows.
         if used_columns(&row) == 0 {
             continue;
         }
@@ -152,7 +152,7 @@ fn row(bytes: &[u8], delimiter: u8) -> ByteRecord {
     row
 }
 
-/// Returns the number of columns up to the last cell that is not empty.
+/// Returns the number of columns up to the last non-empty cell.
 fn used_columns(row: &ByteRecord) -> usize {
     row.iter().rposition(|cell| !cell.trim_ascii().is_empty()).map_or(0, |last| last + 1)
 }

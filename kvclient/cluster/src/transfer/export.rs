@@ -1,7 +1,7 @@
 //! Writes an export: `{"index":42,"keys":{"a":"1","b":"2"}}`, with one key per line.
 //!
 //! Binary and empty values follow the keys in etcd's format: `"kvs":[{"key":"Yw==","value":"/w==","mod_revision":7}]`.
-//! Earlier versions, whose stores do not support them, reject such a file.
+//! Earlier versions cannot store such values and reject the file.
 //!
 //! Decision: a single object that ends after the last key, so a truncated file is invalid JSON and cannot be mistaken
 //! for a complete export.

@@ -1,11 +1,11 @@
-//! Reads JSON: an export, an array of entries, a sequence of entries, or an object with keys and values. Exports from
-//! Consul and etcd are supported.
+//! Reads JSON: an export, an array of entries, a sequence of entries, or an object that maps keys to values. Exports
+//! from Consul and etcd are supported.
 //!
 //! Consul and etcd encode values as base64. Their exports are recognized by field names that only they use; other
 //! values that look like base64 are not decoded.
 //!
-//! An object with keys and values is called [`Flat`]. It must be the only object in the file, because several objects
-//! are probably records of another format.
+//! An object that maps keys to values is called [`Flat`]. It must be the only object in the file, because multiple
+//! objects are probably records in some other format.
 //!
 //! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept in memory.
 
@@ -18,7 +18,7 @@ use serde_json::Value;
 use std::fmt;
 use std::io::Read;
 
-const SHAPES: &str = r#"an object with keys and values ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
+const SHAPES: &str = r#"an object of key/value pairs ({"a":"1"}), an export ({"keys":{"a":"1"}}), or entries ({"key":"a","value":"1"}), in an array or one per line"#;
 
 /// Maximum number of bytes of a flat object to buffer until it is certain that no other object follows. Records in
 /// other formats are smaller than this.
@@ -62,7 +62,8 @@ fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Re
     // More data follows.
     while json.end().is_err() {
         if let Flat::Is { .. } = entries.flat {
-            let records = "the file contains several objects, which may be records of another format";
+            let records =
+                "the file contains multiple objects, so it may consist of records in an unsupported format";
             return Err(de::Error::custom(format!("{records}; expected {SHAPES}")));
         }
         ItemSeed(entries, true).deserialize(&mut json)?;
@@ -80,7 +81,7 @@ struct EntryReceiver<'a> {
     flat: Flat,
 }
 
-/// Whether the file is a flat object with keys and values.
+/// Whether the file is a flat object that maps keys to values.
 enum Flat {
     /// Nothing has been read yet.
     Possible,
@@ -145,7 +146,7 @@ struct Fields {
     from: Producer,
     /// Whether key and value are base64, as `kv list --json` and the HTTP API encode binary data.
     is_encoded: (bool, bool),
-    /// A field that only Consul or etcd write.
+    /// A field specific to Consul or etcd.
     foreign: Option<String>,
     /// All fields and their values, which may turn out to be user keys. `None` once a non-text value is seen.
     texts: Option<Vec<(String, String)>>,
@@ -275,7 +276,8 @@ impl Fields {
 }
 
 impl EntryReceiver<'_> {
-    /// Reads the rest of a flat object. `before` was read before `name`, which cannot be a field of any other format.
+    /// Reads the rest of a flat object. `name` is a field name that rules out every other format, and `before` holds
+    /// the fields that preceded it.
     fn read_flat<'de, A: MapAccess<'de>>(
         &mut self,
         before: Vec<(String, String)>,
@@ -326,7 +328,7 @@ impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(r#"an object with keys and values, {"a":"1"}"#)
+        f.write_str(r#"an object of key/value pairs, such as {"a":"1"}"#)
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Option<String>, E> {
@@ -342,7 +344,7 @@ impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
     }
 }
 
-/// A string, and whether null is also allowed. The error for any other type explains what to do.
+/// Deserializes a string, and optionally null. For any other type, the error explains how to fix the input.
 struct StringSeed(&'static str, bool);
 
 impl<'de> DeserializeSeed<'de> for StringSeed {

@@ -3,7 +3,7 @@
 
 use crate::transfer::AnyEntry;
 
-/// Buffers entries without a value until one with a value is seen.
+/// Buffers valueless entries until an entry with a value is seen.
 pub(crate) struct KeysOnlyGuard {
     held: Vec<AnyEntry>,
     /// Whether an entry with a value has been seen, or empty values have no effect anyway.

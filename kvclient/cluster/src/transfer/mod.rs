@@ -3,7 +3,7 @@
 //!
 //! Invariants
 //! - Entries are streamed, so a file can be larger than memory.
-//! - [`read`] restores exactly the entries that [`Export`] has written.
+//! - [`read`] returns exactly the entries that [`Export`] wrote.
 //! - Data that a store cannot hold causes an error with the line number. Nothing is silently dropped.
 //! - A file is read only if its format is unambiguous. Lines in other formats can look like CSV, and records can look
 //!   like keys and values.
@@ -42,7 +42,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Creates an entry if a store can hold it.
+    /// Creates an entry, checking that a store can hold it.
     ///
     /// # Errors
     /// Returns an error if the key or the value is empty.
@@ -65,13 +65,13 @@ impl Entry {
 pub enum AnyEntry {
     /// Text.
     Text(Entry),
-    /// A key and its value, at least one of which is binary or empty, from an export by Consul, etcd or
+    /// A key and its value, at least one of which is binary or empty, as exported by Consul, etcd or
     /// [`Export::add_other`].
     Other(Vec<u8>, Vec<u8>),
 }
 
 impl AnyEntry {
-    /// Creates an entry from an export by Consul or etcd.
+    /// Creates an entry from a Consul or etcd export.
     fn from_export(key: Vec<u8>, value: Vec<u8>) -> AnyEntry {
         match (String::from_utf8(key), String::from_utf8(value)) {
             (Ok(key), Ok(value)) if !value.is_empty() => AnyEntry::Text(Entry { key, value }),
@@ -126,7 +126,7 @@ pub enum EntryError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     /// An export, including exports from Consul and etcd; an array of entries; a sequence of entries such as
-    /// `{"key":"a","value":"1"}`; or an object with keys and values, `{"a":"1"}`.
+    /// `{"key":"a","value":"1"}`; or an object that maps keys to values, such as `{"a":"1"}`.
     Json,
     /// Two columns, with or without a header.
     Csv {
@@ -148,9 +148,9 @@ pub enum ReadError<E> {
     Stopped(E),
 }
 
-/// Reads a file and passes each entry to `each`, including those with an empty value. Without a format, the first
-/// character decides: `{` and `[` start JSON. Anything else must clearly be CSV: it has a header, or each key is a
-/// single word.
+/// Reads a file and passes each entry to `each`, including entries with an empty value. If no format is given, the
+/// first character determines it: `{` or `[` means JSON. Anything else must be recognizable as CSV, either by its
+/// header or because every key is a single word.
 ///
 /// # Errors
 /// Returns an error if the file is invalid or `each` fails. Entries already passed to `each` remain valid.
@@ -160,7 +160,7 @@ pub fn read<E>(
     mut each: impl FnMut(Entry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
     read_entries(input, format, false, |entry| {
-        each(entry.into_text().expect("other entries were rejected before"))
+        each(entry.into_text().expect("non-text entries have already been rejected"))
     })
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct QuoteChecker<R> {
     /// The length of that cell so far.
     length: usize,
     wrong: Option<String>,
-    /// The error for an unquoted cell that starts with a space, if that is not allowed.
+    /// The error to report for an unquoted cell with a leading space, if leading spaces are not allowed.
     spaces: Option<&'static str>,
 }
 

@@ -1,4 +1,4 @@
-//! Tests of certificates, and of the formats for import and export.
+//! Tests for certificates and for the import and export formats.
 
 mod tls;
 mod transfer;

@@ -104,7 +104,7 @@ fn certificates_without_server_names_are_rejected() {
     assert!(said.ends_with("but contains kv1.company.example, 10.0.0.1"), "{said}");
 }
 
-/// Replaces the valid files of a server and waits until it has checked them. Returns whether it uses the new ones.
+/// Replaces a server's valid TLS files and waits until it has checked the new ones. Returns whether it loaded them.
 async fn reloads_after(change: impl Fn(&Path)) -> bool {
     let folder = tempfile::tempdir().expect("a temporary directory");
     make(folder.path(), &[holder("s1", true), holder("s2", true)], 2026)
@@ -226,8 +226,8 @@ fn certificate_expiry_is_reported() {
         tempfile::tempdir().expect("a temporary directory"),
         tempfile::tempdir().expect("a temporary directory"),
     );
-    // Certificates issued in 2020 are valid until 2030, which is 60 years after 1970, including 15 leap years. Two more
-    // leap years follow before 2040.
+    // Certificates issued in 2020 are valid until 2030, which is 60 years (15 of them leap years) after 1970. There are
+    // two more leap years before 2040.
     let new_year = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
     let (in_2030, in_2040) = (new_year(60 * 365 + 15), new_year(70 * 365 + 17));
     make(ours.path(), &[holder("s1", true)], 2020).expect("the certificates are created");

@@ -19,7 +19,7 @@ fn restoring_a_backup_restores_the_complete_store() {
     three.ok(&["put", "--lease", lease.trim(), "who", "me"]);
     let first = revision(&three.ok(&["txn", "{}"]));
     three.ok(&["put", "--lease", lease.trim(), "who", "you"]);
-    // More than one part.
+    // Large enough that the backup spans multiple parts.
     let large = "x".repeat(900_000);
     for key in ["a", "b", "c", "d"] {
         assert_eq!(three.kv(&["put", key, "-"], &large), (0, String::new(), String::new()));

@@ -64,7 +64,7 @@ fn keys_and_values_can_be_arbitrary_bytes() {
 fn large_values_are_listed_watched_exported_and_imported() {
     let three = TestCluster::start();
     let large = "x".repeat(1_500_000);
-    // Together they exceed the size of one message.
+    // Together, these values exceed the message size limit.
     for n in 0..12 {
         assert_eq!(three.kv(&["put", &format!("k{n:02}"), "-"], &large), (0, String::new(), String::new()));
     }

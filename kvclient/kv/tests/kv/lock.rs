@@ -1,4 +1,4 @@
-//! Locks, elections and watches during failures.
+//! Tests locks, elections and watches under failures.
 
 use crate::TestCluster;
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Longer than any step takes, even on a busy machine.
+/// Long enough for any step, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 impl TestCluster {
@@ -26,7 +26,7 @@ impl TestCluster {
         command
     }
 
-    /// Deletes all keys under a name, like an operator who believes that they are stale.
+    /// Deletes all keys under a name, as an operator might if they looked stale.
     fn delete_lock_keys(&self, name: &str) {
         assert_eq!(self.ok(&["delete", &format!("{name}/"), "--prefix"]), "1 deleted\n");
     }
@@ -53,8 +53,8 @@ fn is_growing(file: &Path) -> bool {
     length() > before
 }
 
-/// The command leaves a process behind that has its own session and ignores SIGTERM, and then exits with its own
-/// status.
+/// The command leaves behind a process that runs in its own session and ignores SIGTERM. The command then exits with
+/// its own status.
 #[cfg(target_os = "linux")]
 #[test]
 fn no_process_of_a_command_outlives_its_lock() {
@@ -192,7 +192,7 @@ fn lock_timeout_differs_from_cluster_failure() {
     ] {
         let (code, _, said) = three.kv(arguments, "");
         assert!(code == 1 && said.contains(&format!("{what} is still held")), "{arguments:?}: {said}");
-        let waits = format!("waiting for {what}; the previous client in the queue has the key \"{key}");
+        let waits = format!("waiting for {what}; the next client ahead in the queue has key \"{key}");
         let waited = arguments.iter().any(|time| ["1s", "5s"].contains(time));
         assert!(!waited || said.matches(&waits).count() == 1, "{arguments:?}: {said}");
     }
@@ -214,7 +214,7 @@ fn next(lines: &mut std::io::Lines<BufReader<ChildStdout>>) -> String {
 #[test]
 fn a_watch_survives_a_full_cluster_restart() {
     let mut three = TestCluster::start();
-    // The timeout is shorter than the time for which servers may hold a watch request.
+    // The timeout is shorter than the maximum time a server may hold a watch request.
     let mut watch = three.start_kv(&["watch", "a", "--timeout", "3s"]);
     let mut lines = BufReader::new(watch.stdout.take().expect("the stream is piped")).lines();
     // The watch starts with the next change, so the first line is one of these.

@@ -10,8 +10,8 @@ use std::thread;
 /// The connections whose responses were dropped, or `None` once responses pass through again.
 type StalledConnections = Arc<Mutex<Option<Vec<TcpStream>>>>;
 
-/// Starts a proxy in front of a server. The proxy drops the responses to requests that contain `text`. Returns its
-/// address.
+/// Starts a proxy in front of a server and returns the proxy's address. The proxy drops responses to requests that
+/// contain `text`.
 fn start_lossy_proxy(server: &str, text: &'static str, lost: &StalledConnections) -> String {
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("the socket is bound").to_string();

@@ -47,7 +47,7 @@ impl TestCluster {
         self.folder.path().join(format!("kv-data/s{}", at + 1))
     }
 
-    /// Starts a server from its disk as a member of the given cluster.
+    /// Restarts a server from its on-disk state as a member of the given cluster.
     fn restart(&mut self, at: usize, cluster: &str) {
         let me = Server(at as u8 + 1);
         let settings = Settings::new(cluster, me, self.members.clone(), self.data_dir(at));
@@ -150,7 +150,7 @@ fn files_are_exported_and_imported_completely() {
     assert_eq!(
         said,
         "error: standard input: line 2: expected 2 columns, a key and a value, but found 1 (1 key imported \
-         before the error; it is safe to repeat the import)\n"
+         before the error; it is safe to rerun the import)\n"
     );
 }
 
@@ -215,7 +215,7 @@ fn leadership_is_transferred_on_request_and_before_shutdown() {
     };
     let before = terms(&three);
     three.stop(2);
-    // No election timeout has expired yet: the others were notified.
+    // The other servers were notified directly, so no election timeout had to expire.
     assert!(terms(&three).iter().max() > before.iter().max(), "{before:?}");
     assert_eq!(three.ok(&["get", "k"]), "v\n");
 }
@@ -234,7 +234,7 @@ fn status_shows_failed_servers_and_remaining_tolerance() {
     three.stop(1);
     let (code, _, said) = three.kv(&["status"], "");
     assert_eq!(code, 3);
-    let needs = "does not accept writes: 1 of 3 servers are available, but it needs 2, including a leader. \
+    let needs = "is not accepting writes: 1 of 3 servers are available, but it needs 2, including a leader. \
         Start s1, s2 ";
     assert!(said.contains(needs) && said.contains("`kvserver recover`"), "{said}");
     assert_eq!(three.ok(&["get", "k", "--consistency", "stale"]), "w\n");
@@ -242,7 +242,7 @@ fn status_shows_failed_servers_and_remaining_tolerance() {
     let file = three.folder.path().join("saved.json").display().to_string();
     let export = || three.kv(&["export", &file, "--consistency", "stale"], "");
     let (code, _, said) = export();
-    assert!(code == 3 && said.contains("may lack committed writes"), "{said}");
+    assert!(code == 3 && said.contains("may be missing committed writes"), "{said}");
     assert!(fs::read_to_string(&file).is_ok_and(|saved| saved.contains("\"k\":\"w\"")));
     let (code, _, said) = export();
     assert!(code == 2 && said.contains("already exists and was not replaced"), "{said}");
@@ -265,7 +265,7 @@ fn status_does_not_count_rejected_servers() {
     fs::remove_dir_all(three.data_dir(follower)).expect("the directory is removed");
     three.restart(follower, "test");
     let status = three.ok(&["status"]);
-    assert!(status.contains(&format!("knows s{} with a different disk", follower + 1)), "{status}");
+    assert!(status.contains(&format!("different disk ID on record for s{}", follower + 1)), "{status}");
     assert!(status.ends_with(spare), "{status}");
 
     three.stop(follower);

@@ -12,7 +12,7 @@ fn a_transaction_checks_its_conditions_first() {
     assert_eq!(first, "{\"revision\":2,\"succeeded\":true,\"answers\":[{\"revision\":2}]}\n");
     let (code, out, said) =
         three.kv(&["txn", "-"], r#"{"if":[{"key":"a","value":"2"}],"then":[{"delete":{"key":"a"}}]}"#);
-    assert_eq!((code, said.as_str()), (1, "the conditions of the transaction do not hold\n"), "{out}");
+    assert_eq!((code, said.as_str()), (1, "the transaction's conditions were not met\n"), "{out}");
     three.ok(&["put", "a", "2"]);
     assert_eq!(three.ok(&["get", "a", "--rev", "2"]), "1\n");
     assert_eq!(

@@ -51,7 +51,7 @@ fn missing_certificates_are_reported_clearly() {
         "{said}"
     );
     let (code, said) = get(&["--servers", &plain, "--tls", "c"]);
-    assert!(code == 3 && said.contains("It may have no certificate"), "{said}");
+    assert!(code == 3 && said.contains("It may not have a certificate"), "{said}");
     // Use another cluster's files: first all of them, then its certificate with this cluster's CA.
     assert_eq!(run(folder.path(), &["tls", "init", "other", "s1"], "").0, 0);
     let (code, said) = get(&["--servers", &encrypted, "--tls", "other"]);

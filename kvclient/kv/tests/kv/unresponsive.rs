@@ -24,7 +24,7 @@ fn unresponsive_servers_do_not_block_requests() {
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     LocalSet::new().block_on(&runtime, async {
-        // The unresponsive servers first, then mixed with the others.
+        // List the unresponsive servers first, then interleave them with the others.
         for order in [[0, 1, 2, 3], [2, 0, 1, 3]] {
             let list = order.iter().map(|at| addresses[*at].clone()).collect();
             let cluster = Cluster::new(list, Options { timeout: HOUR, ..Options::default() });
@@ -51,7 +51,7 @@ fn errors_contain_the_reason_from_an_earlier_attempt() {
         let address = socket.local_addr().expect("the socket is bound").to_string();
         std::thread::spawn(move || {
             drop(socket.accept());
-            // The other connections stay open without a response.
+            // The remaining connections stay open but never get a response.
             socket.incoming().collect::<Vec<_>>()
         });
         let options = ["--servers", &address, "--timeout", "1500ms"];

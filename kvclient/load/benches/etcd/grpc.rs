@@ -1,7 +1,8 @@
-//! A store that is accessed with the etcd protocol: Put, Range and Txn over gRPC. It uses HTTP/2 directly, so that the
-//! client has as little overhead as ours.
+//! A store accessed through the etcd protocol: Put, Range and Txn over gRPC. It uses HTTP/2 directly, so that the
+//! client has as little overhead as our native client.
 //!
-//! gRPC is a POST whose body is a message with a five-byte prefix. `grpc-status` in the trailers contains the result.
+//! A gRPC call is a POST request whose body is a message with a five-byte prefix. The `grpc-status` trailer carries the
+//! result.
 
 use crate::proto;
 use h2::client::SendRequest;
@@ -21,7 +22,7 @@ pub(crate) type Sender = SendRequest<Cursor<Vec<u8>>>;
 /// How puts and gets are executed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RequestStyle {
-    /// As a Put, and a Range of one key.
+    /// A put is a plain Put, and a get is a single-key Range.
     Single,
     /// A put is a transaction that compares the key first.
     Transaction,
@@ -123,7 +124,7 @@ impl EtcdClient {
     }
 }
 
-/// Returns the header of a call.
+/// Builds the request headers for a call.
 pub(crate) fn request(method: &str) -> Request<()> {
     Request::builder()
         .method(Method::POST)

@@ -23,14 +23,14 @@ const ROUNDS: u32 = 5;
 /// Number of clients per connection.
 const CLIENTS_PER_CONNECTION: usize = 50;
 
-/// The resources that the servers need for these clients.
+/// The server resources consumed by these clients.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct IdleClientCost {
     /// The maximum time from the start of a put until the last watcher has received the event, in milliseconds.
     pub(crate) heard_ms: f64,
     /// CPU time of all servers per second while the services renew their leases and the watchers wait.
     pub(crate) processors: Option<f64>,
-    /// Memory of the largest server during this time.
+    /// The highest memory usage of any server during this period.
     pub(crate) megabytes: Option<(f64, f64)>,
 }
 
@@ -76,7 +76,7 @@ async fn serve(cluster: Rc<Cluster>, number: u32, ready: Rc<Cell<u32>>) -> Resul
         sleep_until(next).await;
         let left = cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
         if !matches!(left.as_ref().map(|left| left.as_deref()), Ok(Ok([LEASE_TTL_SECONDS]))) {
-            return Err(format!("service {number} was not renewed: {left:?}"));
+            return Err(format!("service {number} failed to renew its lease: {left:?}"));
         }
         next += RENEWAL_INTERVAL;
     }

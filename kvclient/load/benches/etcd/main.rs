@@ -1,7 +1,7 @@
 //! Compares this project's servers with etcd: throughput, latency, the effect of a leader failure, and the cost of a
 //! million keys.
 //!
-//! Run `cargo bench -p kv-load --features etcd`, which takes about ten minutes; with `-- --quick`, less than one.
+//! Run `cargo bench -p kv-load --features etcd`. It takes about ten minutes, or under a minute with `-- --quick`.
 //!
 //! Both sides run three processes on this machine, one side at a time, and write to the same disk. The client program
 //! is also the same: a few threads that use the servers round-robin. Both sides are measured over the etcd protocol,
@@ -41,7 +41,7 @@ struct Options {
     /// Number of rounds. The results are medians.
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
-    /// Number of keys for the last part; 0 skips it.
+    /// Number of keys for the large-store benchmark; 0 skips it.
     #[arg(long, value_name = "COUNT")]
     keys: Option<u64>,
     /// Measure only the cost of many watchers and services on this project's servers.
@@ -53,7 +53,7 @@ struct Options {
     /// Write the results as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Data directory for the servers. Its disk affects the results.
+    /// Data directory for the servers. The underlying disk affects the results.
     #[arg(long, value_name = "DIR", default_value = env!("CARGO_TARGET_TMPDIR"))]
     data: PathBuf,
     /// Passed by cargo to benchmarks.
@@ -99,10 +99,10 @@ struct BenchCase {
 struct Results {
     speeds: BTreeMap<BenchCase, Vec<Speed>>,
     failovers: Vec<Failover>,
-    /// Only for this project's servers.
+    /// Measured only for this project's servers.
     replaced: Vec<ReplacementLatency>,
     many: Option<LargeStoreCost>,
-    /// Only for this project's servers.
+    /// Measured only for this project's servers.
     crowd: Option<IdleClientCost>,
 }
 
@@ -121,9 +121,9 @@ fn compare(options: &Options) -> Result<(), String> {
     let theirs = if options.alone || options.crowd { None } else { EtcdCluster::program() };
     if theirs.is_none() && !options.alone && !options.crowd {
         println!(
-            "etcd was not found, so only this project's servers are measured. To compare, install it \
-             (Debian: apt install etcd-server; others: github.com/etcd-io/etcd/releases), or set ETCD to \
-             the path of the program.\n"
+            "etcd was not found, so only this project's servers will be measured. To compare, install it (Debian: \
+             apt install etcd-server; others: github.com/etcd-io/etcd/releases), or set ETCD to the path of the \
+             binary.\n"
         );
     }
     println!("System load before: {}\n", table::machine_load());

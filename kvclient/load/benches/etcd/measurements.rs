@@ -44,8 +44,7 @@ pub(crate) fn failover<S: Side>(side: &mut S, folder: &Path) -> Result<Failover,
     let working = thread::spawn(move || run(&store, &plan, |_| {}));
     thread::sleep(Duration::from_secs(3));
     side.servers().kill(leader);
-    let report =
-        working.join().map_err(|_| "a client thread has panicked")?.map_err(|why| why.to_string())?;
+    let report = working.join().map_err(|_| "a client thread panicked")?.map_err(|why| why.to_string())?;
     let file = File::open(&path).map_err(|why| format!("cannot read the history: {why}"))?;
     let loaded = linear::formats::load(BufReader::new(file), None).map_err(|why| why.to_string())?;
     let history = match linear::check(&loaded.history, Budget::default()) {
@@ -57,12 +56,12 @@ pub(crate) fn failover<S: Side>(side: &mut S, folder: &Path) -> Result<Failover,
     Ok(Failover { silence_ms, failed, history, operations })
 }
 
-/// The effect of replacing a server on clients.
+/// How replacing a server affects clients.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct ReplacementLatency {
-    /// The maximum latency while a follower was replaced, in milliseconds.
+    /// The maximum latency while a follower was being replaced, in milliseconds.
     pub(crate) follower_ms: f64,
-    /// The maximum latency while the leader was replaced, in milliseconds.
+    /// The maximum latency while the leader was being replaced, in milliseconds.
     pub(crate) leader_ms: f64,
 }
 
@@ -84,22 +83,22 @@ pub(crate) fn measure_replacement(
         thread::sleep(Duration::from_secs(2));
         ours.replace(program, folder, gone)?;
         let report =
-            working.join().map_err(|_| "a client thread has panicked")?.map_err(|why| why.to_string())?;
+            working.join().map_err(|_| "a client thread panicked")?.map_err(|why| why.to_string())?;
         if report.failed > 0 {
-            return Err(format!("operations failed while a server was replaced: {:?}", report.errors));
+            return Err(format!("operations failed while a server was being replaced: {:?}", report.errors));
         }
         Ok(report.latency.max_ms)
     };
     Ok(ReplacementLatency { follower_ms: longest(false)?, leader_ms: longest(true)? })
 }
 
-/// The cost of many keys.
+/// The cost of storing a large number of keys.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct LargeStoreCost {
     pub(crate) keys: u64,
     /// The time taken to write the keys, in seconds.
     pub(crate) seconds: f64,
-    /// Memory of the largest server: total, and without file-backed pages.
+    /// The highest memory usage of any server, with and without file-backed pages.
     pub(crate) megabytes: Option<(f64, f64)>,
     /// The time from restarting all killed servers to the first successful write.
     pub(crate) restart_ms: f64,
@@ -107,7 +106,7 @@ pub(crate) struct LargeStoreCost {
     pub(crate) megabytes_after: Option<(f64, f64)>,
 }
 
-/// Writes many keys, kills all servers, and starts them again.
+/// Writes many keys, then kills and restarts all servers.
 pub(crate) fn measure_large_store(side: &mut impl Side, keys: u64) -> Result<LargeStoreCost, String> {
     let seconds = write_each(&side.store(), "many/", keys)?;
     let megabytes = side.servers().memory_mb();

@@ -18,7 +18,7 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
-    /// Starts servers, each with a program and its arguments.
+    /// Starts one server for each given command line.
     pub(crate) fn start(starts: Vec<(PathBuf, Vec<String>)>, folder: &Path) -> io::Result<Servers> {
         let mut servers = Servers { starts, running: Vec::new(), folder: folder.to_owned() };
         servers.start_all()?;
@@ -30,7 +30,7 @@ impl Servers {
         (0..self.starts.len()).try_for_each(|at| self.start_one(at))
     }
 
-    /// Starts another server with a program and its arguments.
+    /// Starts an additional server with the given command line.
     pub(crate) fn add(&mut self, start: (PathBuf, Vec<String>)) -> io::Result<()> {
         self.starts.push(start);
         self.start_one(self.starts.len() - 1)
@@ -82,8 +82,8 @@ impl Servers {
         Some(ticks as f64 / 100.0)
     }
 
-    /// Returns the memory usage of the largest server in megabytes: resident, and excluding file-backed pages. `None`
-    /// if the system does not report it.
+    /// Returns the highest memory usage of any server in megabytes: resident size with and without file-backed pages.
+    /// Returns `None` if the system does not report it.
     pub(crate) fn memory_mb(&self) -> Option<(f64, f64)> {
         let of = |server: &Process| {
             let status = fs::read_to_string(format!("/proc/{}/status", server.id())).ok()?;

@@ -79,7 +79,7 @@ pub(crate) fn bytes(mut message: &[u8], field: u64) -> Option<&[u8]> {
     None
 }
 
-/// Returns how many fields have this number, which is the length of a list.
+/// Counts the fields with this number, which gives the length of a repeated field.
 pub(crate) fn count(mut message: &[u8], field: u64) -> usize {
     std::iter::from_fn(|| next(&mut message)).filter(|(found, _)| *found == field).count()
 }

@@ -1,8 +1,8 @@
 //! The two sides of the comparison: a cluster of this project's servers, and an etcd cluster. Both run three processes
 //! on this machine, store their data in the same directory, and sync every write to disk.
 //!
-//! etcd runs with its defaults, except for two settings that keep it running: a limit of 8 GB of data instead of 2, and
-//! no log of slow requests. This project's servers run with their defaults.
+//! etcd runs with its defaults, except for two settings that keep it running: the storage quota is 8 GB instead of 2
+//! GB, and slow requests are not logged. This project's servers run with their defaults.
 
 use crate::grpc::{Etcd, RequestStyle, message};
 use crate::processes::{SERVER_COUNT, Servers};
@@ -27,14 +27,14 @@ use std::time::{Duration, Instant};
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for an operation.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// All clients share one connection to each server, as etcd's own client does, which is faster for both sides.
+/// All clients share one connection to each server, as in etcd's own client. This is faster for both sides.
 const CLIENTS_PER_CONNECTION: usize = usize::MAX / 8;
 
 /// A side of the comparison.
 pub(crate) trait Side {
-    /// The client for its servers.
+    /// The client type for this side's servers.
     type Store: Store;
-    /// Its name.
+    /// The name of this side.
     const NAME: &'static str;
     /// The supported protocols.
     const PROTOCOLS: &'static [Protocol];
@@ -47,13 +47,13 @@ pub(crate) trait Side {
     fn store(&self) -> Self::Store;
     /// Measures one operation.
     fn speed(&mut self, cell: BenchCase, time: Duration) -> Result<Speed, String>;
-    /// Returns its processes.
+    /// Returns the server processes.
     fn servers(&mut self) -> &mut Servers;
     /// Returns the index of the leader's process.
     fn leader(&self) -> Result<usize, String>;
 }
 
-/// Writes a key as soon as the cluster accepts it.
+/// Writes a key as soon as the cluster accepts writes.
 pub(crate) fn first_write(side: &mut impl Side) -> Result<(), String> {
     let end = Instant::now() + STARTUP_TIMEOUT;
     let plan = Plan { clients: 1, length: Length::Operations(1), work: write(), ..Plan::default() };
@@ -119,7 +119,7 @@ impl RaftlabCluster {
         let build = ["build", "--release", "--quiet", "--package", "raftlab-kvserver"];
         let built = Command::new(cargo).args(build).status();
         if !built.is_ok_and(|status| status.success()) {
-            return Err("cannot build kvserver. Set KVSERVER to the path of the program".to_owned());
+            return Err("cannot build kvserver. Set KVSERVER to the path of the binary".to_owned());
         }
         // The path of this program is target/release/deps/etcd-….
         let here =
@@ -304,7 +304,7 @@ impl Side for EtcdCluster {
             let status = client.call("etcdserverpb.Maintenance/Status", message(&[])).await;
             let status = status.map_err(|why| why.kind)?;
             let status = status.get(5..).unwrap_or_default();
-            // Field 4 contains the leader. Field 2 of the header, which is field 1, contains the responding server.
+            // Field 4 is the leader's ID. Field 1 is the header, whose field 2 is the ID of the responding server.
             let me = proto::bytes(status, 1).map_or(0, |header| proto::uint(header, 2));
             Ok::<bool, String>(me == proto::uint(status, 4))
         };

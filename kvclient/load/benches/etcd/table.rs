@@ -71,8 +71,8 @@ pub(crate) fn text(us: &Results, them: Option<&Results>) -> String {
             let used = crowd.processors.map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
             writeln!(
                 text,
-                "  10,000 services that renew every 3 s, and 1,000 watchers of a key: {used} of a CPU for \
-                 all servers; memory {}; maximum time until all watchers received a put: {:.0} ms",
+                "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU across all \
+                 servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
                 memory(crowd.megabytes),
                 crowd.heard_ms
             )
@@ -138,7 +138,7 @@ fn name(cell: &BenchCase) -> String {
         + &format!(", {clients} client{}{protocol}", if *clients == 1 { "" } else { "s" })
 }
 
-/// Returns all results, including those of each round.
+/// Returns all results, including per-round results.
 pub(crate) fn json(us: &Results, them: Option<&Results>) -> String {
     let side = |results: &Results| -> Value {
         let speeds = results.speeds.iter().map(|(cell, rounds): (&BenchCase, &Vec<Speed>)| {

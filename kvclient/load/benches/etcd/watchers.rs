@@ -1,4 +1,4 @@
-//! Watchers of one key, as created by etcd's client: many on each stream, and several streams per server.
+//! Watchers on a single key, set up the way etcd's client does it: many per stream, and several streams per server.
 
 use crate::grpc::{Etcd, Sender, encode_embedded, message, request};
 use crate::proto;
@@ -51,7 +51,7 @@ async fn watch(sender: Sender, heard: Rc<ReceivedEvents>) -> Result<(), h2::Erro
 }
 
 /// Puts the key repeatedly, waiting each time until all watchers have received the event. Counts the events, and
-/// measures the latency of each put until the last watcher receives it.
+/// measures the time from each put until the last watcher is notified.
 pub(crate) async fn watchers(store: Etcd, watchers: usize, time: Duration) -> Result<Speed, String> {
     let (heard, mut streams) = (Rc::new(ReceivedEvents::default()), JoinSet::new());
     // Each of these clients has its own connection.

@@ -100,7 +100,7 @@ struct Certificate {
 struct Identity {
     server: String,
     cluster_name: String,
-    /// The address of the cluster's first server, which distinguishes clusters with the same name.
+    /// The address of the cluster's first server, used to tell apart clusters that share a name.
     first_address: String,
     version: String,
 }
@@ -161,12 +161,12 @@ impl Gauges {
             ("raft_commit_index", "Highest log index known to be committed", &gauges.commit_index),
             ("raft_applied_index", "Index of the last applied log entry", &gauges.applied_index),
             ("raft_snapshot_index", "Last log index covered by the latest snapshot", &gauges.snapshot_index),
-            ("raft_log_bytes", "Size of the log since the last snapshot in bytes", &gauges.log_bytes),
+            ("raft_log_bytes", "Size in bytes of the log since the last snapshot", &gauges.log_bytes),
             ("kv_keys", "Number of keys in the store", &gauges.keys),
             ("kv_disk_free_bytes", "Free disk space in bytes", &gauges.free_bytes),
             ("kv_disk_low", "Whether writes are rejected because the disk is nearly full", &gauges.disk_low),
             ("process_resident_memory_bytes", "Resident memory size in bytes", &gauges.memory),
-            ("kv_up_seconds", "Time since the server started in seconds", &gauges.up_seconds),
+            ("kv_up_seconds", "Server uptime in seconds", &gauges.up_seconds),
         ];
         for (name, help, gauge) in all {
             registry.register(name, help, gauge.clone());
@@ -180,14 +180,14 @@ impl Gauges {
             "Log entries committed since the cluster was created",
             gauges.commits.clone(),
         );
-        let help = "Expiry time of the server's certificate and of its certificate authority";
+        let help = "Expiry time of the server certificate and the CA certificate";
         registry.register("kv_certificate_expiry_timestamp_seconds", help, gauges.certificates.clone());
         registry.register(
             "kv_server_info",
             "Identity of the server and its cluster",
             gauges.identity.clone(),
         );
-        let help = "Number of log entries by which a follower lags; reported only by the leader";
+        let help = "Follower lag in log entries; reported only by the leader";
         registry.register("raft_replication_lag", help, gauges.lag.clone());
         gauges
     }

@@ -1,6 +1,7 @@
 //! The two formats in which metrics can be requested.
 //!
-//! The library writes OpenMetrics. The older text format, which people and many programs read, differs in a few lines.
+//! The library writes OpenMetrics. The older text format, which is read by people and many tools, differs in a few
+//! lines.
 
 /// A metrics format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Prometheus metrics for a production server.
 //!
-//! Counters and durations are recorded where they occur. Values that are part of the server's status are read when the
-//! metrics are requested.
+//! Counters and durations are recorded as events occur. Values that are part of the server's status are read at scrape
+//! time.
 //!
 //! Invariant: once released, a metric name keeps its meaning, because dashboards and alerts depend on it.
 
@@ -41,11 +41,11 @@ pub struct Metrics {
     pub leader_changes: Counter,
     /// Snapshots taken.
     pub snapshots: Counter,
-    /// Snapshots from which the state was restored.
+    /// Snapshots restored.
     pub restores: Counter,
     /// Time to apply a command.
     apply: Histogram,
-    /// Time from appending an entry to the leader's log until it is applied there.
+    /// Time from appending an entry to the leader's log until the leader applies it.
     commit: Histogram,
     /// Time to take a snapshot.
     snapshot: Histogram,
@@ -53,7 +53,7 @@ pub struct Metrics {
     fsync: Histogram,
     round_trips: ByPeer<Histogram>,
     requests: Family<Request, Counter>,
-    /// Time to respond to a client's request, for reads and writes.
+    /// Client request latency, for reads and for writes.
     request: [Histogram; 2],
 }
 
@@ -121,15 +121,11 @@ impl Metrics {
             self.leader_changes.clone(),
         );
         registry.register("raft_snapshot", "Snapshots taken", self.snapshots.clone());
-        registry.register(
-            "raft_restore",
-            "Snapshots from which the state was restored",
-            self.restores.clone(),
-        );
+        registry.register("raft_restore", "Snapshots restored", self.restores.clone());
         registry.register("raft_apply_duration_seconds", "Time to apply a command", self.apply.clone());
         registry.register(
             "raft_commit_duration_seconds",
-            "Time from appending an entry to the leader's log until it is applied there",
+            "Time from appending an entry to the leader's log until the leader applies it",
             self.commit.clone(),
         );
         registry.register("raft_snapshot_duration_seconds", "Time to take a snapshot", self.snapshot.clone());
@@ -145,8 +141,8 @@ impl Metrics {
         );
         registry.register("kv_requests", "Client requests, by kind and outcome", self.requests.clone());
         let [read, write] = self.request.clone();
-        registry.register("kv_read_duration_seconds", "Time to respond to a client's read", read);
-        registry.register("kv_write_duration_seconds", "Time to respond to a client's write", write);
+        registry.register("kv_read_duration_seconds", "Latency of client reads", read);
+        registry.register("kv_write_duration_seconds", "Latency of client writes", write);
         self
     }
 

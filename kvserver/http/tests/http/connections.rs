@@ -1,4 +1,4 @@
-//! Connections beyond the limit.
+//! Tests what happens when the connection limit is exceeded.
 
 use crate::store::Store;
 use kv_http::{Limits, ServerOptions};
@@ -54,7 +54,7 @@ fn health_checks_work_at_the_connection_limit() {
     }
 }
 
-/// Each client requests more data than the system buffers, and reads nothing.
+/// Each client requests more data than the OS can buffer, and never reads it.
 #[test]
 fn health_checks_work_with_clients_that_do_not_read() {
     let store = store(10);

@@ -56,7 +56,7 @@ fn conditional_writes_compare_the_current_value() {
     assert_eq!(store.form("PUT", "/kv/lock", r#"{"value":"me","if":null}"#).status, 200);
     let late = store.form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
     assert_eq!(late.status, 409);
-    assert_eq!(late.json()["error"], "the key does not have the value in `if`; nothing was changed");
+    assert_eq!(late.json()["error"], "the key's current value does not match `if`; nothing was changed");
     assert_eq!(store.get("/kv/lock").json()["value"], "me");
 }
 

@@ -1,4 +1,4 @@
-//! Checks that the metrics used in the dashboard and the alerts exist.
+//! Checks that every metric used by the dashboard and the alerts exists.
 
 use kv_cluster::Expiry;
 use kv_cluster::protocol::{Disk, Member, NodeStatus};
@@ -75,7 +75,7 @@ fn promtool(arguments: &[&str], input: &str) -> Option<(bool, String)> {
         eprintln!("promtool is not installed; skipping its checks");
         return None;
     };
-    // This fails if promtool reads no input.
+    // The write fails if promtool does not read its input.
     let _ = started.stdin.take().expect("the stream is piped").write_all(input.as_bytes());
     let ended = started.wait_with_output().expect("the process exits");
     let said = String::from_utf8_lossy(&ended.stdout).into_owned() + &String::from_utf8_lossy(&ended.stderr);

@@ -1,4 +1,4 @@
-//! Checks the OpenAPI description: every example in it works, and no route is missing.
+//! Checks the OpenAPI description: every example works, and no route is missing.
 
 use crate::store::{Store, first_lines};
 use serde_json::Value;
@@ -90,7 +90,7 @@ fn openapi_examples_work() {
 #[test]
 fn every_route_is_described() {
     let all = Store::open().get("/openapi.json").json();
-    // Aliases of `/kv` and of routes under `/cluster` from earlier versions, and the overview.
+    // Legacy aliases for `/kv` and the `/cluster` routes, plus the overview page.
     let others = ["/kv/", "/admin/status", "/admin/nodes", "/"];
     let mut count = 0;
     for route in include_str!("../../src/lib.rs").split(".route(\"").skip(1) {

@@ -80,7 +80,7 @@ fn services_are_registered_renewed_and_deregistered() {
     let made = store.form("PUT", web, r#"{"seconds":60}"#);
     let shown = json!({"name": "web", "address": "10.0.0.1:80", "seconds": 60});
     assert_eq!((made.status, made.json()), (200, shown.clone()));
-    // An address may also be a path. The name of another service has the same prefix.
+    // An address can also contain a path. This service's name starts with another service's name.
     assert_eq!(store.send("PUT", "/services/webmail/http://b/c", &[], "").json()["seconds"], 30);
     assert_eq!(store.send("POST", web, &[], "").json(), shown);
     assert_eq!(store.get(web).json()["left"], 60);

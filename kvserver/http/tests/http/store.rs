@@ -1,4 +1,4 @@
-//! An in-memory server, and a client that uses it over HTTP.
+//! An in-memory server, and an HTTP client for it.
 
 use kv_cluster::protocol::{
     Check, Consistency, Disk, Events, Member, NodeRpcRequest, NodeRpcResponse, OperationResult, ReadInfo,
@@ -207,7 +207,8 @@ impl Store {
     /// Sends requests sequentially over one connection, and returns the number of responses.
     pub(crate) fn many_on_one_connection(&self, count: usize) -> usize {
         let mut stream = TcpStream::connect(self.server.address()).expect("the server is listening");
-        // A request is sent in two pieces, and the second would otherwise wait until the first is acknowledged.
+        // Each request is sent in two writes. Without this, the second would be delayed until the first is
+        // acknowledged.
         stream.set_nodelay(true).expect("the socket is valid");
         let mut answers = BufReader::new(stream.try_clone().expect("the socket can be cloned"));
         let answered = (0..count).filter(|n| {
@@ -229,7 +230,7 @@ impl Store {
     }
 }
 
-/// Returns the first lines of an endless response.
+/// Returns the first lines of a never-ending streaming response.
 pub(crate) fn first_lines(at: SocketAddr, path: &str, count: usize) -> Vec<Value> {
     let mut stream = TcpStream::connect(at).expect("the server is listening");
     write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("the connection is open");

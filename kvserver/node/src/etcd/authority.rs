@@ -1,9 +1,9 @@
 //! Accepts clients that send an invalid `:authority` header.
 //!
-//! Go clients of etcd 3.4 send `http://127.0.0.1:2379` as the authority of some calls, instead of a host and a port,
-//! and 3.5.0 sends `#initially=[http://127.0.0.1:2379]`. `h2` rejects both, and with them the call. So before `h2`
-//! reads the headers, the invalid characters are replaced by others with the same number of bits in HPACK's Huffman
-//! code. This preserves the lengths and keeps the header tables of both sides consistent.
+//! etcd 3.4 Go clients send `http://127.0.0.1:2379` as the authority for some calls, instead of a host and a port, and
+//! 3.5.0 sends `#initially=[http://127.0.0.1:2379]`. `h2` rejects both, which fails the call. To prevent that, the
+//! invalid characters are replaced before `h2` reads the headers, using characters with the same total bit length in
+//! HPACK's Huffman code. This preserves the lengths and keeps both sides' header tables consistent.
 
 use std::io;
 use std::pin::Pin;
@@ -33,7 +33,7 @@ const REPLACEMENTS: [(&str, &str); 4] = [
     ("#initially=[https://", "+-nitially=[httpsB.."),
 ];
 
-/// The Huffman codes of the characters in these prefixes according to RFC 7541, with their lengths in bits.
+/// The RFC 7541 Huffman codes for the characters in these prefixes, with their bit lengths.
 const HUFFMAN_CODES: [(char, u16, u8); 19] = [
     ('#', 0b1111_1111_1010, 12),
     ('+', 0b111_1111_1011, 11),
@@ -56,13 +56,13 @@ const HUFFMAN_CODES: [(char, u16, u8); 19] = [
     ('y', 0b111_1010, 7),
 ];
 
-/// Returns the bits of a Huffman-encoded text.
+/// Huffman-encodes a string and returns the bits.
 fn huffman_bits(text: &str) -> Vec<bool> {
     let letter = |letter| {
         HUFFMAN_CODES
             .iter()
             .find(|(one, ..)| *one == letter)
-            .expect("the table contains all characters of the prefixes")
+            .expect("the table covers every character in the prefixes")
     };
     let bits = text
         .chars()

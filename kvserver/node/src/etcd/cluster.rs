@@ -1,6 +1,6 @@
 //! The cluster and its members.
 //!
-//! A server's number is its member ID: s3 has the ID 3.
+//! A server's number is its member ID: s3 has ID 3.
 
 use crate::etcd::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, HashKVRequest,
@@ -15,7 +15,7 @@ use labrpc::context;
 use raftlab_types::Server;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The version of etcd whose behaviour is implemented. Kubernetes relies on progress notifications from 3.4.31 on.
+/// The etcd version whose behaviour is implemented. Kubernetes relies on progress notifications starting with 3.4.31.
 pub(crate) const VERSION: &str = "3.4.34";
 /// The alarm for a full disk.
 const NO_SPACE: i32 = 1;
@@ -101,7 +101,7 @@ impl<N: Node> ServerContext<N> {
         Ok(AlarmResponse { header: self.current_header(), alarms: full.into_iter().map(alarm).collect() })
     }
 
-    /// Truncates the log. There is no database file that needs defragmentation.
+    /// Truncates the log. There is no database file to defragment.
     pub(crate) async fn defragment(&self, _: &DefragmentRequest) -> Result<DefragmentResponse, Status> {
         self.node.clone().snapshot(context()).await?;
         Ok(DefragmentResponse { header: None })
@@ -112,7 +112,7 @@ impl<N: Node> ServerContext<N> {
         Ok(HashResponse { header: self.header(revision), hash: self.hash_at(revision).await? })
     }
 
-    /// Returns the same hash on every server that has executed the same entries.
+    /// Returns a hash that is identical on all servers that have applied the same entries.
     pub(crate) async fn hash_pairs(&self, upto: &HashKVRequest) -> Result<HashKVResponse, Status> {
         let (last, compacted) = self.with_store(|store| (store.revision(), store.compacted()))?;
         let hash = self.hash_at(if upto.revision > 0 { upto.revision } else { last }).await?;

@@ -1,6 +1,6 @@
 //! Converts etcd requests to store operations, and store responses to etcd messages.
 //!
-//! Requests that etcd rejects before accessing its store are rejected here, with the checks in the same order.
+//! Requests that etcd rejects before accessing its store are rejected here too, using the same validation order.
 
 use crate::etcd::messages::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, PutRequest, PutResponse, RangeRequest,
@@ -182,8 +182,8 @@ pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
     }
 }
 
-/// For operations in a transaction, etcd returns only the revision in the header; for nested transactions, not even
-/// that.
+/// For operations in a transaction, etcd's header contains only the revision. For nested transactions, it omits the
+/// revision too.
 fn nested_response(answer: Answer) -> ResponseOp {
     let revision = if matches!(answer.done, Done::Txn(..)) { 0 } else { answer.revision };
     response(answer.done, ResponseHeader { revision, ..ResponseHeader::default() })

@@ -1,4 +1,4 @@
-//! Events in their wire format. An event that several watches receive is encoded only once.
+//! Events in their wire format. An event that is sent to several watches is encoded only once.
 
 use crate::etcd::convert;
 use crate::etcd::messages::{Event, WatchResponse};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The number of the events field in a [`WatchResponse`].
+/// The field number of `events` in a [`WatchResponse`].
 const EVENTS_FIELD: u32 = 11;
 /// The maximum number of cached events.
 const MAX_CACHED_EVENTS: usize = 256;

@@ -16,7 +16,7 @@ pub(crate) trait RequestStream {
 
 /// The messages to the caller.
 pub(crate) trait ResponseStream {
-    /// Sends a message as soon as the caller can receive it.
+    /// Sends a message as soon as the caller is ready to receive it.
     ///
     /// # Errors
     /// Returns an error if the caller has disconnected.
@@ -29,7 +29,7 @@ pub(crate) trait ResponseStream {
     fn disconnected(&mut self) -> impl Future<Output = ()>;
 }
 
-/// Answers a single request with a single response.
+/// Handles a unary call: one request, one response.
 pub(crate) async fn unary<Req, Answer>(
     mut requests: impl RequestStream,
     responses: &mut impl ResponseStream,

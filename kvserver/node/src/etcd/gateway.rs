@@ -29,7 +29,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 /// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
 const MAX_BODY_BYTES: usize = 3 << 20;
 const JSON: http::HeaderValue = http::HeaderValue::from_static("application/json");
-/// The timeout for the headers of a request.
+/// The timeout for reading request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) type Body = BoxBody<Bytes, Infallible>;
@@ -63,8 +63,8 @@ fn error_response(why: &Status) -> Response<Body> {
     response(code.http_status(), &json!({"error": text, "message": text, "code": *code as u16}))
 }
 
-/// Reports whether the cluster accepts requests, for load balancers and monitoring. With `serializable=true`, reports
-/// whether this server can answer from its own data; `exclude=NOSPACE` ignores that alarm.
+/// Reports whether the cluster is accepting requests, for load balancers and monitoring. With `serializable=true`,
+/// reports whether this server can serve reads from its local data; `exclude=NOSPACE` ignores that alarm.
 async fn health<N: Node>(ctx: &ServerContext<N>, query: &str) -> Response<Body> {
     let asks = |option| query.split('&').any(|one| one == option);
     let knows_leader = ctx.replica().map(|replica| replica.raft().state().leader_id.is_some());
@@ -100,9 +100,9 @@ where
     let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
         return error_response(&Status::new(Code::NotFound, "Not Found"));
     };
-    // Otherwise any web page could send requests to a server on its visitor's machine.
+    // Otherwise any web page could send requests to a server running on the visitor's machine.
     if request.headers().contains_key("origin") {
-        let why = "requests from web pages are not accepted here; use the server's own HTTP interface";
+        let why = "requests from web pages are not accepted here; use the server's native HTTP API";
         return error_response(&Status::new(Code::PermissionDenied, why));
     }
     let needs_leader = request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
@@ -181,7 +181,7 @@ fn value(answer: &impl Serialize) -> Result<Value, Status> {
     serde_json::to_value(answer).map_err(|why| Status::new(Code::Unknown, why.to_string()))
 }
 
-/// The single response of a call.
+/// The response to a unary call.
 struct UnaryResponse(Value);
 
 impl ResponseStream for UnaryResponse {
@@ -196,7 +196,7 @@ impl ResponseStream for UnaryResponse {
     }
 }
 
-/// Responses as separate lines.
+/// A stream of responses, one per line.
 struct LineStream(mpsc::Sender<Result<Bytes, Status>>);
 
 impl ResponseStream for LineStream {

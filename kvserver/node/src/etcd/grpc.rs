@@ -32,10 +32,10 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// The maximum number of streams. Each watch stream and each lease keep-alive uses one.
 const MAX_STREAMS: u32 = 100_000;
 /// The maximum number of calls that can be cancelled before this server has read them. Clients legitimately cancel many
-/// at once, for example when a request that they are serving ends. Exceeding this limit is treated as an attack.
+/// calls at once, for example when an upstream request ends. Exceeding this limit is treated as an attack.
 const MAX_CANCELLED_STREAMS: usize = 10_000;
 
-/// The size above which responses are encoded on another thread, because this one must send heartbeats.
+/// Responses larger than this are encoded on another thread, so that the server's thread can keep sending heartbeats.
 const LARGE_RESPONSE_BYTES: usize = 4 << 20;
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
@@ -117,7 +117,7 @@ async fn respond_with(
     }
 }
 
-/// Sends bytes as soon as the caller has received the previous ones.
+/// Sends bytes once the caller has received the preceding data.
 async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status> {
     stream.reserve_capacity(bytes.len());
     while stream.capacity() == 0 {
@@ -137,7 +137,7 @@ struct Body {
 }
 
 impl Body {
-    /// Returns the next message if it has arrived completely.
+    /// Returns the next message if it has been fully received.
     fn message(&mut self) -> Result<Option<Bytes>, Status> {
         let Some((head, rest)) = self.buffer.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;

@@ -48,7 +48,7 @@ pub(crate) mod base64 {
         ::base64::engine::general_purpose::STANDARD.encode(bytes)
     }
 
-    /// Decodes both base64 alphabets, with or without padding.
+    /// Accepts either base64 alphabet, with or without padding.
     pub(super) fn decode<E: Error>(text: &str) -> Result<Bytes, E> {
         let alphabet = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
         let read = GeneralPurpose::new(&alphabet, LENIENT).decode(text);
@@ -129,7 +129,8 @@ impl<W: ValueNames> NamedList<W> {
 /// Fields whose protobuf names contain capital letters.
 const MIXED_CASE_FIELDS: [&str; 5] = ["peerURLs", "isLearner", "memberID", "targetID", "grantedTTL"];
 
-/// Decodes a message. Field names may be `range_end` or `rangeEnd`, and null is treated like a missing field.
+/// Decodes a message. Field names may be in either style (`range_end` or `rangeEnd`), and null is treated as a missing
+/// field.
 pub(crate) fn read<T: DeserializeOwned>(value: Value) -> Result<T, serde_json::Error> {
     serde_json::from_value(normalize(value))
 }

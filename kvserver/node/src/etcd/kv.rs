@@ -28,7 +28,7 @@ impl<N: Node> ServerContext<N> {
         response(done, self.header(revision).unwrap_or_default())
     }
 
-    /// Reads pairs. Large results are read in parts, so that the server can handle other requests in between.
+    /// Reads pairs. Large results are read in batches, so that the server can handle other requests in between.
     pub(crate) async fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Status> {
         let whole = read(range)?;
         let bounds = [whole.modified, whole.created];
@@ -58,8 +58,8 @@ impl<N: Node> ServerContext<N> {
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {
         let answer = match self.perform(put.operation()?).await {
-            // If both the key and the lease are missing, etcd reports the key for a transaction, and the lease
-            // otherwise.
+            // If both the key and the lease are missing, etcd reports the missing key inside a transaction, and the
+            // missing lease otherwise.
             Err(why)
                 if why == Refusal::NothingToKeep.into()
                     && put.lease != 0

@@ -16,7 +16,7 @@ use kv_cluster::protocol::NodeError;
 use kv_store::{Command, LeaseId, Refusal};
 use labrpc::context;
 
-/// The minimum time to live, as with etcd's default settings.
+/// The minimum time to live, matching etcd's default.
 const MIN_TTL_SECONDS: i64 = 2;
 /// The maximum time to live.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;

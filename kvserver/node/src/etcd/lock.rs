@@ -19,7 +19,7 @@ use kv_store::{
     Revision, Txn,
 };
 
-/// The TTL of the lease that the server grants to a caller that does not supply a lease.
+/// The TTL of the lease that the server grants when the caller does not supply one.
 const LEASE_SECONDS: i64 = 60;
 
 fn expired() -> Status {
@@ -34,7 +34,7 @@ fn not_leader() -> Status {
     Status::new(Code::Unknown, "election: not leader")
 }
 
-/// Returns the range of the keys under a name.
+/// Returns the key range under a name.
 fn keys_under(name: &[u8]) -> Keys {
     Keys::with_prefix(&[name, b"/"].concat())
 }
@@ -51,7 +51,7 @@ fn first_pair(answer: Answer) -> (Revision, Option<Pair>) {
     }
 }
 
-/// Returns the condition that a key has existed since this revision.
+/// Returns a condition that holds if the key was created at this revision.
 fn created_at(key: &Bytes, created: Revision) -> Compare {
     Compare { keys: Keys::One(key.into()), is: Relation::Equal, to: Operand::Created(created) }
 }
@@ -66,7 +66,7 @@ struct QueuePosition<N: Node> {
     key: Bytes,
     created: Revision,
     lease: LeaseId,
-    /// Whether this call created the key and has not succeeded yet.
+    /// Whether this call created the key and has not yet acquired the lock.
     own: bool,
 }
 
@@ -80,7 +80,7 @@ impl<N: Node> Drop for QueuePosition<N> {
                     success: vec![delete(&key)],
                     failure: vec![],
                 };
-                // Without a leader, the key is deleted when the lease expires.
+                // If there is no leader, the key will be deleted when the lease expires.
                 let _ = ctx.perform(Operation::Txn(give_back)).await;
             });
         }

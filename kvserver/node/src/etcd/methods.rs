@@ -22,7 +22,7 @@ pub(crate) struct Call {
 
 const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
 
-/// How long a stream that requires a leader continues without one.
+/// How long a stream that requires a leader stays open after the leader is lost.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Handles a call. A call that requires a leader is rejected if there is none, and its stream ends soon after the
@@ -129,7 +129,7 @@ async fn dispatch<N: Node>(
              member",
         )),
         ("etcdserverpb.Cluster", "MemberUpdate") => Err(Status::unsupported(
-            "servers announce their own addresses; change the settings of that server and restart it",
+            "servers advertise their own addresses; change that server's settings and restart it",
         )),
         ("etcdserverpb.Maintenance", "Status") => {
             unary(requests, responses, async |_: StatusRequest| ctx.status().await).await
@@ -150,13 +150,13 @@ async fn dispatch<N: Node>(
             unary(requests, responses, async |to| ctx.move_leader(&to).await).await
         }
         ("etcdserverpb.Maintenance", "Snapshot") => Err(Status::unsupported(
-            "there is no bbolt database that `etcdctl snapshot restore` could read; create a backup with `kv \
-             backup`, and restore it with `kvserver restore`",
+            "there is no bbolt database for `etcdctl snapshot restore` to read; create a backup with `kv backup`, \
+             and restore it with `kvserver restore`",
         )),
         ("etcdserverpb.Auth", "Authenticate") => {
             Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"))
         }
-        // These calls succeed without a result, because there are no users or roles.
+        // These calls succeed with an empty result, because there are no users or roles.
         ("etcdserverpb.Auth", "AuthDisable" | "UserList" | "RoleList") => {
             let header = ctx.current_header();
             unary(requests, responses, async |_: AuthRequest| Ok(AuthResponse { header })).await
@@ -179,7 +179,7 @@ async fn dispatch<N: Node>(
             responses.disconnected().await;
             Ok(())
         }
-        _ => Err(Status::new(Code::Unimplemented, format!("unknown method {method} of service {service}"))),
+        _ => Err(Status::new(Code::Unimplemented, format!("unknown method {method} for service {service}"))),
     }
 }
 

@@ -11,7 +11,7 @@ use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::future::Future;
 
-/// A server of the cluster, on its own thread.
+/// A cluster member, running on its own thread.
 pub trait Node: NodeRpc + Clone + 'static {
     /// The state machine that Raft replicates on this server.
     type Machine: Machine + AsMut<StoreMachine>;
@@ -22,7 +22,7 @@ pub trait Node: NodeRpc + Clone + 'static {
     /// Returns an error if the cluster runs a different service, or the server has been removed from it.
     fn replica(&self) -> Result<&Replica<Self::Machine>, NodeError>;
 
-    /// Returns the known addresses of all servers for etcd clients.
+    /// Returns the known etcd client addresses of all servers.
     fn addresses(&self) -> impl Future<Output = BTreeMap<Server, String>>;
 
     /// Returns the servers that report a nearly full disk.

@@ -51,7 +51,7 @@ impl Status {
         Status::new(Code::InvalidArgument, text)
     }
 
-    /// An error for calls that etcd supports and this server does not. `text` names the alternative.
+    /// An error for calls that etcd supports but this server does not. `text` names the alternative.
     pub(crate) fn unsupported(text: &'static str) -> Status {
         Status::new(Code::Unimplemented, text)
     }

@@ -1,4 +1,4 @@
-//! Watches. Many of them share a stream, and each progresses at its own speed.
+//! Watches. Many watches can share a stream, and each one advances at its own pace.
 //!
 //! ```text
 //! watch 0 ─┐
@@ -9,8 +9,8 @@
 //! Invariants:
 //! - A watch reads the store's history only when its response can be queued, so a slow caller holds only a few
 //!   responses in memory and blocks nothing.
-//! - All events of a revision are in one response, unless the caller accepts fragments.
-//! - A progress notification for a revision is sent only after all events up to it.
+//! - All events from one revision are sent in the same response, unless the caller accepts fragments.
+//! - A progress notification for a revision is sent only after all events up to that revision have been sent.
 
 use crate::etcd::convert;
 use crate::etcd::encoded::{EncodedEvent, EncodedResponse};
@@ -36,7 +36,7 @@ const MAX_QUEUED_RESPONSES: usize = 64;
 const MAX_RESPONSE_BYTES: usize = 1 << 16;
 /// The maximum size of a fragment.
 const MAX_FRAGMENT_BYTES: usize = 2 << 20;
-/// The interval between progress notifications of an idle watch, if requested.
+/// The interval between progress notifications on an idle watch, if requested.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 
 /// A response, and whether the caller accepts fragments.
@@ -50,7 +50,7 @@ struct Watch {
     task: AbortHandle,
 }
 
-/// The watches of a stream.
+/// The watches on one stream.
 struct Stream<'a, N> {
     ctx: &'a ServerContext<N>,
     watches: BTreeMap<i64, Watch>,
@@ -72,7 +72,7 @@ pub(crate) async fn watch<N: Node>(
         while let Some(request) = requests.next().await? {
             stream.handle_request(request).await?;
         }
-        // A caller that has sent all its requests still receives events.
+        // A caller that has finished sending requests still receives events.
         std::future::pending::<Result<(), Status>>().await
     };
     let running = async {

@@ -64,7 +64,7 @@ pub(crate) fn start_tasks(node: &NodeService) {
     host.spawn(Box::pin(node.clone().log_problems()));
 }
 
-/// Answers requests from other threads.
+/// Handles requests from other threads.
 pub(crate) async fn serve_local_requests(
     node: NodeService,
     questions: Rc<Mutex<mpsc::UnboundedReceiver<LocalRequest>>>,

@@ -1,17 +1,16 @@
 //! Cluster bootstrap: the servers verify that none of them has existing data or history.
 //!
 //! A server with an empty data directory cannot tell whether it is new or has lost its disk. Only the other servers can
-//! tell, and all of them are needed, because a missing one may have all the data. The first server in the list
-//! therefore creates the cluster once all the others have answered and are new, and records each server's disk ID. The
-//! others adopt this record, and from then on no server is accepted with a different disk.
+//! tell, and all of them must respond, because a missing server may hold all the data. The first server in the list
+//! therefore creates the cluster once all the others have reported that they are new, and records each server's disk
+//! ID. The others adopt that record, and from then on a server that presents a different disk ID is rejected.
 //!
 //! Invariants
 //! - Until its cluster has been created, a server has no Raft connections: it neither votes nor receives votes.
 //! - The new cluster is persisted before any other server learns of it.
 //!
-//! Decision: a single server decides, the one with the lowest ID. Rejected: letting each server decide once it has
-//! heard from all the others; if a disk were replaced at that moment, some servers would accept it and others would
-//! not.
+//! Decision: the server with the lowest ID decides for everyone. Rejected: letting each server decide once it has heard
+//! from all the others; if a disk were replaced at that moment, some servers would accept it and others would not.
 
 use crate::lifecycle::service_choice::Service;
 use crate::membership::address_book::{AddressBook, NextStart, Stage};
@@ -37,15 +36,15 @@ const FAST_ROUNDS: u32 = 40;
 /// The number of rounds after which the reason for waiting is logged.
 const ROUNDS_BEFORE_LOG: u32 = 10;
 
-/// The responses of the other listed servers, or why they did not answer.
+/// The response from each of the other listed servers, or the reason it did not respond.
 type Answers = BTreeMap<Server, Result<ClusterView, String>>;
-/// The services of the servers that answered.
+/// The service run by each server that responded.
 type Services = BTreeMap<Server, Service>;
 
-/// The next step, according to the responses.
+/// The next step, based on the responses.
 #[derive(Debug, PartialEq, Eq)]
 enum NextStep {
-    /// Create the cluster, with the disks of all servers that have answered.
+    /// Create the cluster, recording the disk IDs of all servers that responded.
     Create,
     /// The cluster has been created, and this server is a member.
     Follow,
@@ -61,11 +60,11 @@ enum NextStep {
 struct NewServer<'a> {
     me: Server,
     disk: u64,
-    /// The initial members in the settings.
+    /// The configured initial members.
     list: &'a [Server],
     /// The servers that an operator has excluded from the bootstrap.
     without: &'a BTreeSet<Server>,
-    /// The cluster name in the settings.
+    /// The configured cluster name.
     cluster: &'a str,
     /// If this server has a backup to restore, the cluster name shared by all servers with that backup.
     restored: Option<&'a str>,
@@ -79,10 +78,10 @@ impl NewServer<'_> {
         let remembered = |view: &ClusterView| view.disks.get(me).map(|met| met.disk == self.disk);
         if let Some((server, _)) = created().find(|(_, view)| remembered(view) == Some(false)) {
             return NextStep::Wait(format!(
-                "{server} knows {me} with a different disk. {me} has therefore lost its data, possibly \
-                 including confirmed writes. Replace it: start a server with a new ID, an empty data \
-                 directory and `--cluster-replace {me}`. If most servers have lost their data, run \
-                 `kvserver recover` on one that still has its data"
+                "{server} has a different disk ID on record for {me}, so {me} has lost its data, possibly including \
+                 acknowledged writes. Replace it: start a server with a new ID, an empty data directory and \
+                 `--cluster-replace {me}`. If most servers have lost their data, run `kvserver recover` on one that \
+                 still has its data"
             ));
         }
         let name = format!("{}{NAME_SEPARATOR}", self.cluster);
@@ -115,8 +114,8 @@ impl NewServer<'_> {
                 format_servers(&view.initial_members)
             ));
         }
-        // If no server in the cluster remembers this disk, then either none of them has seen this server, or they run
-        // an earlier version that does not record disks. In that case, all servers must answer.
+        // If no server in the cluster has this disk on record, then either none of them has seen this server, or they
+        // run an earlier version that does not record disk IDs. In that case, all servers must respond.
         if created().any(|(_, view)| remembered(view) == Some(true)) {
             return NextStep::Follow;
         }
@@ -125,8 +124,8 @@ impl NewServer<'_> {
         if !silent.is_empty() {
             let each: Vec<String> = silent.iter().map(|(server, why)| format!("{server}: {why}")).collect();
             return NextStep::Wait(format!(
-                "a new cluster is created once all its servers have answered, because a missing one may \
-                 have data. Missing: {}",
+                "a new cluster is only created once all of its servers have responded, because a missing server may \
+                 hold data. Missing: {}",
                 each.join("; ")
             ));
         }
@@ -137,7 +136,7 @@ impl NewServer<'_> {
             }
             Some(first) => {
                 return NextStep::Wait(format!(
-                    "all servers have answered; waiting for {first} to restore the backup"
+                    "all servers have responded; waiting for {first} to restore the backup"
                 ));
             }
             None => {}
@@ -149,7 +148,8 @@ impl NewServer<'_> {
             NextStep::Create
         } else {
             NextStep::Wait(
-                "all servers have answered; waiting for the first one to create the cluster".to_owned(),
+                "all servers have responded; waiting for the first listed server to create the cluster"
+                    .to_owned(),
             )
         }
     }
@@ -161,7 +161,7 @@ pub(crate) struct Bootstrap {
     pub(crate) book: Rc<AddressBook>,
     pub(crate) disks: Rc<Disks>,
     pub(crate) peers: Rc<BTreeMap<Server, Peer>>,
-    /// The cluster name in the settings.
+    /// The configured cluster name.
     pub(crate) cluster: String,
     pub(crate) service: Service,
     /// Whether the settings explicitly select this service.
@@ -195,7 +195,7 @@ impl Bootstrap {
             };
             match next {
                 NextStep::Wait(why) => {
-                    // Servers started at the same time need a moment.
+                    // Give servers that were started together a moment to come up.
                     if rounds > ROUNDS_BEFORE_LOG && told != why {
                         tracing::info!("waiting: {why}");
                         told = why.clone();
@@ -229,8 +229,8 @@ impl Bootstrap {
             // An existing cluster runs this server's service, so servers with a different one cannot join it.
             return None;
         }
-        // An existing cluster's service takes priority. Otherwise the lab service does, because it was either selected
-        // explicitly or is the only one that the server supports.
+        // An existing cluster's service takes priority. Failing that, the lab service wins, because the server running
+        // it either selected it explicitly or supports nothing else.
         let (server, other) = services
             .iter()
             .filter(|(_, service)| **service != self.service)
@@ -249,7 +249,7 @@ impl Bootstrap {
         let others = self.book.initial_members.iter().filter(|server| **server != self.book.me());
         let answers = others.map(|server| async move {
             let asked = self.peers[server].cluster_info();
-            let late = || Err("no response in time".to_owned());
+            let late = || Err("request timed out".to_owned());
             (
                 *server,
                 until(&*self.host, self.host.now() + RESPONSE_TIMEOUT, asked).await.unwrap_or_else(late),
@@ -283,7 +283,7 @@ pub(crate) async fn create_without(
     let left = book.initial_members.iter().filter(|server| !without.contains(server)).count();
     if without.contains(&book.me()) || left * 2 <= book.initial_members.len() {
         return Err(NodeError::Invalid(format!(
-            "a cluster of {} servers needs at least {} to be created; if fewer are left, start them with a \
+            "bootstrapping a cluster of {} servers requires at least {} of them; if fewer remain, start them with a \
              shorter list in `cluster.nodes`",
             book.initial_members.len(),
             book.initial_members.len() / 2 + 1
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn the_first_server_creates_the_cluster_once_all_have_answered() {
         assert_eq!(decide(1, &[], [new(), new()]), NextStep::Create);
-        assert_waits_for(decide(2, &[], [new(), new()]), "the first one");
+        assert_waits_for(decide(2, &[], [new(), new()]), "the first listed server");
         assert_waits_for(decide(1, &[], [new(), Err("away".to_owned())]), "Missing: s3: away");
         assert_waits_for(decide(1, &[], [new(), view(false, &LIST[..2], &[])]), "s3 has a different list");
     }
@@ -356,7 +356,7 @@ mod tests {
         let away = || Err("away".to_owned());
         assert_eq!(decide(2, &[1], [away(), new()]), NextStep::Create);
         assert_waits_for(decide(2, &[3], [away(), new()]), "Missing: s1");
-        // A server that answers and has data counts, even if it was excluded.
+        // A server that responds and has data is taken into account even if it was excluded.
         assert_waits_for(decide(2, &[1], [view(true, &LIST, &[(2, 6)]), new()]), "lost its data");
     }
 
@@ -366,7 +366,7 @@ mod tests {
         assert_eq!(decide(3, &[], [created(&[(3, 7)]), Err("away".to_owned())]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created(&[(3, 6)]), new()]), "lost its data");
         assert_waits_for(decide(3, &[], [created(&[]), created(&[(3, 6)])]), "lost its data");
-        // No server has seen this one before. That is conclusive only if all of them have answered.
+        // No server has seen this one before, but that is conclusive only if all of them have responded.
         assert_eq!(decide(3, &[], [created(&[]), created(&[])]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created(&[]), Err("away".to_owned())]), "Missing: s2");
     }

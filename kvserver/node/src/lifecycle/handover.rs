@@ -24,8 +24,8 @@ impl NodeService {
             && self.has_space(to).await == Some(false)
         {
             return Err(NodeError::Invalid(format!(
-                "the disk of {to} is nearly full, and a leader without free space refuses writes; free disk \
-                 space there first"
+                "{to}'s disk is nearly full, and a leader without free space rejects writes; free up space on that \
+                 server first"
             )));
         }
         raft.transfer(to).await.map_err(|why| match why {
@@ -46,7 +46,7 @@ impl NodeService {
         until(&**host, host.now() + ELECTION_TIMEOUT, elected).await.ok_or(NodeError::NoLeader)
     }
 
-    /// Whether another server has disk space for writes; `None` if it does not answer.
+    /// Whether another server has disk space for writes; `None` if it does not respond.
     async fn has_space(&self, server: Server) -> Option<bool> {
         let host = &*self.0.host;
         let asked = self.peer(server).ok()?.node.status(context());

@@ -1,4 +1,4 @@
-//! Clusters for lessons, which deliberately lose acknowledged writes.
+//! Teaching clusters, which deliberately lose acknowledged writes.
 //!
 //! The name of such a cluster starts with its unsafe mode. Everything that distinguishes clusters by name (the files in
 //! the data directory and the handshake) therefore keeps it separate from normal clusters.
@@ -18,12 +18,12 @@ pub(crate) fn check(cluster: &str) -> Result<(), StartError> {
     let why = match (mode(cluster), UnsafeMode::is_allowed()) {
         (Some(_), true) | (None, false) => return Ok(()),
         (Some(_), false) => format!(
-            "the cluster `{cluster}` is for lessons and deliberately loses data; run it with \
-             `kvserver-lesson`, or choose another name"
+            "cluster `{cluster}` is for teaching and deliberately loses data; run it with `kvserver-lesson`, or \
+             choose another name"
         ),
         (None, true) => format!(
-            "this program is for lessons and deliberately loses data, so it cannot run the cluster \
-             `{cluster}`. Choose a name that starts with {} or {}, and an empty data directory",
+            "this program is for teaching and deliberately loses data, so it cannot run cluster `{cluster}`. Choose \
+             a name that starts with {} or {}, and use an empty data directory",
             UnsafeMode::NoJoint,
             UnsafeMode::EarlyVote
         ),

@@ -1,19 +1,19 @@
 //! Migrates a cluster created by an earlier version to the store.
 //!
-//! A downgrade is possible as long as the servers run the lab service, whatever their version. To finish, an operator
-//! finalizes the upgrade: the leader asks all members whether they can migrate, and appends a migration entry to the
-//! log. Once a server knows that this entry is committed, it restarts from its disk with the store, which converts the
-//! lab service's data.
+//! A downgrade is possible as long as the servers run the lab service, regardless of their version. To complete the
+//! upgrade, an operator finalizes it: the leader asks all members whether they can migrate, and appends a migration
+//! entry to the log. Once a server knows that this entry is committed, it restarts from disk running the store, which
+//! converts the lab service's data.
 //!
 //! Invariants
 //! - Only servers that run the store receive store entries: their Raft connections declare a different purpose in the
 //!   handshake, which earlier versions do not support.
 //! - A server runs the store only once the migration entry is committed: either it has seen the commit itself, or a
-//!   member that it knows runs the store. Its data is converted at the migration entry in its own log, and nowhere
-//!   else.
+//!   known member is already running the store. Its data is always converted at exactly the migration entry in its own
+//!   log.
 //!
-//! Decision: an operator starts the migration. Rejected: the leader starts it as soon as all servers run the new
-//! version; upgrading the last server would then make a downgrade impossible before the new version has proved itself.
+//! Decision: an operator starts the migration. Rejected: having the leader start it as soon as all servers run the new
+//! version; upgrading the last server would then rule out a downgrade before the new version has proven itself.
 
 use crate::lifecycle::service_choice::Service;
 use crate::membership::address_book::{NextStart, Stage};
@@ -80,8 +80,8 @@ pub(crate) fn migration_obstacle(settings: &Settings) -> Option<String> {
             store.text(&key) == value
         });
     (!has_released_form).then(|| {
-        "its state machine differs from that of released versions, so the store cannot convert its data. \
-         Use `kv export`, and `kv import` in a new cluster"
+        "its state machine differs from that of released versions, so the store cannot convert its data. Run `kv \
+         export`, then `kv import` the data into a new cluster"
             .to_owned()
     })
 }

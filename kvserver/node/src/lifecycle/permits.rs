@@ -1,6 +1,6 @@
 //! Permits to stop a server.
 //!
-//! Some time passes between granting a permit and the server stopping, and no other server must get a permit in the
+//! There is a delay between granting a permit and the server stopping, and no other server may get a permit in the
 //! meantime. The leader therefore records the permit on a majority, and the next leader learns of it from one of those
 //! servers.
 //!
@@ -23,7 +23,7 @@ struct Permit {
 }
 
 impl Permits {
-    /// Records that `server` may be stopped during the next `within`; zero revokes the permit. Returns the other
+    /// Records that `server` may be stopped for the duration `within`; zero revokes the permit. Returns the other
     /// servers that hold a permit.
     pub(crate) fn record(&self, server: Server, within: Duration, disks: &Disks) -> BTreeSet<Server> {
         let (mut permits, now) = (self.0.borrow_mut(), Instant::now());

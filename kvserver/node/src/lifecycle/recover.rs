@@ -5,7 +5,7 @@
 //! tell which ones.
 //!
 //! Invariants
-//! - Servers of the previous cluster are refused from then on, because the new cluster uses a different name
+//! - Servers from the previous cluster are rejected from then on, because the new cluster uses a different name
 //!   internally.
 //! - A crash during recovery loses nothing. Running the recovery again completes it.
 
@@ -51,8 +51,8 @@ fn open(settings: &Settings) -> Result<(Wal, (Vec<Server>, Service)), StartError
     Ok((Wal::open(data, &settings.identity()?, settings.wal_options())?, first))
 }
 
-/// Returns the term and index of a server's last log entry. In any majority, the server with the highest last entry (by
-/// term, then by index) has every committed entry.
+/// Returns the term and index of a server's last log entry. In any majority, the server with the most up-to-date log
+/// (by term, then by index) has every committed entry.
 ///
 /// # Errors
 /// Returns an error in the same cases as [`recover`].
@@ -68,7 +68,7 @@ pub fn last_entry(settings: &Settings) -> Result<(Term, Index), StartError> {
 /// Creates a cluster with this server as its only member. The server must not be running.
 ///
 /// # Errors
-/// Returns an error if no server has run in the directory, a server is running there, or the disk fails.
+/// Returns an error if the directory has never been used, is in use by a running server, or the disk fails.
 pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
     let data = &settings.data;
     let (mut wal, (first, service)) = open(settings)?;
@@ -93,7 +93,7 @@ pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
 }
 
 /// Creates a cluster with this server as its only member and `machine` as its initial state. The cluster's internal
-/// name is `name` followed by the time. `index` and `term` are the log position of its snapshot, which is after the
+/// name is `name` plus a timestamp. `index` and `term` give the log position of its snapshot, which comes after the
 /// last entry.
 ///
 /// A store's revisions resume above any that the previous cluster could have used.
@@ -109,8 +109,8 @@ pub(crate) fn create_single_server_cluster(
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let service = match &mut machine {
         DiskMachine::Store(log) => {
-            // No cluster sustains a million writes per second, so this exceeds every revision of any cluster created
-            // from this data, even if that happens twice.
+            // No cluster sustains a million writes per second, so this exceeds every revision in any cluster created
+            // from this data, even if the data is used twice.
             let microseconds = Revision::try_from(since_1970.as_micros()).unwrap_or_default();
             match mark {
                 Marker::Restoring => log.machine.store.start_from_backup(microseconds),
@@ -123,7 +123,7 @@ pub(crate) fn create_single_server_cluster(
     };
     // Until the marker is removed, no server may run with this data.
     mark.set(data).map_err(failed_to("write to the data directory"))?;
-    // Store the name first: from then on, servers of the previous cluster are refused.
+    // Store the name first: from then on, servers from the previous cluster are rejected.
     let name = format!("{name} ({:x})", since_1970.as_nanos());
     let written = write_cluster(data, &[me], service, Some(&name)).and_then(|()| clear(data));
     written.map_err(failed_to("store the new cluster's information"))?;
@@ -146,8 +146,8 @@ fn write_and_sync(wal: &mut Wal, writes: Vec<Write>) -> Result<(), StartError> {
     real::run(wal.sync()).and_then(|synced| synced).map_err(failed_to("write the log"))
 }
 
-/// Changes the owner of the files to that of the data directory. Otherwise, files created as root would not be writable
-/// by the server's user.
+/// Chowns the files to the owner of the data directory. Otherwise, files created as root would not be writable by the
+/// server's user.
 #[cfg(unix)]
 pub(crate) fn chown_to_dir_owner(data: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, chown};

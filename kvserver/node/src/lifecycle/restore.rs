@@ -1,8 +1,8 @@
 //! Creates a new cluster from a backup.
 //!
 //! If the server's member list includes other servers, it keeps the backup in its data directory until all of them have
-//! responded. The first server that has the backup then creates a cluster by itself, and the others join it. That way
-//! all servers have the same data, and there are never two clusters.
+//! responded. The first server that has the backup then creates a single-server cluster, and the others join it. That
+//! way all servers have the same data, and there are never two clusters.
 
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::recover::{chown_to_dir_owner, create_single_server_cluster, make_folder};

@@ -4,7 +4,7 @@
 //! Unreachable servers cannot object, because a majority must be able to make progress. A disk rollback is therefore
 //! detected only if one of the servers that respond has newer information than the disk.
 //!
-//! Once a rollback has been detected, the reason is written to the file `outdated`, which stays with the data.
+//! Once a rollback has been detected, the reason is persisted in the `outdated` file in the data directory.
 
 use crate::membership::address_book::{AddressBook, Stage};
 use crate::membership::disk_history::{Refusal, RefusalAction};
@@ -19,7 +19,8 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The timeout for connecting to another server. A server that does not accept the connection by then counts as down.
+/// The timeout for connecting to another server. A server that has not accepted the connection by then is considered
+/// down.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(600);
 /// The timeout for a response. Links may be slow, and encryption needs several round trips.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -83,7 +84,7 @@ async fn try_connect(way: String) -> io::Result<()> {
 }
 
 impl AddressBook {
-    /// Handles a refusal by another server.
+    /// Handles a refusal from another server.
     pub(crate) fn handle_refusal(&self, refusal: &Refusal) {
         match refusal.consequence {
             RefusalAction::None | RefusalAction::AskAgain => {}

@@ -81,8 +81,7 @@ pub(crate) struct Channels {
 
 type StartupSender = Sender<Result<SocketAddr, StartError>>;
 
-/// Runs a server until it fails or is stopped. `started` receives the listen address, or the reason why the server
-/// failed to start.
+/// Runs a server until it fails or is stopped. `started` receives the listen address, or the startup error.
 pub(crate) fn run(
     mut settings: Settings,
     metrics: Arc<Metrics>,
@@ -127,7 +126,7 @@ pub(crate) fn run(
 /// What to do after the server has shut down cleanly.
 enum AfterShutdown {
     End,
-    /// Restart from the disk, possibly in a different way.
+    /// Restart from disk, possibly in a different mode.
     Restart(Option<NextStart>),
 }
 
@@ -187,7 +186,7 @@ fn open(
                 .map_err(failed_to("start the server's thread"))??,
         )
     } else if settings.members.len() == 1 {
-        // No other server exists that could have data.
+        // There are no other servers that could have data.
         let (places, cluster) = (settings.members.clone(), settings.cluster.clone());
         // Earlier versions did not store the initial members.
         let service = if has_entries { Service::Lab } else { settings.service.unwrap_or_default() };
@@ -299,8 +298,11 @@ fn build(
     };
     let start = (identity.start, identity.drawn);
     let starts = origin::record_start(&settings.data, start, wal.first_segment());
-    let past =
-        DiskHistory { takes_part: false, starts: starts.map_err(failed_to("record the start"))?, last };
+    let past = DiskHistory {
+        takes_part: false,
+        starts: starts.map_err(failed_to("record the server's start"))?,
+        last,
+    };
     let disks = Disks::open(&settings.data, identity, past);
     let disks = Rc::new(disks.map_err(|why| StartError::Other(why.to_string()))?);
     let (book, refusals) = (Rc::new(book), Refusals::default());

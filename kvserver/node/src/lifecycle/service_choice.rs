@@ -8,10 +8,10 @@ use std::str::FromStr;
 /// The service that a cluster runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Service {
-    /// The store with revisions, transactions, leases and watches. Of the students' code, it uses only Raft.
+    /// The store with revisions, transactions, leases and watches. The only student code it uses is Raft.
     #[default]
     Store,
-    /// The service of labs 1 and 3, written by students. Clusters of earlier versions run it as well.
+    /// The service that students write in labs 1 and 3. Clusters created by earlier versions also run it.
     Lab,
 }
 
@@ -31,8 +31,7 @@ impl Service {
         match wanted.filter(|wanted| *wanted != self) {
             None => Ok(()),
             Some(wanted) => Err(StartError::Other(format!(
-                "the cluster runs the service `{self}`, but the settings select `{wanted}`; remove \
-                 `--service`"
+                "the cluster runs the `{self}` service, but the settings select `{wanted}`; remove `--service`"
             ))),
         }
     }

@@ -46,7 +46,7 @@ pub(crate) struct Gossip {
     pub(crate) index: Index,
 }
 
-/// The state of a server's membership.
+/// A server's membership state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// Its data directory is empty, and the cluster has not been created yet.
@@ -86,17 +86,17 @@ pub(crate) struct AddressBook {
     pub(crate) initial_members: Vec<Server>,
     service: Service,
     places: RefCell<BTreeMap<Server, ServerAddresses>>,
-    /// The configured addresses of the other servers. They are tried as well, because all servers may have moved at the
-    /// same time.
+    /// The configured addresses of the other servers. These are tried as a fallback, because all servers may have moved
+    /// at the same time.
     configured: BTreeMap<Server, String>,
-    /// Addresses given for new servers. An address is adopted once the server has answered there.
+    /// Candidate addresses for new servers. An address is adopted once the server responds at it.
     candidates: RefCell<BTreeMap<Server, String>>,
     /// The highest log index at which another server reported that this server is not a member.
     removed_at: Cell<Index>,
     stage: watch::Sender<Stage>,
     /// What a server without a cluster is waiting for.
     pub(crate) wait_reason: RefCell<String>,
-    /// The servers that an operator has excluded from the creation of the cluster.
+    /// The servers that an operator has excluded from the bootstrap.
     pub(crate) without: RefCell<BTreeSet<Server>>,
     /// The reason why this server is excluded.
     pub(crate) excluded: RefCell<String>,
@@ -185,7 +185,7 @@ impl AddressBook {
             candidates: RefCell::default(),
             removed_at: Cell::new(0),
             stage: watch::Sender::new(stage),
-            wait_reason: RefCell::new("the other servers have not answered yet".to_owned()),
+            wait_reason: RefCell::new("the other servers have not responded yet".to_owned()),
             without: RefCell::default(),
             excluded: RefCell::new(outdated.unwrap_or_default().trim_end().to_owned()),
             recheck: Notify::new(),
@@ -207,7 +207,7 @@ impl AddressBook {
         *self.stage.borrow()
     }
 
-    /// Returns a receiver for changes of the stage.
+    /// Returns a receiver for stage changes.
     pub(crate) fn watch(&self) -> watch::Receiver<Stage> {
         self.stage.subscribe()
     }
@@ -287,7 +287,7 @@ impl AddressBook {
         };
     }
 
-    /// Adopts the address at which a new server has answered.
+    /// Adopts the address at which a new server has responded.
     pub(crate) fn adopt_address(&self, server: Server, address: String) {
         let mut places = self.places.borrow_mut();
         let place =

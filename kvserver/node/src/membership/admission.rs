@@ -5,7 +5,8 @@
 //! server receives the reason and then stops participating in the cluster: see `returning.rs`.
 //!
 //! Invariants
-//! - As long as the server with the original disk responds, it remains accepted, and nothing is stored about the copy.
+//! - As long as the server with the original disk responds, it remains the accepted instance, and nothing is stored
+//!   about the copy.
 //! - Two incarnations of a server are never both accepted, unless the second has everything that the first
 //!   acknowledged.
 
@@ -41,7 +42,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a positive result is valid.
 const RESULT_TTL: Duration = Duration::from_secs(10);
-/// How long a process that accepts connections but never answers can block a restarted server.
+/// How long a process that accepts connections but never responds can block a restarted server.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
 
 /// A probe that checks one incarnation of a server.
@@ -186,7 +187,7 @@ impl Admission {
                 }
             }
             if Instant::now() >= end {
-                let why = format!("{server} has restarted, and its former address has not answered yet");
+                let why = format!("{server} has restarted, and its former address has not responded yet");
                 return Err(Refusal { why, consequence: RefusalAction::AskAgain });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -210,12 +211,12 @@ impl Admission {
             let why = match consequence {
                 RefusalAction::None | RefusalAction::Outdated => continue,
                 RefusalAction::Duplicate => format!(
-                    "another server {server} runs at {address} with the same data, so this one is a copy. \
-                     To create a separate cluster from the copy, stop it and run `kvserver recover`"
+                    "another instance of {server} is running at {address} with the same data, so this one is a \
+                     copy. To create a separate cluster from the copy, stop it and run `kvserver recover`"
                 ),
                 RefusalAction::AskAgain => format!(
-                    "{server} previously ran at {address}, where a process accepts connections but does not \
-                     answer. It may be a paused server with the same data; stop it"
+                    "{server} previously ran at {address}, where a process is accepting connections but not \
+                     responding. It may be a paused server with the same data; stop it"
                 ),
             };
             return Err(Refusal { why, consequence });

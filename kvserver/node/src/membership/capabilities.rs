@@ -39,8 +39,8 @@ impl NodeService {
             return Ok(());
         }
         Err(NodeError::Invalid(format!(
-            "this request requires all servers to run this version. Start or upgrade the servers that are not \
-             responding or are running an earlier version ({}), and retry",
+            "this request requires all servers to run this version. Start or upgrade the servers that are \
+             unresponsive or running an earlier version ({}), then retry",
             format_servers(&unknown)
         )))
     }

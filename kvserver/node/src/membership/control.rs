@@ -34,8 +34,8 @@ pub(crate) struct ClusterView {
 }
 
 impl From<NodeStatus> for ClusterView {
-    /// Converts the status of an older server. Such a server does not report which disks it knows, but refuses servers
-    /// whose disk has changed.
+    /// Converts an older server's status. Older servers do not report the disk IDs they have on record, but they do
+    /// reject servers whose disk has changed.
     fn from(status: NodeStatus) -> ClusterView {
         ClusterView {
             created: true,
@@ -56,9 +56,9 @@ fn was_closed(why: &RpcError) -> bool {
 /// A client for one server.
 pub(crate) type ControlClient = ControlRpcClient<End<ControlRpcRequest, ControlRpcResponse>>;
 
-/// Returns what a server knows about its cluster, and which service it runs. `status` returns the server's status,
-/// which all versions support. `control` returns a connection to the same server: a new one each time if the address
-/// may lead to several servers.
+/// Returns what a server knows about its cluster, and which service it runs. `status` fetches the server's status, a
+/// call that all versions support. `control` returns a connection to the same server; it must open a new one each time
+/// if the address can route to different servers.
 ///
 /// # Errors
 /// Returns an error if any of the requests fails, in which case the caller must not assume anything about the server.
@@ -74,8 +74,8 @@ pub(crate) async fn query_server(
                 let service = control.service(context()).await;
                 return service.map(|service| (view, service)).map_err(|why| describe_rpc_error(&why));
             }
-            // Older servers close the connection on this request but answer others. A server that is shutting down also
-            // closes it, but does not answer the next request.
+            // Older servers close the connection on this request but respond to other requests. A server that is
+            // shutting down also closes it, but does not respond to the next request.
             (Err(why), None) if was_closed(&why) => earlier = Some(ClusterView::from(status().await?)),
             (Err(why), Some(view)) if was_closed(&why) => return Ok((view, Service::Lab)),
             (Err(why), _) => return Err(describe_rpc_error(&why)),
@@ -93,7 +93,7 @@ pub(crate) trait ControlRpc {
     async fn stops(server: Server, within_ms: u64) -> BTreeSet<Server>;
     /// Returns the service that this server runs.
     async fn service() -> Service;
-    /// Returns why this server cannot migrate from the lab service to the store, if it cannot.
+    /// Returns the reason, if any, why this server cannot migrate from the lab service to the store.
     async fn cannot_migrate() -> Option<String>;
     /// Asks whether a restarted server with existing data may rejoin the cluster. Nothing is stored.
     async fn may_return(server: Server, identity: ServerIdentity, past: DiskHistory) -> Result<(), Refusal>;

@@ -1,12 +1,12 @@
 //! Determines whether a restarted server still has everything that it acknowledged to other servers.
 //!
 //! A disk that was wiped or rolled back has lost votes and entries. If its server participated in the cluster,
-//! committed entries could be lost. If a disk is cloned, both copies might start. Each server therefore stores the last
-//! accepted start of every peer, and how far that peer's log was committed and durable. A restarted server must
-//! continue from that state.
+//! committed entries could be lost. If a disk is cloned, both copies might start. Each server therefore stores, for
+//! every peer, its last accepted start and the index up to which its log was committed and durable. A restarted server
+//! must continue from that state.
 //!
 //! The restarted server first asks all peers whether it may rejoin, and only then has them record its start. One case
-//! cannot be detected: a clone that, along with every server it can reach, is cut off from the running original. To
+//! cannot be detected: a clone that is partitioned from the running original, along with every server it can reach. To
 //! those servers, the original appears to be gone.
 //!
 //! This module does no I/O.
@@ -34,8 +34,8 @@ impl From<&ServerIdentity> for DiskIdentity {
 /// The history of a server's disk, as reported by that server. Earlier versions do not report it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskHistory {
-    /// False while the server is asking whether it may rejoin, and after it has been excluded. In that case peers do
-    /// not record this start, and it does not block another start.
+    /// False while the server is asking whether it may rejoin, and after it has been excluded. While this is false,
+    /// peers do not record this start, and it does not block other starts.
     pub(crate) takes_part: bool,
     /// Earlier starts with their random numbers.
     pub(crate) starts: Vec<(u32, u64)>,
@@ -54,7 +54,7 @@ pub(crate) struct KnownServer {
     pub(crate) confirmed: Index,
 }
 
-/// The result of the comparison for a server that may participate.
+/// The comparison result for a server that is allowed to participate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartStatus {
     /// It has not restarted.
@@ -108,7 +108,7 @@ impl From<String> for Refusal {
 pub(crate) enum ProbeResult {
     /// The server is not running there.
     NotRunning,
-    /// A process accepts connections but does not answer. It may be paused.
+    /// A process is accepting connections but not responding. It may be paused.
     Unresponsive,
     /// This incarnation of the server is running there and participating.
     Running(DiskIdentity),

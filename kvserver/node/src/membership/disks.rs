@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 /// The interval at which the file is updated if only log indexes have advanced.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What this server knows about the disks of the other servers.
+/// What this server knows about its peers' disks.
 pub(crate) struct Disks {
     file: PathBuf,
     /// This server's identity.
@@ -72,7 +72,7 @@ impl Disks {
         })
     }
 
-    /// Compares a server with the stored record of it. Returns that record if the server has restarted.
+    /// Compares a server against its stored record. Returns that record if the server has restarted.
     ///
     /// # Errors
     /// Returns an error if the server must not participate in the cluster.
@@ -84,8 +84,8 @@ impl Disks {
     ) -> Result<Option<KnownServer>, Refusal> {
         if identity.members != self.own.members {
             let why = format!(
-                "the cluster of {server} has different initial members ({}) from this server's cluster ({}). Give \
-                 all initial members the same list, and start later ones with `--cluster-join`",
+                "{server} has a different list of initial members ({}) than this server ({}). Give all initial \
+                 members the same list, and start additional servers with `--cluster-join`",
                 format_servers(&identity.members),
                 format_servers(&self.own.members)
             );
@@ -106,7 +106,7 @@ impl Disks {
         }
     }
 
-    /// Accepts a start of `server`, which was reached at `address`.
+    /// Accepts a new start of `server`, which was reached at `address`.
     ///
     /// # Errors
     /// Returns an error, and changes nothing, if the file cannot be written.
@@ -190,7 +190,7 @@ impl Disks {
         self.known.borrow().get(&server).map(|met| met.identity.start)
     }
 
-    /// Adopts the disk identities that others have recorded for servers unknown to this one.
+    /// Adopts the disk identities that peers have recorded for servers this server has not seen.
     pub(crate) fn learn(
         &self,
         me: Server,
@@ -235,15 +235,15 @@ impl Disks {
 fn explain(server: Server, conflict: Conflict) -> String {
     let what = match conflict {
         Conflict::OtherDisk => "its disk has been replaced or wiped".to_owned(),
-        Conflict::EarlierStart => "its data is older than it was in its last run".to_owned(),
-        Conflict::Diverged => "another copy of its data has run since then".to_owned(),
+        Conflict::EarlierStart => "its data is older than the data from its last run".to_owned(),
+        Conflict::Diverged => "a server has since been started from another copy of its data".to_owned(),
         Conflict::LostEntries { last, confirmed } => {
-            format!("its log ends at entry {last}, but it had confirmed entry {confirmed}")
+            format!("its log ends at entry {last}, but it had acknowledged entry {confirmed}")
         }
     };
     format!(
-        "{server} may have lost votes and entries that it had confirmed: {what}. Start it with the data \
-         directory that it last used, not with a copy or backup. If that is lost, replace {server}: start \
-         a server with a new ID, an empty data directory and `--cluster-replace {server}`"
+        "{server} may have lost votes and entries that it had acknowledged: {what}. Start it with the data \
+         directory it last used, not with a copy or backup. If that directory is lost, replace {server}: start a \
+         server with a new ID, an empty data directory and `--cluster-replace {server}`"
     )
 }

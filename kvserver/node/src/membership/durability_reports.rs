@@ -1,5 +1,4 @@
-//! Reports to peers how far this server's log is committed and durable, so that they can detect if its disk is rolled
-//! back.
+//! Reports this server's committed and durable log index to its peers, so that they can detect a disk rollback.
 
 use crate::membership::disk_history::DiskIdentity;
 use crate::network::peers::Peer;
@@ -24,10 +23,10 @@ impl NodeService {
         join_all(others.map(|(other, peer)| self.report_to(other, peer))).await;
     }
 
-    /// Reports to another server how far this log is committed and durable.
+    /// Reports this server's committed and durable log index to a peer.
     async fn report_to(&self, server: Server, peer: &Peer) {
         let Components { disks, wal, host, settings, .. } = &*self.0;
-        // Earlier versions would close the connection. And without `fsync`, it is unknown what the disk contains.
+        // Earlier versions would close the connection, and without `fsync` there is no telling what is on disk.
         if settings.fsync && disks.reports_history(server) {
             let own = DiskIdentity::from(&disks.own);
             let told = peer.control.confirmed(context(), settings.me, own, wal.durably_committed());
@@ -36,7 +35,7 @@ impl NodeService {
         }
     }
 
-    /// Reports the progress of the log whenever it has advanced.
+    /// Sends a report whenever the log advances.
     pub(crate) async fn report_progress(self) {
         let Components { host, wal, .. } = &*self.0;
         let mut told = 0;

@@ -30,8 +30,7 @@ fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cl
 pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result<InitialCluster, StartError> {
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let end = Instant::now() + RESPONSE_TIMEOUT;
-    let failed =
-        |why: String| StartError::Join(format!("cannot join the cluster `{}`: {why}", settings.cluster));
+    let failed = |why: String| StartError::Join(format!("cannot join cluster `{}`: {why}", settings.cluster));
     loop {
         let why = match first_response(settings, &tls).await {
             Ok((ClusterView { disks, .. }, _))
@@ -39,16 +38,16 @@ pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result
             {
                 let me = settings.me;
                 return Err(failed(format!(
-                    "the ID {me} has already been used, with a different disk. Give this server an ID that \
-                     has never been used in this cluster. To replace the old server, also pass \
-                     `--cluster-replace {me}`. If server names count from 0, as in a StatefulSet, \
-                     `cluster.nodes` must contain the first one, for example kv-0"
+                    "ID {me} has already been used with a different disk. Give this server an ID that has never \
+                     been used in this cluster. To replace the old server, also pass `--cluster-replace {me}`. If \
+                     server names are zero-based, as in a StatefulSet, `cluster.nodes` must contain the first name, \
+                     for example kv-0"
                 )));
             }
             Ok((ClusterView { created: true, initial_members, places, cluster, .. }, service)) => {
                 return Ok(InitialCluster { initial_members, addresses: places, cluster, service });
             }
-            Ok(_) => "its servers are still waiting for each other and have not created it yet".to_owned(),
+            Ok(_) => "it has not been created yet; its servers are still waiting for each other".to_owned(),
             Err(why) => why,
         };
         if Instant::now() >= end {
@@ -58,7 +57,7 @@ pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result
     }
 }
 
-/// Returns the cluster information and the service of the first server that answers.
+/// Returns the cluster information and service from the first server that responds.
 async fn first_response(settings: &Settings, tls: &Option<Tls>) -> Result<(ClusterView, Service), String> {
     let name = Some(settings.cluster.clone());
     let hello =
@@ -112,7 +111,7 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
                 continue;
             }
             Ok(Err(NodeError::UnderWay)) => {
-                "receiving the cluster's data; this server will then become a voter".to_owned()
+                "catching up on the cluster's data; this server will then be promoted to voter".to_owned()
             }
             Ok(Err(why)) => why.to_string(),
             Err(why) => why.to_string(),

@@ -56,8 +56,8 @@ impl NodeService {
         let members = self.0.server.raft().members();
         if let Some(gone) = instead_of.filter(|gone| !self.0.book.knows(*gone) || *gone == server) {
             return Err(NodeError::Invalid(format!(
-                "{server} cannot replace {gone}, which is not another server of this cluster; its servers \
-                 are {}",
+                "{server} cannot replace {gone}: the server being replaced must be another member of this cluster \
+                 (members: {})",
                 format_servers(members.voters())
             )));
         }
@@ -78,7 +78,7 @@ impl NodeService {
         if !self.0.book.knows(server) {
             let all = format_servers(members.voters());
             return Err(NodeError::Invalid(format!(
-                "{server} is not a server of this cluster; its servers are {all}"
+                "{server} is not a member of this cluster (members: {all})"
             )));
         }
         let stay: BTreeSet<Server> =
@@ -92,7 +92,7 @@ impl NodeService {
     }
 
     /// Returns the leader if it is another server. A request that was already forwarded must not be forwarded again;
-    /// its sender finds the leader itself.
+    /// the sender is responsible for finding the leader.
     pub(crate) fn remote_leader(&self) -> Result<Option<Server>, NodeError> {
         let passed_on = incoming().is_some_and(|incoming| incoming.from.server().is_some());
         match self.0.server.raft().state().leader_id {
@@ -128,7 +128,7 @@ impl NodeService {
             };
             if host.now() >= end {
                 break Err(NodeError::Invalid(format!(
-                    "{server} does not answer at {at} ({why}); start it first, with `--cluster-join`"
+                    "{server} is not responding at {at} ({why}); start it with `--cluster-join` first"
                 )));
             }
             host.sleep_until(end.min(host.now() + Duration::from_millis(100))).await;
@@ -137,7 +137,7 @@ impl NodeService {
         let ((told, service), own) = (met?, self.0.service);
         if service != own {
             return Err(NodeError::Invalid(format!(
-                "{server} runs the service `{service}`, but this cluster runs `{own}`; {DIFFERENT_SERVICE_HINT}"
+                "{server} runs the `{service}` service, but this cluster runs `{own}`; {DIFFERENT_SERVICE_HINT}"
             )));
         }
         book.adopt_address(server, at);
@@ -152,8 +152,8 @@ impl NodeService {
         join_all(servers.into_iter().map(|server| self.gossip_with(server))).await;
     }
 
-    /// Returns the servers to exchange addresses with. These are all known servers, so that former members learn of
-    /// their removal, except those whose address now belongs to a member.
+    /// Returns the servers to exchange addresses with: all known servers, except those whose address now belongs to a
+    /// member. Former members are included so that they learn of their removal.
     fn gossip_targets(&self) -> Vec<Server> {
         let (book, members) = (&self.0.book, self.0.server.raft().members().all());
         let at = |server: &Server| book.entry(*server).map(|place| place.address);
@@ -186,7 +186,7 @@ impl NodeService {
         }
     }
 
-    /// Makes exactly these servers the voters. `from` is the membership on which the request was based.
+    /// Sets the voters to exactly these servers. `from` is the membership on which the request was based.
     async fn change_voters(&self, from: &Membership, voters: BTreeSet<Server>) -> Result<(), NodeError> {
         let host = &self.0.host;
         let end = host.now() + RESPONSE_TIMEOUT;
@@ -216,14 +216,18 @@ impl NodeService {
                     let changed = service.0.server.raft().change(Membership::of(voters.clone())).await;
                     match &changed {
                         Ok(()) => {
-                            tracing::info!("the members of the cluster are now {}", format_servers(&voters))
+                            tracing::info!("cluster members are now {}", format_servers(&voters))
                         }
                         Err(why) => {
-                            tracing::warn!("cannot change the members to {}: {why}", format_servers(&voters))
+                            tracing::warn!(
+                                "cannot change the membership to {}: {why}",
+                                format_servers(&voters)
+                            )
                         }
                     }
                     done.send_replace(Some(changed));
-                    // Removed servers learn of their removal this way. Those that are down learn it when they return.
+                    // This is how removed servers learn of their removal. Any that are down find out when they come
+                    // back.
                     service.gossip_to_all().await;
                     tokio::time::sleep(OUTCOME_TTL).await;
                     service.0.changes.0.borrow_mut().take_if(|change| change.voters == voters);
@@ -279,8 +283,8 @@ impl NodeService {
         Ok(())
     }
 
-    /// Queries these servers. Returns those that could currently count toward a majority, and for each of the rest, the
-    /// reason why it could not.
+    /// Queries these servers. Returns the ones that could currently count toward a majority, and a reason for each one
+    /// that could not.
     async fn check_health(&self, servers: Vec<Server>) -> (ClusterHealth, BTreeMap<Server, String>) {
         let (mut working, mut lacks) = (ClusterHealth::default(), BTreeMap::new());
         let asked = servers.into_iter().map(|server| async move { (server, self.query(server).await) });
@@ -311,7 +315,7 @@ impl NodeService {
         };
         let missing = match &status {
             Some(status) => self.health_problem(server, status.disk.free_bytes),
-            None => Some(format!("{server} does not answer")),
+            None => Some(format!("{server} is not responding")),
         };
         (status, missing)
     }
@@ -319,14 +323,14 @@ impl NodeService {
     fn health_problem(&self, server: Server, free_bytes: u64) -> Option<String> {
         let Components { settings, server: own, .. } = &*self.0;
         if free_bytes < Disk::MIN_FREE_BYTES {
-            return Some(format!("the disk of {server} is full"));
+            return Some(format!("{server} is out of disk space"));
         }
         let raft = own.raft();
         // Raft itself waits until new servers are up to date.
         let old = server != settings.me && raft.members().is_voter(server);
         let matched = raft.heard().get(&server).map_or(0, |heard| heard.matched);
         let lag = raft.state().last_index.saturating_sub(matched);
-        (old && lag > MAX_LAG).then(|| format!("{server} is missing {lag} entries"))
+        (old && lag > MAX_LAG).then(|| format!("{server} is {lag} entries behind"))
     }
 
     /// Permits a server to stop if a majority remains without it and without every other server that holds a stop
@@ -338,7 +342,7 @@ impl NodeService {
         }
         let members = self.0.server.raft().members();
         if !members.all().contains(&server) {
-            return Err(NodeError::Invalid(format!("{server} is not a server of this cluster")));
+            return Err(NodeError::Invalid(format!("{server} is not a member of this cluster")));
         }
         if members.is_joint() || !members.learners().is_empty() {
             return Ok(Some(
@@ -356,7 +360,7 @@ impl NodeService {
             }
             self.record_stop_permit(&working.up, server, Duration::ZERO).await;
             let told = working.up.intersection(&stopping);
-            why.extend(told.map(|other| format!("{other} has just been permitted to stop")));
+            why.extend(told.map(|other| format!("{other} was just given permission to stop")));
         }
         // Ignore refused connections that involve a server that is down anyway.
         let conflicts = working
@@ -364,17 +368,17 @@ impl NodeService {
             .iter()
             .filter(|(one, other)| [one, other].iter().all(|it| working.up.contains(it)));
         why.extend(
-            conflicts.map(|(one, other)| format!("{one} and {other} refuse each other's connections")),
+            conflicts.map(|(one, other)| format!("{one} and {other} are refusing each other's connections")),
         );
         Ok(Some(if why.is_empty() {
-            format!("writes need {needed} of the {all} servers, and no other server is available")
+            format!("writes require {needed} of {all} servers, and no other server is available")
         } else {
             format!("{}, so there would be no majority without {server}", why.join(", and "))
         }))
     }
 
-    /// Records on a majority that `server` may be stopped during the next `within`. Returns the other servers that hold
-    /// a stop permit.
+    /// Records on a majority that `server` may be stopped for the duration `within`. Returns the other servers that
+    /// hold a stop permit.
     async fn record_stop_permit(
         &self,
         majority: &BTreeSet<Server>,
@@ -406,7 +410,7 @@ impl NodeService {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let raft = self.0.server.raft();
             let (state, members) = (raft.state(), raft.members());
-            // A new leader starts counting again, because it has not heard from the others before.
+            // A new leader restarts the count, because it was not receiving replies from the other servers before.
             if state.role != Role::Leader || state.term != absent.0 {
                 absent = (state.term, BTreeMap::new());
                 continue;

@@ -1,5 +1,5 @@
-//! Which servers belong to the cluster: adding and removing them, their addresses, and whether a restarted one may
-//! return.
+//! Cluster membership: adding and removing servers, tracking their addresses, and deciding whether a restarted server
+//! may rejoin.
 
 pub(crate) mod address_book;
 pub(crate) mod admission;

@@ -28,13 +28,12 @@ use tokio::net::TcpStream;
 const GOSSIP_TIMEOUT: Duration = Duration::from_millis(700);
 /// The timeout for a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum message size. Commands and chunks of snapshots are far smaller.
+/// The maximum message size. Commands and snapshot chunks are far smaller.
 const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// The remedy for a server that runs a different service.
 pub(crate) const DIFFERENT_SERVICE_HINT: &str = "start it with the same version as the other servers. If it already \
-    has that version, start it with an empty data directory and with `--cluster-join` instead of \
-    `--service`";
+    runs that version, start it with an empty data directory and with `--cluster-join` instead of `--service`";
 
 /// The server's side of all connections.
 pub(crate) struct Acceptor {
@@ -98,14 +97,13 @@ impl Acceptor {
             let name = &book.cluster;
             if name.starts_with(cluster.as_str()) && meant.starts_with(cluster.as_str()) {
                 return Some(format!(
-                    "the cluster `{name}` was created from a single server of `{meant}`, and is now a \
-                     different cluster. To join `{name}`, a server of `{meant}` needs an empty data \
-                     directory and `--cluster-join`"
+                    "cluster `{name}` was created from a single member of `{meant}` and is now a separate cluster. \
+                     To join `{name}`, a member of `{meant}` needs an empty data directory and `--cluster-join`"
                 ));
             }
             return Some(format!(
-                "this is server {me} of the cluster `{cluster}`, but the caller expected the cluster \
-                 `{meant}`; check the address and the cluster name"
+                "this is server {me} of cluster `{cluster}`, but the caller expected cluster `{meant}`; check the \
+                 address and the cluster name"
             ));
         }
         if let Some(meant) = hello.to.filter(|meant| meant != me) {
@@ -116,19 +114,19 @@ impl Acceptor {
         }
         match hello.from {
             Node::Server(server) if server == *me => Some(format!(
-                "the caller has the ID {me}, which is this server's ID; give every server a unique ID"
+                "the caller has the same ID as this server ({me}); give every server a unique ID"
             )),
             Node::Server(_) if hello.purpose == Purpose::Control => None,
             Node::Server(server) if is_raft(hello) && hello.purpose != self.raft => Some(format!(
-                "{server} runs a different service than {me}, possibly because it is an earlier version; \
+                "{server} runs a different service than {me}, possibly because it is on an earlier version; \
                  {DIFFERENT_SERVICE_HINT}"
             )),
             Node::Server(_) if book.stage() == Stage::New => {
                 Some(format!("{me} has an empty data directory and does not belong to a cluster yet"))
             }
             Node::Server(server) if !book.knows(server) => Some(format!(
-                "{server} is not a member of this cluster. Start all initial members with the same member \
-                 list, and later ones with `--cluster-join`"
+                "{server} is not a member of this cluster. Start all initial members with the same member list, and \
+                 additional servers with `--cluster-join`"
             )),
             Node::Server(_)
                 if is_raft(hello) && matches!(book.stage(), Stage::Checking | Stage::Returning) =>
@@ -148,7 +146,7 @@ impl Acceptor {
                 Some(format!("{me} is no longer a member of its cluster; use another server"))
             }
             _ if !matches!(hello.purpose, Purpose::Kv | Purpose::Node) => {
-                Some("only servers of this cluster may use this interface".to_owned())
+                Some("only members of this cluster may use this interface".to_owned())
             }
             _ => None,
         }
@@ -171,7 +169,7 @@ impl Acceptor {
         if hello.purpose == Purpose::Control {
             return Ok(());
         }
-        let no_disk = || Refusal::from("the handshake of a server must contain its disk identity".to_owned());
+        let no_disk = || Refusal::from("a server's handshake must include its disk identity".to_owned());
         let identity = hello.card.as_ref().ok_or_else(no_disk)?;
         self.admission.admit(server, identity, decode(extension).ok().as_ref(), None).await
     }

@@ -1,4 +1,4 @@
-//! Sockets: listeners, the handshake of incoming connections, and connections to the other servers.
+//! Sockets: listeners, the handshake for incoming connections, and connections to the other servers.
 
 pub(crate) mod acceptor;
 pub(crate) mod etcd_listener;

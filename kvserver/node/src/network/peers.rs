@@ -27,7 +27,7 @@ use std::time::Duration;
 use tarpc::RequestName;
 use tokio::net::TcpStream;
 
-/// The RPC clients for a peer, other than those for Raft and the key/value protocol.
+/// The RPC clients for a peer, excluding Raft and the key/value protocol.
 pub(crate) struct Peer {
     /// Requests that any program may send.
     pub(crate) node: NodeClient,
@@ -38,8 +38,8 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Returns what the peer knows about its cluster, and which service it runs. Servers of earlier versions create
-    /// their cluster without waiting for the others, so their cluster always counts as created.
+    /// Returns what the peer knows about its cluster, and which service it runs. Older servers create their cluster
+    /// without waiting for the others, so their cluster is always considered created.
     pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), String> {
         query_server(
             || self.control.clone(),
@@ -101,7 +101,7 @@ impl Connector for PeerConnector {
         let (hello, to, refusals) = (self.hello.clone(), self.to, self.refusals.clone());
         let (admission, way) = (self.admission.clone(), self.last_address.borrow().clone());
         if hello.purpose == Purpose::Control {
-            // The caller of a control request evaluates the response itself.
+            // For control requests, the caller checks the response itself.
             return Handshake::new(hello, admission.tls.clone()).pass(socket);
         }
         Box::pin(async move {

@@ -1,13 +1,13 @@
 //! Errors returned by requests to the replicated state machine.
 
-/// Why a request has no response.
+/// Why a request failed to produce a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// The request was not applied.
     #[error("no leader with a quorum accepted the request in time. It was not applied; retry it")]
     NoLeader,
     /// The leader's disk is nearly full.
-    #[error("the leader's disk is nearly full. It accepts no writes until space is available again")]
+    #[error("the leader's disk is nearly full. Writes are rejected until space is freed")]
     NoSpace,
     /// The request may or may not take effect.
     #[error(

@@ -1,8 +1,8 @@
 //! Executes each request at most once, even if the log contains it several times.
 //!
 //! The server that accepts a request assigns it a number, and proposes it again if it gets no response. The same server
-//! responds to the client when it executes the first of those entries. There is therefore no need to store results,
-//! only the numbers of requests in progress.
+//! responds to the client when it executes the first of those entries. Results therefore do not need to be stored, only
+//! the numbers of in-flight requests.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct RequestId {
     /// The server that accepted it.
     pub server: u8,
-    /// The run of that server; later runs have higher numbers.
+    /// That server's run number; later runs have higher numbers.
     pub start: u64,
     /// The request's number within the run: 1, 2, 3 …
     pub number: u64,
@@ -53,7 +53,7 @@ impl ExecutedRequests {
         number.number >= executed.below && executed.numbers.insert(number.number)
     }
 
-    /// Returns the last run of this server from which a request was executed; 0 if there is none.
+    /// Returns the latest run of `server` that had a request executed, or 0 if there is none.
     pub fn last_start(&self, server: u8) -> u64 {
         self.0.get(&server).map_or(0, |executed| executed.start)
     }

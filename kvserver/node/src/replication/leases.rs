@@ -3,7 +3,7 @@
 //! Only the leader tracks time, and it expires a lease through a log entry. A new leader resets the time to live (TTL)
 //! of every lease.
 //!
-//! Invariant: a lease lasts at least as long as its holder was told, counted from the holder's request. A renewal
+//! Invariant: a lease lasts at least as long as its holder was promised, measured from the holder's request. A renewal
 //! succeeds only after a quorum has confirmed the leader, so any later leader starts its timers after the renewal.
 
 use crate::replication::rpc::NotAccepted;
@@ -29,7 +29,7 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a response from the leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The lease requests that servers send to the leader. The order and the encoding of released calls must not change.
+/// The lease requests that servers send to the leader. The order and encoding of released calls must not change.
 #[tarpc::service]
 pub trait StoreRpc {
     /// Resets the TTL of these leases. Returns each TTL in seconds; 0 if the lease does not exist.
@@ -197,7 +197,7 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
     /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not exist.
     ///
     /// # Errors
-    /// Returns an error if no leader answered in time.
+    /// Returns an error if no leader responded in time.
     pub async fn remaining(&self, lease: LeaseId, end: Duration) -> Result<Option<(i64, i64)>, RequestError> {
         self.ask_leader(end, async |leader| match leader {
             None => self.remaining_as_leader(lease).await,

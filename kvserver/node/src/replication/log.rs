@@ -106,8 +106,8 @@ mod tests {
     fn a_machine_sees_every_entry_once() {
         let request =
             |start, number| encode_entry(&RequestId { server: 1, start, number, answered_below: 0 }, b"x");
-        // A request and its duplicate; a request of the next run; a late request of the first run; an entry without a
-        // request.
+        // A request and its duplicate; a request from the next run; a late request from the first run; an entry without
+        // a request.
         let entries = [request(1, 1), request(1, 1), request(2, 1), request(1, 2), EMPTY_ENTRY.to_vec()];
         let mut log = Log::<RecordingMachine>::default();
         for (index, bytes) in (1..).zip(&entries) {

@@ -5,9 +5,9 @@
 //! ```
 //!
 //! Up to the migration entry, the lab service executes the log. The store then starts with that service's keys and
-//! sessions. The result depends only on these and on the migration entry, so it is byte-for-byte identical on every
-//! server. Leaders may have proposed more lab service requests before they knew that the migration entry was committed.
-//! The store executes those with the same results.
+//! sessions. The result depends only on that state and on the migration entry, so it is byte-for-byte identical on
+//! every server. Leaders may have proposed more lab service requests before they knew that the migration entry was
+//! committed. The store executes those requests with the same results.
 
 use crate::replication::entry::MARKER;
 use crate::replication::store_machine::Sessions;
@@ -17,8 +17,8 @@ use labrpc::decode;
 use raftlab_types::{KvCall, Op};
 use std::collections::BTreeMap;
 
-/// Identifies the migration entry; follows the first byte common to all replica entries. Servers of earlier versions
-/// cannot decode the entry, so they skip it.
+/// Identifies the migration entry; follows the first byte common to all replica entries. Older servers cannot decode
+/// the entry, so they skip it.
 const MIGRATION_MARKER: &[u8] = b"\0the store takes over";
 
 /// Returns the migration entry. The migrated keys get this revision.

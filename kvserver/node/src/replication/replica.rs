@@ -31,7 +31,8 @@ use tarpc::context::Context;
 
 /// The delay between attempts, unless an event triggers the next one sooner.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// The timeout for a response from another server. That server may still have added the entry to its log.
+/// The timeout for a response from another server. After a timeout, that server may still have appended the entry to
+/// its log.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A server's replica of a state machine. Clones share the same replica.
@@ -64,7 +65,7 @@ type SpaceCheck = Box<dyn Fn(&[u8]) -> bool>;
 
 struct State<M: Machine> {
     log: Log<M>,
-    /// Identifies the requests of this run.
+    /// Identifies this run's requests.
     start: u64,
     /// A random offset, so that two runs that follow the same earlier run get different numbers.
     jitter: u64,
@@ -76,10 +77,10 @@ struct State<M: Machine> {
 /// The result for a waiting request.
 enum Outcome<A> {
     Answer(A),
-    /// It was executed, but as part of a snapshot, so the response is lost.
+    /// It was executed, but this server received its effect through a snapshot, so the response is lost.
     Lost,
-    /// It was not executed, because the cluster knows of a higher-numbered run of this server, during which its clock
-    /// may have been ahead.
+    /// It was not executed, because the cluster knows of a higher-numbered run of this server, whose clock may have
+    /// been ahead at the time.
     Outdated,
 }
 
@@ -121,7 +122,7 @@ impl<M: Machine> State<M> {
     /// from the current one.
     fn start_new_run(&mut self, me: Server, outcome: impl Fn() -> Outcome<M::Answer>) {
         self.start = self.log.executed.last_start(me.0) + 1 + self.jitter;
-        // The entries of the other waiting requests will be refused, too. Requests that were executed have already been
+        // The other pending requests' entries will be refused too. Requests that were executed have already been
         // answered.
         let waiting = std::mem::take(&mut self.waiting);
         waiting.into_values().for_each(|waiter| drop(waiter.send(outcome())));
@@ -152,7 +153,7 @@ impl<M: Machine> Replica<M> {
     /// Starts a replica. `start_raft` starts its Raft server, which passes deliveries to the given function.
     ///
     /// # Errors
-    /// Returns the error of `start_raft`.
+    /// Returns any error from `start_raft`.
     pub fn start<E>(
         host: Rc<dyn Host>,
         me: Server,
@@ -211,7 +212,7 @@ impl<M: Machine> Replica<M> {
     /// call.
     ///
     /// # Errors
-    /// Returns an error if the server is not the leader, or no quorum answers.
+    /// Returns an error if the server is not the leader, or if a quorum does not respond.
     pub async fn confirm(&self) -> Result<(), NotAccepted> {
         if !self.0.confirms_by_entries.get() {
             return self.raft().read().await.map(drop).map_err(not_accepted);
@@ -249,7 +250,7 @@ impl<M: Machine> Replica<M> {
         f(&mut self.0.state.borrow_mut().log)
     }
 
-    /// Completes when this server next executes entries.
+    /// Completes the next time this server executes entries.
     pub fn executed(&self) -> impl Future<Output = ()> + '_ {
         self.0.executed.notified()
     }
@@ -416,8 +417,8 @@ impl<M: Machine> Replica<M> {
     async fn wait_until_executed(&self, index: Index) {
         loop {
             let executed = self.executed();
-            // A snapshot may end with one of Raft's internal entries. For such an entry, other servers learn only that
-            // it is committed.
+            // A snapshot may end with one of Raft's internal entries. All that other servers learn about such an entry
+            // is that it is committed.
             if self.0.state.borrow().log.applied.0.max(self.raft().state().commit_index) >= index {
                 return;
             }

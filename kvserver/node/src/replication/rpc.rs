@@ -12,13 +12,13 @@ pub const SERVICE: &str = "replica";
 pub enum NotAccepted {
     /// The server is not the leader.
     NotLeader,
-    /// The server did not answer, and may have accepted the entry.
+    /// The server did not respond, and may have accepted the entry.
     Unknown,
     /// The leader has no disk space for the entry.
     NoSpace,
 }
 
-/// The requests that servers send to the leader. The order and the encoding of released calls must not change.
+/// The requests that servers send to the leader. The order and encoding of released calls must not change.
 #[tarpc::service]
 pub trait ReplicaRpc {
     /// Proposes an entry. Returns its index and term; the entry is committed only if it is executed at this index in

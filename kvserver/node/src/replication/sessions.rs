@@ -1,8 +1,7 @@
 //! Operations of the unversioned protocol, in which keys and values are text and a key with an empty value does not
 //! exist.
 //!
-//! Invariant: their effects are the same as in the service of earlier versions, so existing logs and clients remain
-//! valid.
+//! Invariant: they have the same effects as in earlier versions, so existing logs and clients remain valid.
 
 use crate::replication::StoreMachine;
 use kv_store::{Bytes, Command, Delete, Keys, Operation, Put};
@@ -57,7 +56,7 @@ impl StoreMachine {
         } else {
             Operation::Put(Put { key, value: Some(value), lease: Some(0), previous: false })
         };
-        // The store fails this only if the key is empty.
+        // The store rejects this only if the key is empty.
         self.execute_command(&Command::Do(operation)).map_or(KvOutcome::Failed {}, |_| outcome)
     }
 }

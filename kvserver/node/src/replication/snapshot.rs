@@ -1,7 +1,7 @@
-//! Snapshots of the whole store as a stream of parts, written while commands are executed.
+//! Snapshots of the whole store as a stream of parts, written while commands continue to execute.
 //!
 //! The server thread only collects references to keys and values, and another thread encodes and writes them. A
-//! snapshot therefore needs memory for only a few parts, however large the store is.
+//! snapshot therefore needs memory for only a few parts, regardless of the store's size.
 
 use crate::replication::store_machine::{Entry, EntryResult, Sessions};
 use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
@@ -26,7 +26,7 @@ pub fn is_store_snapshot(first_bytes: &[u8]) -> bool {
 /// A part of a snapshot. It may be empty.
 pub struct Part(Option<Content>);
 
-/// Invariant: the encoding never changes, because files contain it. New variants are added at the end.
+/// Invariant: the encoding never changes, because it is persisted in files. New variants are added at the end.
 #[derive(Serialize, Deserialize)]
 enum Content {
     /// The metadata; the first part.
@@ -127,7 +127,7 @@ pub fn save(log: &mut Log<StoreMachine>, out: &mut (impl Write + ?Sized)) -> io:
 /// # Errors
 /// Returns an error if reading fails or the snapshot is invalid.
 pub fn load(mut from: impl Read) -> io::Result<Log<StoreMachine>> {
-    let none = || io::Error::other("not a snapshot of a store");
+    let none = || io::Error::other("not a store snapshot");
     let mut first_bytes = [0; MAGIC.len()];
     from.read_exact(&mut first_bytes).map_err(|_| none())?;
     let first = if is_store_snapshot(&first_bytes) { Part::read(&mut from)? } else { None };

@@ -8,9 +8,9 @@ use raftlab_types::{KvCall, KvOutcome, Op};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A log entry of the store.
+/// A log entry for the store.
 ///
-/// Invariant: the encoding never changes, because logs contain it. New variants are added at the end.
+/// Invariant: the encoding never changes, because it is persisted in logs. New variants are added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
     /// A client's command.
@@ -20,7 +20,7 @@ pub enum Entry {
     Ended {
         /// The expired lease.
         lease: LeaseId,
-        /// The term in which its time was measured.
+        /// The term in which its TTL was measured.
         term: Term,
     },
     /// An operation of the unversioned protocol.

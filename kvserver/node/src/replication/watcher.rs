@@ -1,4 +1,4 @@
-//! Delivers the events of a key range in order, without gaps or duplicates.
+//! Delivers the events for a key range in order, without gaps or duplicates.
 //!
 //! A watcher has no buffer: it reads the store's history from its current position, so a slow watcher uses no memory
 //! and blocks nothing. If the history that it needs has been compacted, it gets an error.

@@ -89,8 +89,8 @@ impl DataView for StoreMachine {
     }
 }
 
-/// Returns the next pairs for which `shown` holds: at most `limit` pairs and about one page of bytes. Also returns
-/// whether there are more.
+/// Returns the next pairs that satisfy `shown`: at most `limit` pairs, totalling about one page. Also returns whether
+/// there are more.
 fn take_page(
     machine: &dyn DataView,
     (prefix, after): (&[u8], Option<&[u8]>),

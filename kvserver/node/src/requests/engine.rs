@@ -1,4 +1,4 @@
-//! The entry point of key/value requests: refuses writes while the disk is nearly full, passes the rest to the service
+//! The entry point for key/value requests: refuses writes while the disk is nearly full, passes the rest to the service
 //! that this server runs, and records their metrics.
 //!
 //! A cluster keeps its initial service until it [migrates to the store](crate::lifecycle::migration).

@@ -1,4 +1,4 @@
-//! Health checks of a server, for `kv status`, `/readyz` and alerts.
+//! Server health checks, for `kv status`, `/readyz` and alerts.
 
 use crate::membership::address_book::Stage;
 use crate::network::peers::JUST_STARTED;
@@ -60,7 +60,7 @@ impl NodeService {
         let book = &self.0.book;
         match book.stage() {
             Stage::New => Some(book.wait_reason.borrow().clone()),
-            Stage::Joining => Some("the cluster has not made this server a voter yet".to_owned()),
+            Stage::Joining => Some("this server has not been promoted to voter yet".to_owned()),
             Stage::Checking | Stage::Returning => Some(JUST_STARTED.to_owned()),
             Stage::Excluded => Some(book.excluded.borrow().clone()),
             Stage::Member if *book.removed.borrow() => Some(format!(
@@ -87,13 +87,13 @@ impl NodeService {
             others.copied().filter(|other| refusals.contains_key(other) || !lately(other)).collect();
         let mut why = "there is no leader".to_owned();
         for (other, refusal) in missed.iter().filter_map(|other| Some((other, refusals.get(other)?))) {
-            why += &format!(". {} and {other} refuse each other's connections: {refusal}", settings.me);
+            why += &format!(". {} and {other} are refusing each other's connections: {refusal}", settings.me);
         }
         if missed.len() * 2 >= members.voters().len() {
             why += &format!(
-                ". There is no quorum without {}. Start the missing servers with the data directories that \
-                 they last used. If those are lost for good, `kvserver recover` creates a new cluster from \
-                 this server's data, and `kv --consistency stale export` exports its keys",
+                ". There is no quorum without {}. Start the missing servers with the data directories they last \
+                 used. If those are lost for good, use `kvserver recover` to create a new cluster from this \
+                 server's data, or `kv --consistency stale export` to export its keys",
                 format_servers(&missed)
             );
         }
@@ -110,8 +110,9 @@ impl NodeService {
             return Some("this server has not caught up since it started".to_owned());
         }
         let since = server.meter.caught_up_at.get().map_or(host.now() - *started, |at| at.elapsed());
-        (since > MAX_LAG_TIME)
-            .then(|| format!("this server has been missing committed entries for {} s", since.as_secs()))
+        (since > MAX_LAG_TIME).then(|| {
+            format!("this server has been lagging behind the commit index for {} s", since.as_secs())
+        })
     }
 
     fn disk_problem(&self) -> Option<String> {
@@ -130,7 +131,7 @@ impl NodeService {
     fn check_certificate(&self) -> Option<Check> {
         let ends = self.0.tls.as_ref()?.expiry();
         let (what, end) = if ends.authority < ends.certificate {
-            ("the certificate of the cluster's CA", ends.authority)
+            ("the cluster's CA certificate", ends.authority)
         } else {
             ("this server's certificate", ends.certificate)
         };

@@ -24,8 +24,8 @@ pub(crate) struct Meter {
     pub(crate) leader_disk_full: Cell<bool>,
     /// The last time this server had applied everything that the leader had reported as committed.
     pub(crate) caught_up_at: Cell<Option<Instant>>,
-    /// The last index and the time of each of this leader's log writes that has not been applied yet. Used to measure
-    /// commit latency.
+    /// The last index and timestamp of each of this leader's log writes that is still waiting to be applied. Used to
+    /// measure commit latency.
     pending_writes: RefCell<VecDeque<(Index, Instant)>>,
 }
 
@@ -50,7 +50,7 @@ impl Meter {
         }
     }
 
-    /// Called when an entry of the store has been executed.
+    /// Called when a store entry has been executed.
     pub(crate) fn record_execution(&self, index: Index, kind: Kind, began: Instant) {
         let ended = Instant::now();
         self.metrics.record_apply(kind, ended - began);
@@ -77,7 +77,7 @@ pub(crate) struct NodeHooks {
 impl MachineHooks for NodeHooks {
     fn restore(&self, snap: &Snap) -> Machine {
         self.meter.metrics.restores.inc();
-        // Raft removes the members from the data before it delivers a snapshot.
+        // Raft strips the membership from the data before it delivers a snapshot.
         let ready = self.ready.take().filter(|(ready, _)| {
             (ready.index, ready.term, split_snapshot(&ready.data).1) == (snap.index, snap.term, &snap.data)
         });

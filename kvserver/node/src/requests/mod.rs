@@ -1,4 +1,4 @@
-//! Requests from clients, from their arrival at `engine` to the store or the lab service, and their metrics.
+//! The client request path, from `engine` to the store or the lab service, and its metrics.
 
 pub(crate) mod data_view;
 pub(crate) mod engine;

@@ -58,8 +58,8 @@ impl ClientIds {
         }
     }
 
-    /// Assigns an ID to a client: a returned one, or a new one. After eight million assignments, IDs are reused; the
-    /// earlier owner of an ID is then told that the outcome of its operation is unknown.
+    /// Assigns an ID to a client, either recycled or new. After eight million assignments, IDs wrap around; an ID's
+    /// previous owner is then told that the outcome of its operation is unknown.
     pub(crate) fn lease(&self) -> Lease {
         let returned = self.returned.borrow_mut().pop_first();
         let (client_id, last) = returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client), 0));
@@ -67,10 +67,10 @@ impl ClientIds {
         Lease { client_id, last_op: initial_op_number().max(last) }
     }
 
-    /// Takes back the ID of a client that has finished and knows the outcome of its last operation. Any requests still
-    /// in flight have no effect, so the ID can be assigned again.
+    /// Reclaims the ID of a client that has finished and knows the outcome of its last operation. Any requests still in
+    /// flight have no effect, so the ID can be assigned again.
     pub(crate) fn reclaim(&self, Lease { client_id, last_op }: Lease) {
-        // Higher numbers would leave too few for the operations of the next owner.
+        // A higher number would leave the next owner too few operation numbers.
         if self.clients.contains(&client_id) && last_op < u64::MAX / 2 {
             self.returned.borrow_mut().insert(client_id, last_op);
         }
@@ -90,7 +90,7 @@ fn next_id(ids: &RangeInclusive<u32>, counter: &Cell<u32>) -> u32 {
     ids.start() + place
 }
 
-/// Returns the milliseconds since 1970, scaled to allow a million operations in each.
+/// Returns the milliseconds since the Unix epoch, scaled to allow a million operations per millisecond.
 fn initial_op_number() -> u64 {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     (since_1970.as_millis() as u64) << 20
@@ -127,11 +127,12 @@ pub(crate) async fn operate(
     }
     let index = match executed {
         Some(executed) => {
-            // A client that now reads from this server will see the write. Usually this takes only a round trip.
+            // This ensures that a subsequent read from this server sees the write. It usually takes only one round
+            // trip.
             let _ = until(&**host, host.now() + LOCAL_EXECUTION_TIMEOUT, executed).await;
             server.applied()
         }
-        // The leader had applied at least this much.
+        // The leader had applied at least up to this index.
         None => before,
     };
     Ok(OperationResult { outcome, index })

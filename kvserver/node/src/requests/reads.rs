@@ -17,7 +17,7 @@ use tarpc::client::RpcError;
 /// The delay between attempts to find a leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Where a read is answered.
+/// Where a read is served.
 enum ReadTarget {
     Here(ReadInfo),
     At(Server),
@@ -87,8 +87,8 @@ impl NodeService {
         }
     }
 
-    /// Returns the data on disk if this may be the last surviving server. In that case, only the disk has the tail of
-    /// the log.
+    /// Returns the on-disk data if this may be the last surviving server. In that case, the tail of the log exists only
+    /// on disk.
     pub(crate) async fn disk_fallback(
         &self,
         consistency: Consistency,
@@ -102,7 +102,7 @@ impl NodeService {
         known.map(Some).map_err(|why| NodeError::Invalid(format!("cannot read the disk: {why}")))
     }
 
-    /// Waits until a read with this consistency is possible, and returns where it is answered.
+    /// Waits until a read with this consistency level is possible, and returns where to serve it.
     async fn read_target(&self, consistency: Consistency) -> Result<ReadTarget, NodeError> {
         let Components { settings, host, server, .. } = &*self.0;
         let raft = server.raft();
@@ -124,8 +124,8 @@ impl NodeService {
                 }
                 Backend::Lab(_) => Ok(ReadTarget::At(leader)),
             },
-            // A new leader knows what its predecessors committed only after a majority has first confirmed its
-            // leadership.
+            // A new leader does not know what its predecessors committed until a majority has confirmed its leadership
+            // for the first time.
             Some(_)
                 if consistency == Consistency::Leader && self.0.confirmed_term.get() == raft.state().term =>
             {

@@ -48,7 +48,7 @@ pub(crate) enum Epoch {
     Store,
 }
 
-/// The store with metrics, restored from snapshot files.
+/// The store, instrumented with metrics and restored from snapshot files.
 pub(crate) struct NodeMachine {
     pub(crate) store: StoreMachine,
     pub(crate) epoch: Epoch,
@@ -87,7 +87,7 @@ impl Machine for NodeMachine {
 
     fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
         log.machine.meter.metrics.restores.inc();
-        // Raft removes the members from the data before it delivers a snapshot.
+        // Raft strips the membership from the data before it delivers a snapshot.
         let ready = log.machine.ready.take().filter(|(ready, _)| {
             (ready.index, ready.term, split_snapshot(&ready.data).1) == (snap.index, snap.term, &snap.data)
         });
@@ -255,7 +255,7 @@ impl StoreServer {
         self.record_response(op, is_get, not_applied(why))
     }
 
-    /// Handles a client's request, which the client may have sent to another server before.
+    /// Handles a client request, which the client may already have sent to another server.
     pub(crate) async fn request(&self, request: Request) -> Response {
         let (op, is_get) = self.record_arrival(&request, None);
         let response = self.serve(request).await;

@@ -36,8 +36,7 @@ impl Marker {
     pub(crate) fn advice(self) -> &'static str {
         match self {
             Marker::Restoring => {
-                "a backup was only partly restored here. Empty the data directory and restore the backup \
-                 again"
+                "a backup was only partially restored here. Empty the data directory and restore the backup again"
             }
             Marker::Recovering => "`kvserver recover` was interrupted here; run it again",
         }
@@ -70,8 +69,8 @@ pub(crate) fn require_snapshot(folder: &Path, me: Server) -> io::Result<()> {
     match read_cluster(folder)? {
         Some((initial_members, _)) if initial_members == [me] && name_file(folder).exists() => {
             Err(io::Error::other(
-                "the snapshot with the restored data is damaged or missing. Restore the backup again in an \
-             empty data directory",
+                "the snapshot containing the restored data is corrupt or missing. Restore the backup again into an \
+                 empty data directory",
             ))
         }
         _ => Ok(()),
@@ -99,7 +98,7 @@ pub(crate) fn read_marked_cluster(
 /// Stores a cluster's initial members, its service, and its internal name if that differs from the configured one.
 ///
 /// The lab service is not recorded, so that earlier versions can keep using the data. Those versions cannot read a
-/// store's data directory, so they reject it and print the line that explains why.
+/// store's data directory; they reject it and print the offending line, which explains why.
 pub(crate) fn write_cluster(
     folder: &Path,
     initial_members: &[Server],

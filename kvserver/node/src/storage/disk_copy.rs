@@ -1,5 +1,5 @@
-//! Serves reads from disk on a server that has had no leader since it started. They see every entry that the disk
-//! records as committed.
+//! Serves reads from disk on a server that has had no leader since it started. These reads see every entry that is
+//! recorded on disk as committed.
 //!
 //! Raft applies the tail of the log only after a leader sends its commit index. If a majority is lost, there will be no
 //! leader, but the last copy of the keys must remain readable.

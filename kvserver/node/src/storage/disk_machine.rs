@@ -33,7 +33,7 @@ pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
     // Drop the old machine early, because there are already two copies of the data in memory.
     drop(machine);
     // Before it proposed the migration entry, the leader checked that all members can migrate.
-    StoreMachine::migrate(&earlier, revision).expect("the machine has the released format")
+    StoreMachine::migrate(&earlier, revision).expect("the machine's state is in the released format")
 }
 
 impl DiskMachine {
@@ -97,7 +97,7 @@ impl DiskMachine {
         }
     }
 
-    /// The digest of the state for traces; 0 for the store, whose state is not part of traces.
+    /// The state digest for traces; 0 for the store, whose state is not traced.
     pub(crate) fn digest(&self) -> u64 {
         match self {
             DiskMachine::New | DiskMachine::Store(_) => 0,

@@ -1,14 +1,14 @@
 //! Detects copied data directories.
 //!
 //! Two servers with the same data can lose acknowledged writes, because each votes and acknowledges independently. A
-//! copied file has a different inode or birth time, so the file `origin` stores its own inode and birth time, and those
-//! of the log segment that was in use at the last start. These do not change when a disk is moved to another machine.
-//! The file also lists the server's starts, which lets peers detect disks that were cloned at the block level and have
+//! copied file has a different inode or birth time, so the `origin` file stores its own inode and birth time, and those
+//! of the log segment that was in use at the last start. Neither changes when a disk is moved to another machine. The
+//! file also lists the server's starts, which lets peers detect disks that were cloned at the block level and have
 //! since diverged.
 //!
 //! Invariants
 //! - A copy is refused before anything in it changes, and before a socket is opened.
-//! - Data directories of earlier versions, and file systems without stable inodes, are accepted.
+//! - Data directories from earlier versions, and file systems without stable inodes, are accepted.
 //!
 //! Decision: `adopt` accepts only copies made while the server was stopped. Rejected: accepting all copies; a copy made
 //! while the server was running lacks later acknowledged writes.
@@ -97,7 +97,7 @@ impl Origin {
         files.chain(starts).chain(self.stopped.map(|start| format!("stopped {start}\n"))).collect()
     }
 
-    /// Reads the file. The result is empty if no server of this version has run in the directory.
+    /// Reads the file. The result is empty if this version has never run in the directory.
     fn read(folder: &Path) -> io::Result<Origin> {
         let text = read(&path(folder))?.unwrap_or_default();
         Origin::parse(&text).map_err(|line| bad_line(&path(folder), line))
@@ -136,9 +136,9 @@ pub(crate) fn check(settings: &Settings) -> Result<(), StartError> {
         return Ok(());
     }
     Err(StartError::Other(format!(
-        "{} is a copy of the data of {me}. If the original is still running, two servers with the same data \
-         would lose confirmed writes. To create a separate cluster from the copy, run `kvserver recover`. \
-         If the original is gone for good, run `kvserver adopt`",
+        "{} is a copy of {me}'s data. If the original is still running, two servers with the same data would lose \
+         acknowledged writes. To create a separate cluster from the copy, run `kvserver recover`. If the original \
+         is gone for good, run `kvserver adopt`",
         folder.display()
     )))
 }
@@ -179,10 +179,10 @@ pub fn adopt(settings: &Settings) -> Result<(), StartError> {
     let last = raft_wal::inspect(folder)?.incarnation;
     if origin.stopped != Some(last) {
         return Err(StartError::Other(format!(
-            "{shown} was copied while {me} was running or after it had crashed, so confirmed writes may be \
-             missing. If the original can still be started, start it, stop it, and copy it again. If a \
-             majority of the cluster is running, replace {me} with a new server, which needs a new ID, an \
-             empty data directory and `--cluster-replace {me}`. Otherwise run `kvserver recover`"
+            "{shown} was copied while {me} was running or after it had crashed, so acknowledged writes may be \
+             missing. If the original can still be started, start it, stop it, and copy it again. If a majority of \
+             the cluster is running, replace {me} with a new server, which needs a new ID, an empty data directory \
+             and `--cluster-replace {me}`. Otherwise run `kvserver recover`"
         )));
     }
     let files = std::mem::take(&mut origin.files);

@@ -59,7 +59,7 @@ pub(crate) fn replay_committed(
         let told = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
         let members = saved.log.members_at(upto).map(|(_, members)| members.clone()).or(told);
         saved.log.compact((upto, term));
-        // This snapshot has no file, so it holds only the members and no data.
+        // This snapshot has no file, so it holds only the membership and no data.
         saved.snap = Some(Snap { index: upto, term, data: with_members(members.as_ref(), Vec::new()) });
     }
     let first = saved.snap.clone().zip(machine);

@@ -1,14 +1,13 @@
 //! When snapshots are taken, and how they are transferred between servers.
 //!
 //! A snapshot of the store is written while the store keeps executing commands. For the lab service, another thread
-//! builds the snapshot from the data on disk: the last snapshot and the log after it. Raft is told about it only after
-//! `trailing_entries` more entries, so that slightly lagging followers still find the entries that they need in the
-//! log.
+//! builds the snapshot from the data on disk: the last snapshot and the log after it. Raft is not notified until
+//! `trailing_entries` more entries have been added, so that slightly lagging followers can still catch up from the log.
 //!
-//! Invariant: Raft is told about a snapshot only once its file is on this server's disk.
+//! Invariant: Raft is notified of a snapshot only once its file is on this server's disk.
 //!
-//! Decision: snapshots of the lab service are created from the disk. Rejected: cloning the machine, because a clone of
-//! 270,000 keys blocked the server's thread for 0.8 s on a busy machine.
+//! Decision: lab service snapshots are built from the data on disk. Rejected: cloning the machine, because cloning
+//! 270,000 keys blocked the server's thread for 0.8 s on a busy host.
 
 use crate::membership::address_book::AddressBook;
 use crate::network::peer_rpc::CHUNK_BYTES;
@@ -41,13 +40,13 @@ use tarpc::context::Context;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-/// The maximum number of snapshot parts waiting for the disk.
+/// The maximum number of snapshot parts queued for writing.
 const MAX_QUEUED_PARTS: usize = 4;
 /// How long a new leader may take to commit its first entry.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum interval between snapshots that are taken to free disk space.
 const MIN_RECLAIM_INTERVAL: Duration = Duration::from_secs(3);
-/// The interval between checks whether a snapshot is due.
+/// How often to check whether a snapshot is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Takes snapshots.
@@ -121,7 +120,7 @@ impl Snapshotter {
             begun && state.role == Role::Leader && state.commit_index <= taken
         };
         if is_stuck() {
-            // The leader may just have been elected.
+            // The leader may have only just been elected.
             tokio::time::sleep(COMMIT_TIMEOUT).await;
         }
         is_stuck()
@@ -159,7 +158,7 @@ impl Snapshotter {
         raft.state().commit_index >= index.saturating_add(self.settings.trailing_entries) || long
     }
 
-    /// Writes a snapshot file of the store while the store executes commands.
+    /// Writes a snapshot file while the store continues to execute commands.
     async fn take_store_snapshot(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
         let (began, raft) = (Instant::now(), store.replica.raft());
         let (mut saving, applied) = store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
@@ -349,7 +348,7 @@ impl RaftRpc for RaftInterceptor {
             // A full disk would stop the log, and the server with it. By refusing the entries, this server lets the
             // others continue, and catches up once it has space. This happens only if something else fills the disk,
             // because leaders start refusing writes much earlier.
-            refuse(ErrorKind::StorageFull, "the disk of this server is nearly full".to_owned()).await
+            refuse(ErrorKind::StorageFull, "this server's disk is nearly full".to_owned()).await
         }
         let (came, commit) = (Instant::now(), args.commit);
         let reply = self.0.raft.clone().append_entries(cx, args).await;
@@ -368,7 +367,7 @@ impl RaftRpc for RaftInterceptor {
         if needed && !here {
             self.fetch(args.leader, &args.data);
             // Raft treats the message as lost, and the leader resends it with its next heartbeat.
-            refuse(ErrorKind::WouldBlock, "the snapshot's file has not arrived yet".to_owned()).await
+            refuse(ErrorKind::WouldBlock, "the snapshot file has not arrived yet".to_owned()).await
         }
         self.0.raft.clone().install_snapshot(cx, args).await
     }

@@ -1,4 +1,4 @@
-//! Tests of real clusters: three servers in one process.
+//! Tests against real clusters: three servers in one process.
 
 use crate::three::{Three, local};
 use kv_cluster::certificates::{Holder, make};
@@ -123,7 +123,7 @@ fn a_lagging_server_receives_entries_that_were_replayed_at_startup() {
     });
     let few = |settings: &mut Settings| settings.trailing_entries = 10;
     for server in 1..=2 {
-        // A server learns what is committed only after a delay, possibly not until its next start.
+        // A server learns the commit index with some delay, possibly not until its next start.
         let executed_at_start = |node: &Node| {
             local(async { node.client().status(context()).await })
                 .expect("the server is running")
@@ -294,7 +294,7 @@ fn clients_of_another_cluster_are_refused_with_an_explanation() {
             .await
             .expect_err("the server refuses the connection");
         let said = refused.to_string();
-        assert!(said.contains("the cluster `test`, but the caller expected the cluster `other`"), "{said}");
+        assert!(said.contains("cluster `test`, but the caller expected cluster `other`"), "{said}");
     });
 }
 
@@ -306,7 +306,7 @@ fn a_server_without_a_majority_reports_that_there_is_no_leader() {
     local(async {
         let cluster = Cluster::new(vec![three.members[&Server(1)].clone()], Options::default());
         let node = &cluster.nodes()[0].1;
-        // If it was the leader, it needs a while to notice that it is alone.
+        // If it was the leader, it takes a while to notice that it has lost its quorum.
         while node.status(context()).await.expect("the server answers").leader.is_some() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

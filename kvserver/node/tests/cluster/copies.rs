@@ -1,5 +1,4 @@
-//! Data directories that were copied, cloned or restored: none of them replaces the running original or loses an
-//! acknowledged write.
+//! Copied, cloned or restored data directories must never displace the running original or lose an acknowledged write.
 
 use crate::basics::copy;
 use crate::three::Three;
@@ -81,7 +80,7 @@ fn a_clone_is_refused_while_the_original_is_running() {
     disguise_as_clone(&settings.data);
     let original = three.nodes.remove(&Server(2)).expect("the server is running");
     three.nodes.insert(Server(2), Node::start(settings).expect("the directory looks like the original"));
-    three.wait_for_problem(2, "another server s2 runs at");
+    three.wait_for_problem(2, "another instance of s2 is running at");
     let strong = || three.read(2, "k", Consistency::Strong);
     assert_eq!(strong(), Err(NodeError::NoLeader));
     let clone = three.nodes.insert(Server(2), original);
@@ -120,9 +119,9 @@ fn peers_detect_a_disk_rollback() {
     three.restart(2, |_| {});
     three.wait_for_problem(
         2,
-        "s2 may have lost votes and entries that it had confirmed: its log ends at entry",
+        "s2 may have lost votes and entries that it had acknowledged: its log ends at entry",
     );
-    // It stays excluded even if the servers that know the reason are down.
+    // It stays excluded even if the servers that rejected it are down.
     three.stop(2);
     three.stop(1);
     three.restart(2, |_| {});

@@ -83,8 +83,8 @@ fn a_majority_without_data_does_not_create_a_new_cluster() {
     (2..=3).for_each(|server| three.restart(server, |_| {}));
     three.wait_for_problem(2, "Missing: s1");
     three.restart(1, |_| {});
-    three.wait_for_problem(2, "s1 knows s2 with a different disk");
-    three.wait_for_problem(3, "s1 knows s3 with a different disk");
+    three.wait_for_problem(2, "s1 has a different disk ID on record for s2");
+    three.wait_for_problem(3, "s1 has a different disk ID on record for s3");
     for server in 1..=3 {
         assert_eq!(three.read(server, "k", Consistency::Strong), Err(NodeError::NoLeader), "s{server}");
     }
@@ -128,7 +128,7 @@ fn a_cluster_can_be_created_without_an_excluded_server() {
     };
     assert!(matches!(begin(Vec::new()), Err(NodeError::Invalid(why)) if why.contains("Missing: s1")));
     assert!(
-        matches!(begin(vec![Server(1), Server(2)]), Err(NodeError::Invalid(why)) if why.contains("needs at least 2"))
+        matches!(begin(vec![Server(1), Server(2)]), Err(NodeError::Invalid(why)) if why.contains("requires at least 2"))
     );
     assert_eq!(begin(vec![Server(1)]), Ok(()));
     three.put("k");
@@ -157,7 +157,7 @@ fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers() {
     assert_eq!((recovered.keys, recovered.previous_voters.len()), (3, 3));
     three.restart(1, |_| {});
     three.put("new");
-    // The others still have their disks, and are a majority of the previous cluster.
+    // The others still have their disks, and form a majority of the previous cluster.
     (2..=3).for_each(|server| three.restart(server, |_| {}));
     while three.status(2).leader.is_none() {
         std::thread::sleep(Duration::from_millis(10));
@@ -174,7 +174,7 @@ fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers() {
     let taken =
         local(async { node.join(context(), Server(2), Some(three.members[&Server(2)].clone()), None).await });
     let refused = format!("{:?}", taken.expect("the server is running"));
-    assert!(refused.contains("is now a different cluster"), "{refused}");
+    assert!(refused.contains("is now a separate cluster"), "{refused}");
     // With an empty data directory, it counts as a new server.
     three.stop(2);
     three.wipe(&[2]);
@@ -259,12 +259,12 @@ fn a_recovered_cluster_does_not_start_without_its_snapshot() {
     recover(&settings).expect("the server is stopped");
     damage_snapshot(&settings.data);
     let why = Node::start(settings).err().expect("the snapshot is damaged").to_string();
-    assert!(why.contains("the log is missing the entries from 1 to"), "{why}");
+    assert!(why.contains("the log is missing entries 1 to"), "{why}");
     // Earlier versions left behind log entries that appear to make up for the missing snapshot.
     let mut settings = three.settings(2);
     make_sole_member(&mut settings);
     fs::write(settings.data.join("members"), "s2\nstore\n").expect("the file can be written");
     fs::write(settings.data.join("recovered"), "test, restored from s2\n").expect("the file can be written");
     let why = Node::start(settings).err().expect("the snapshot is missing").to_string();
-    assert!(why.contains("the snapshot with the restored data is damaged or missing"), "{why}");
+    assert!(why.contains("the snapshot containing the restored data is corrupt or missing"), "{why}");
 }

@@ -1,5 +1,5 @@
-//! Tests with real servers in this process. They form a single binary so that they can run in parallel: most of them
-//! spend their time waiting for elections.
+//! Tests that run real servers in-process. They are built as a single binary so they can run in parallel, since most of
+//! them spend their time waiting for elections.
 
 mod basics;
 mod copies;

@@ -65,11 +65,11 @@ fn a_server_that_lost_its_disk_is_replaced_by_a_new_one() {
     three.stop(2);
     three.stop(4);
     for server in [1, 2, 4] {
-        // The other members are read from the data directory, whatever the settings say.
+        // The member list is read from the data directory, regardless of the settings.
         three.restart(server, |settings| settings.members.retain(|member, _| member.0 == server));
     }
     three.wait_for_members(&[1, 2, 4]);
-    // A new leader needs a moment to execute the end of its log.
+    // A new leader needs a moment to apply the tail of its log.
     let status = three.wait_for_status(|status| status.keys == 2);
     assert_eq!(status.founders, [Server(1), Server(2), Server(3)]);
 }
@@ -105,7 +105,7 @@ fn snapshots_contain_the_members() {
         three.restart(server, small);
     }
     three.wait_for_members(&[1, 2, 3, 4]);
-    // It receives a snapshot from another server, which includes the members.
+    // The new server receives a snapshot, which includes the member list, from another server.
     three.add(5, small);
     three.wait_for_members(&[1, 2, 3, 4, 5]);
 }
@@ -141,7 +141,7 @@ fn a_removed_leader_steps_down_and_reports_its_removal() {
         cluster.ask(async |node| node.leave(context(), Server(9)).await).await.expect("the server answers")
     });
     assert!(
-        matches!(last, Err(NodeError::Invalid(why)) if why.contains("s9 is not a server of this cluster"))
+        matches!(last, Err(NodeError::Invalid(why)) if why.contains("s9 is not a member of this cluster"))
     );
 }
 
@@ -151,7 +151,7 @@ fn a_server_that_moves_is_found_again() {
     three.put("before");
     three.stop(2);
     three.members.insert(Server(2), free_address());
-    // Only its own settings contain the new address.
+    // The new address appears only in the moved server's own settings.
     three.restart(2, |_| {});
     three.stop(if three.wait_for_status(|_| true).server == Server(1) { 3 } else { 1 });
     // Without the server that moved, there is no majority.
@@ -172,10 +172,10 @@ fn a_server_is_removed_only_if_a_majority_keeps_working() {
             (may_stop, node.leave(context(), Server(others[0])).await.expect("the server is running"))
         })
     };
-    // It was heard from a moment ago.
+    // The leader heard from this server only a moment ago.
     drop(three.nodes.remove(&Server(others[1])));
     let refused = format!("{:?}", ask(&three));
-    let silent = format!("s{} does not answer", others[1]);
+    let silent = format!("s{} is not responding", others[1]);
     assert_eq!(refused.matches(&silent).count(), 2, "{refused}");
     three.put("after");
 }
@@ -195,11 +195,11 @@ fn only_one_server_at_a_time_is_permitted_to_stop() {
     assert_ne!(heard, (true, true));
     let (stops, other) = if heard.1 { (3, 2) } else { (2, 3) };
     assert!(heard.0 || heard.1 || local(ask(&three, stops)));
-    // The next leader also knows about the permit, which ends when the server restarts.
+    // The next leader also knows about the stop permit, which expires when the server restarts.
     let next = if three.wait_for_status(|_| true).server == Server(1) { other } else { 1 };
     let hand_over = async |node: &kv_cluster::NodeClient| node.transfer(context(), Some(Server(next))).await;
     local(async {
-        // On a busy machine there may be an election at this moment, and the client has to try again.
+        // On a busy machine an election may be in progress, in which case the client has to retry.
         while let Err(why) = three.cluster().request(hand_over).await.expect("a server answers") {
             assert!(why == NodeError::NoLeader || why.to_string().contains("retry in a moment"), "{why}");
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -246,7 +246,7 @@ fn a_leader_with_a_full_disk_transfers_leadership() {
         asked.expect("a server answers")
     };
     assert!(matches!(local(transfer(leader)), Err(NodeError::Invalid(why)) if why.contains("nearly full")));
-    // If it has to become the leader because no other server has all the entries, it leads only briefly.
+    // If this server has to become the leader because no other server has all the entries, it leads only briefly.
     for other in (1..=3).filter(|server| *server != leader.0) {
         let node = three.nodes.remove(&Server(other)).expect("the server is running");
         drop(node);

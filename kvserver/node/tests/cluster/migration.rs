@@ -1,5 +1,5 @@
-//! Migration to the store of clusters created by earlier versions. Their servers run the lab service, as current
-//! servers do with such data.
+//! Tests of migrating clusters created by earlier versions to the store. Their servers run the lab service, as current
+//! servers do when started with such data.
 
 use crate::three::{Three, local};
 use kv_cluster::protocol::{Consistency, NodeError};
@@ -32,7 +32,7 @@ fn start_legacy_cluster(change: impl Fn(&mut Settings)) -> Three {
     three
 }
 
-/// Repeats the request until the migration has completed.
+/// Retries the request until the migration completes.
 async fn finalize(node: &Node) {
     while !matches!(node.client().finalize_upgrade(context()).await, Ok(Ok(true))) {
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -144,7 +144,7 @@ fn a_cluster_migrates_to_the_store_while_it_is_in_use() {
     local(wait_until_migrated(&three));
 }
 
-/// Adds the migration entry to the log of a stopped server, as if it had been about to send it to the others.
+/// Appends the migration entry to a stopped server's log, as if the server had been about to replicate it.
 fn append_migration_entry(settings: &Settings) {
     let identity = Identity { cluster: settings.cluster.clone(), server: settings.me };
     let mut wal = Wal::open(&settings.data, &identity, raft_wal::Options::default())

@@ -9,7 +9,7 @@ use std::fs;
 use std::time::Duration;
 
 impl Three {
-    /// Returns the content of `kv backup` without its header and trailer.
+    /// Returns the output of `kv backup` without its header and trailer.
     fn backup(&self) -> Vec<u8> {
         let node = self.nodes[&Server(1)].client();
         local(async {
@@ -45,7 +45,7 @@ impl Three {
     }
 }
 
-/// Stops all servers, and starts new ones. Those in `servers` have the backup.
+/// Stops all servers and starts new ones. The backup is restored on the ones listed in `servers`.
 fn restore_on(servers: &[u8]) -> Three {
     let mut three = Three::start();
     three.put("old");

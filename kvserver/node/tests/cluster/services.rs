@@ -34,7 +34,7 @@ fn a_cluster_keeps_its_initial_service() {
     three.stop(1);
     let other = Settings { service: Some(Service::Lab), ..three.settings(1) };
     let why = Node::start(other).err().expect("the settings select a different service").to_string();
-    assert!(why.contains("the cluster runs the service `store`"), "{why}");
+    assert!(why.contains("the cluster runs the `store` service"), "{why}");
     three.restart(1, |_| {});
     assert_write_and_read(&three, "2");
 }
@@ -68,7 +68,7 @@ fn a_new_cluster_runs_the_lab_service_if_one_of_its_servers_does() {
 fn reads_need_no_write_after_all_servers_started_from_snapshots() {
     let mut three = Three::start();
     assert_write_and_read(&three, "1");
-    // Each snapshot ends with the internal entry of a new leader, which changes nothing.
+    // Each snapshot ends with a new leader's internal no-op entry.
     for server in [1, 2, 3, 1, 2, 3] {
         local(async { three.nodes[&Server(server)].client().snapshot(context()).await })
             .expect("the server is running")

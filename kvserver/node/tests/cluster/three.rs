@@ -10,7 +10,7 @@ use std::future::Future;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Three servers, and the directory with their data.
+/// Three servers and their data directory.
 pub(crate) struct Three {
     pub(crate) folder: TempDir,
     pub(crate) members: BTreeMap<Server, String>,

@@ -24,7 +24,7 @@ pub(crate) struct RecordingStore {
     executed: ExecutionLog,
 }
 
-/// Each command and its response, by log index. All servers must agree.
+/// Each command and its response, by log index. All servers must agree on both.
 pub(crate) type ExecutionLog = Rc<RefCell<BTreeMap<Index, (Vec<u8>, EntryResult)>>>;
 
 impl Machine for RecordingStore {

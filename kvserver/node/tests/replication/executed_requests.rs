@@ -1,4 +1,4 @@
-//! Tests of the record of executed requests.
+//! Tests for the tracking of executed requests.
 
 use kv_node::replication::{ExecutedRequests, RequestId};
 

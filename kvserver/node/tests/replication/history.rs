@@ -27,7 +27,7 @@ pub(crate) fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Runs one operation after another on random servers: a conditional write, or a read.
+/// Runs operations sequentially against random servers. Each is either a conditional write or a read.
 async fn run_client(cluster: Cluster, id: u64, history: History) {
     let mut chance = fastrand::Rng::with_seed(cluster.sim.seed() * 1_000 + id);
     let host = cluster.sim.start(labrpc::schema::Node::Client(id as u32));
@@ -64,7 +64,7 @@ async fn run_client(cluster: Cluster, id: u64, history: History) {
     }
 }
 
-/// Crashes, isolates and pauses servers, and degrades the network. All faults end before this function returns.
+/// Crashes, isolates and pauses servers, and degrades the network. All faults are healed before this function returns.
 pub(crate) async fn inject_faults(cluster: Cluster) {
     let mut chance = fastrand::Rng::with_seed(cluster.sim.seed());
     let servers = cluster.servers.clone();
@@ -132,7 +132,7 @@ fn run(seed: u64) -> (usize, usize) {
     check(seed, &history.borrow(), executed.into_values().collect())
 }
 
-/// Returns the numbers of answered and unanswered operations.
+/// Returns how many operations received a response and how many did not.
 fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryResult)>) -> (usize, usize) {
     let mut places = BTreeMap::new();
     for (place, (command, _)) in executed.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Leases last at least as long as their holder was told, and expire if they are not renewed.
+//! Leases last at least as long as their holder was promised, and expire if they are not renewed.
 
 use crate::cluster::Cluster;
 use crate::history::{inject_faults, ms};
@@ -11,8 +11,8 @@ use std::time::Duration;
 
 const TTL_SECONDS: i64 = 1;
 
-/// Grants a lease, attaches a key to it, and renews it for a while. Returns the time until which it must last, if it
-/// was granted.
+/// Grants a lease, attaches a key to it, and renews it for a while. Returns the earliest time at which the lease may
+/// expire, if it was granted.
 async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
     let mut chance = fastrand::Rng::with_seed(cluster.sim.seed() * 100 + id as u64);
     let (mut holds, mut is_granted) = (Duration::ZERO, false);
@@ -44,7 +44,7 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
                 let _ = cluster.sim.on(server.into(), running.replica.execute(&put, end)).await;
             }
         }
-        // Until that time, no server may have deleted the key.
+        // No server may delete the key before that time.
         let ended = cluster.servers.iter().filter_map(|server| cluster.server(*server)).any(|running| {
             let past = running
                 .replica

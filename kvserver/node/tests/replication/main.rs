@@ -1,4 +1,4 @@
-//! Tests of replicated stores in simulated clusters with faults.
+//! Fault-injection tests for replicated stores in simulated clusters.
 
 mod cluster;
 mod executed_requests;

@@ -1,4 +1,4 @@
-//! Watchers that move between servers receive every event once and in order.
+//! Watchers that move between servers receive every event exactly once and in order.
 
 use crate::cluster::Cluster;
 use crate::history::{inject_faults, ms};

@@ -1,9 +1,9 @@
 //! Decides what the Kubernetes operator does next: [`plan`] compares the observed state with the desired one and
 //! returns a single step.
 //!
-//! Its only persistent state is the [`Record`], which is stored in Kubernetes. The operator can therefore be killed
-//! between any two steps, and another instance can take over. `tests/explore` explores every order of steps and
-//! failures, including two concurrent operators that act on stale information.
+//! The operator's only persistent state is the [`Record`], which is stored in Kubernetes. The operator can therefore be
+//! killed between any two steps, and another instance can take over. `tests/explore` explores every interleaving of
+//! steps and failures, including two concurrent operators acting on stale information.
 //!
 //! Invariants
 //! - A server ID is used only once. It belongs to one volume, and a server without that volume is permanently lost.

@@ -65,12 +65,12 @@ impl Planner<'_> {
         self.seen.pods.get(&server)
     }
 
-    /// Returns the volume of a server. Another volume with the same name does not count.
+    /// Returns a server's volume. A different volume with the same name does not count.
     fn volume(&self, server: Server) -> Option<&Volume> {
         self.seen.volumes.get(&server).filter(|volume| self.record.volumes.get(&server) == Some(&volume.uid))
     }
 
-    /// Returns whether a server has its volume and the volume is not being deleted.
+    /// Returns whether a server's volume exists and is not being deleted.
     fn has_volume(&self, server: Server) -> bool {
         self.volume(server).is_some_and(|volume| !volume.terminating)
     }
@@ -160,7 +160,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Starts every server that has its volume and belongs to the cluster.
+    /// Starts every server that belongs to the cluster and still has its volume.
     fn start_servers(&self) -> Option<Step> {
         let newcomer = self.record.newcomer;
         let server = self.record.volumes.keys().copied().find(|server| {
@@ -221,7 +221,7 @@ impl Planner<'_> {
         if !self.pod(server).is_some_and(|pod| pod.running && !pod.terminating) {
             return Some(Step::Wait(WaitReason::Starting(server)));
         }
-        // The server to be replaced may still be the leader while it has its volume.
+        // The server being replaced may still be the leader as long as it has its volume.
         replaces.and_then(|gone| self.hand_over(gone)).or(Some(Step::Join(server, replaces)))
     }
 

@@ -11,7 +11,7 @@ pub struct Desired {
     pub size: u8,
     /// Whether to take a backup before an image change.
     pub backup: bool,
-    /// The server from whose volume to create a new cluster, because the others are permanently lost.
+    /// The server whose volume is used to create a new cluster after the others are permanently lost.
     pub recover: Option<Server>,
 }
 
@@ -74,7 +74,7 @@ pub struct Observed {
     pub cluster: Option<Cluster>,
     /// The state of the backup taken before an image change.
     pub backup: Backup,
-    /// Whether the recovery in the record has finished.
+    /// Whether the recorded recovery has finished.
     pub recovered: bool,
 }
 
@@ -109,7 +109,7 @@ pub struct Cluster {
     pub leader: Option<Server>,
     /// The voters.
     pub voters: BTreeSet<Server>,
-    /// The learners, which receive the log but have no vote yet.
+    /// The learners, which receive the log but cannot vote yet.
     pub learners: BTreeSet<Server>,
     /// Whether a membership change is in progress.
     pub changing: bool,

@@ -3,7 +3,7 @@
 use crate::plan::Record;
 use raftlab_types::Server;
 
-/// The next step. Every step is safe if it is executed late or repeatedly.
+/// The next step. Every step is safe to execute late or more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// Write the record, unless it has changed since it was read.
@@ -27,16 +27,16 @@ pub enum Step {
         /// The new leader.
         to: Server,
     },
-    /// Add a server to the cluster, optionally in place of another one, unless the record has changed since it was
-    /// read. A server also requests this itself, but only on its first start.
+    /// Add a server to the cluster, optionally replacing another, unless the record has changed since it was read. A
+    /// server also asks to join on its own, but only the first time it starts.
     Join(Server, Option<Server>),
     /// Remove a member from the cluster.
     Remove(Server),
-    /// Create the cluster without these initial members, which were lost before it was created.
+    /// Bootstrap the cluster without these initial members, which were lost before it could be created.
     Bootstrap(Vec<Server>),
     /// Take a backup.
     Backup,
-    /// Create a new cluster from this server's volume, which no pod uses.
+    /// Create a new cluster from this server's volume, which is not in use by any pod.
     Recover(Server),
     /// Wait for an operation in progress.
     Wait(WaitReason),
@@ -46,12 +46,12 @@ pub enum Step {
     Done,
 }
 
-/// How a server joins its cluster on its first start.
+/// How a server joins its cluster the first time it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StartMode {
-    /// It creates the cluster together with the other initial members, from s1 up to the given ID.
+    /// The server bootstraps the cluster together with the other initial members, from s1 up to the given ID.
     Bootstrap(Server),
-    /// It joins an existing cluster, optionally in place of another server.
+    /// The server joins an existing cluster, optionally replacing another server.
     Join(Option<Server>),
 }
 
@@ -83,7 +83,7 @@ pub enum Problem {
     NoRecord,
     /// All server IDs have been used.
     NoIds,
-    /// A majority of the volumes has been lost. Contains the remaining servers.
+    /// A majority of the volumes have been lost. Contains the remaining servers.
     MajorityLost(Vec<Server>),
     /// A recovery was requested, but the majority has not been lost.
     NothingToRecover,

@@ -1,4 +1,4 @@
-//! Explores every order of the operator's steps, concurrent events and failures.
+//! Explores every interleaving of the operator's steps, concurrent events and failures.
 //!
 //! Two operators read the state of Kubernetes, query the servers, decide, and act. Each of these may happen arbitrarily
 //! late, or never if an operator is killed. From every reachable state, a single operator must reach the desired state.
@@ -50,7 +50,7 @@ fn decide(before: &World, now: &World, seen: Observed) -> Operator {
     }
 }
 
-/// Explores all states, starting from the creation of a cluster. Returns the number of states.
+/// Explores all states, starting from cluster creation. Returns the number of states.
 fn explore(size: u8, together: usize, future: Disruptions) -> usize {
     let first = (World::new(size, future), [Operator::Idle, Operator::Idle]);
     let (mut found, mut open) = (HashSet::from([first.clone()]), vec![first]);
@@ -67,7 +67,7 @@ fn explore(size: u8, together: usize, future: Disruptions) -> usize {
     found.len()
 }
 
-/// Explores with one and with two operators, and prints the number of states.
+/// Runs the exploration with one operator and then with two, and prints the number of states.
 fn explore_all(size: u8, future: &Disruptions) {
     for together in [1, 2] {
         println!("{together} operators: {} states", explore(size, together, future.clone()));

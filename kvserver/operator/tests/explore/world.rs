@@ -13,7 +13,7 @@ pub(crate) const MISSING_IMAGE: u8 = 9;
 pub(crate) struct ModelPod {
     program: u8,
     start: StartMode,
-    /// The disk on which its server started.
+    /// The disk that the pod's server started with.
     disk: Option<u8>,
     ends: bool,
     born: u8,
@@ -170,7 +170,7 @@ impl World {
         Desired { size: self.size, backup: true, recover: self.recover.map(|(server, _)| server) }
     }
 
-    /// Returns whether a pod and a volume are unchanged, as Kubernetes determines from their versions.
+    /// Returns whether a pod and a volume are unchanged, based on their versions as in Kubernetes.
     fn is_unchanged(&self, server: Server, before: &StepBasis) -> bool {
         self.pods.get(&server).copied() == before.pod && self.created.get(&server).copied() == before.made
     }
@@ -269,7 +269,7 @@ impl World {
         }
     }
 
-    /// Returns all next states that arise without operator steps, failures or user requests.
+    /// Returns all successor states that arise without operator steps, failures or user requests.
     pub(crate) fn events(&self) -> Vec<World> {
         let mut next = Vec::new();
         let mut then = |change: &dyn Fn(&mut World)| {
@@ -310,7 +310,7 @@ impl World {
         } else if self.leader.is_some() {
             for (server, pod) in &self.pods {
                 let StartMode::Join(replaces) = pod.start else { continue };
-                // A former member does not ask to join by itself.
+                // A former member does not ask to rejoin on its own.
                 if pod.disk.is_some() && !self.known_disks.contains_key(server) && !pod.ends {
                     then(&|world| {
                         world.known_disks.insert(*server, pod.disk.expect("the server is running"));

@@ -54,7 +54,7 @@ impl Kubernetes {
         api.watched.clear();
     }
 
-    /// Waits until the resource reports the desired state. Returns the intermediate steps.
+    /// Waits until the resource reports the desired state. Returns the steps seen along the way.
     async fn wait_until_ready(&self) -> Vec<String> {
         let end = Instant::now() + TEST_TIMEOUT;
         loop {
@@ -143,7 +143,7 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
             assert!(steps.iter().any(|seen| seen == step), "{step} is missing in {steps:?}");
         }
 
-        // One server loses its disk. Its replacement has an unused ID.
+        // One server loses its disk. Its replacement gets a fresh ID.
         kubernetes.api.lock().delete("persistentvolumeclaims", "kv-s2").expect("the volume exists");
         kubernetes.patch("replicas", 3.into());
         kubernetes.wait_until_ready().await;
@@ -185,7 +185,7 @@ fn lost_node_is_removed_by_the_user() {
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
         kubernetes.api.lock().put("pods", pod);
         kubernetes.wait_for_message("kubectl delete node gone").await;
-        // Kubernetes then deletes the pods of that node.
+        // Kubernetes then deletes that node's pods.
         kubernetes.api.lock().remove("pods", "kv-s2");
         kubernetes.wait_for_message("The cluster is up to date").await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3"]);

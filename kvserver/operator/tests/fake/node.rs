@@ -19,7 +19,7 @@ use tempfile::TempDir;
 
 /// The image that contains the binaries built in this workspace.
 pub(crate) const IMAGE: &str = "kvserver";
-/// The image that contains the binaries of an earlier version, from the directory `RAFTLAB_OLD_PROGRAMS`.
+/// The image that contains an earlier version's binaries, taken from the `RAFTLAB_OLD_PROGRAMS` directory.
 pub(crate) const OLD_IMAGE: &str = "kvserver:1";
 
 /// The name of a failed node. Its pods keep their last reported state.
@@ -30,7 +30,7 @@ pub(crate) struct Node {
     ends: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
     pub(crate) folder: PathBuf,
-    /// Identifies the network of this node.
+    /// Identifies this node's network.
     port: u16,
 }
 
@@ -200,7 +200,7 @@ impl Kubelet {
         self.folder.join(claim["metadata"]["uid"].as_str().expect("claims have a UID"))
     }
 
-    /// Starts the program of a pod once its volume exists.
+    /// Starts a pod's program once its volume exists.
     fn run(&self, name: &str, pod: &Value) -> Option<Process> {
         let (spec, container) = (&pod["spec"], &pod["spec"]["containers"][0]);
         let claim =
@@ -218,7 +218,7 @@ impl Kubelet {
             let text = &secret.data.as_ref()?.get(file["key"].as_str()?)?.0;
             fs::write(certificates.join(file["path"].as_str()?), text).expect("the file is written");
         }
-        // Do the translation that Kubernetes would do: names, addresses and directories.
+        // Translate names, addresses and directories as Kubernetes would.
         let own = self.address(server_id(pod));
         let here = |text: &Value| {
             let mut text = text.as_str().unwrap_or_default().to_owned();

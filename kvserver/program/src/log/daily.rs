@@ -4,8 +4,8 @@
 //! write errors and keeps writing to a deleted file, so this module checks for both and reports an error once. The
 //! terminal still receives every line.
 //!
-//! Invariant: no server thread waits for this disk. If more than 100,000 lines are queued, further ones are dropped
-//! here.
+//! Invariant: no server thread blocks on the log disk. If more than 100,000 lines are queued, further lines are dropped
+//! from the file.
 
 use super::journal::priority;
 use std::fs;
@@ -16,7 +16,7 @@ use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_appender::rolling::{RollingFileAppender, Rotation};
 
 /// Starts logging to a directory, keeping the files for the previous `days` days. The guard must be dropped last;
-/// dropping it waits until everything has been written.
+/// dropping it blocks until everything has been flushed.
 pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, WorkerGuard)> {
     let file = open_appender(&folder, days)?;
     Ok(tracing_appender::non_blocking(DailyLog { folder, days, file, failed: false }))
@@ -24,7 +24,7 @@ pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, Wor
 
 fn open_appender(folder: &Path, days: usize) -> io::Result<RollingFileAppender> {
     fs::create_dir_all(folder)?;
-    // One more for the current day.
+    // Keep one extra file for the current day.
     let appender = RollingFileAppender::builder().rotation(Rotation::DAILY).max_log_files(days + 1);
     appender.filename_suffix("log").build(folder).map_err(io::Error::other)
 }

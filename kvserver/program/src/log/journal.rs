@@ -7,7 +7,7 @@ use tracing::Level;
 /// Whether standard error is connected to the journal rather than to a terminal or a file.
 static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| stream().is_some_and(|ours| ours == journal_stream()));
 
-/// Returns the prefix for a line of this level.
+/// Returns the line prefix for this log level.
 pub(super) fn priority(level: Level) -> &'static str {
     match level {
         _ if !*IS_JOURNAL => "",

@@ -36,7 +36,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Writes the reason for the exit to the log directory. The program itself prints it on standard error.
+    /// Writes the exit reason to the log directory. The program prints it to standard error separately.
     pub(crate) fn log_failure(&mut self, Failure(_, sentences): &Failure) {
         let Some((file, _)) = &mut self.file else { return };
         for sentence in sentences {
@@ -69,7 +69,7 @@ pub(crate) fn start(Settings { level, folder, json }: &Settings) -> Result<Log, 
             .map_err(|why| Failure::failed(format!("cannot write the log to {}: {why}", folder.display())))
     };
     let (level, files) = (*level, folder.as_ref().map(open).transpose()?);
-    // The RPC library logs every call, which is only useful for debugging it.
+    // The RPC library logs every call, which is only useful when debugging the library itself.
     let calls = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
     let filter = Targets::new().with_default(level).with_target("tarpc", calls);
     let lines = LineLayer { file: files.as_ref().map(|(file, _)| file.clone()), json: *json };

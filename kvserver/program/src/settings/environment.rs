@@ -1,11 +1,11 @@
 //! Reads settings from the environment.
 //!
 //! Invariants
-//! - A variable that looks like a setting but is unknown is an error, with the closest match as a suggestion. If it
-//!   were ignored, a misspelled variable for the server list would start a single-server cluster.
-//! - An empty variable counts as not set.
+//! - A variable that looks like a setting but is unknown is an error, and the closest match is suggested. Otherwise,
+//!   misspelling the server list variable would start a single-server cluster.
+//! - An empty variable is treated as unset.
 //! - Kubernetes and Docker set similar-looking variables that hold service addresses. These are recognized by their
-//!   form, because some may be missing and a service may have the same name as a setting.
+//!   format, because some may be missing and a service may have the same name as a setting.
 
 use super::table::{SETTINGS, nearest, normalize};
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ const PREFIX: &str = "KVSERVER_";
 /// The variable that holds the path of the settings file.
 pub(crate) const CONFIG: &str = "KVSERVER_CONFIG";
 
-/// The value of each variable that is a setting.
+/// The values of the variables that correspond to settings.
 pub(crate) type Variables = BTreeMap<String, String>;
 
 /// Extracts the settings from these variables.

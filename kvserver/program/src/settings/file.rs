@@ -1,7 +1,7 @@
 //! Reads a settings file.
 //!
-//! Invariant: all errors are reported at once, each with its line number. An unknown name is an error, with the closest
-//! match as a suggestion.
+//! Invariant: all errors are reported at once, each with its line number. An unknown name is an error, and the closest
+//! match is suggested.
 
 use super::table::{Kind, SETTINGS, Setting, nearest, normalize};
 use super::values;
@@ -17,7 +17,7 @@ const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
     let mut reader = Reader::default();
     match parse(text).map_err(|mistake| vec![mistake])? {
-        // An empty file more likely means that its content was lost than that a single-server cluster is wanted.
+        // An empty file is more likely to have lost its contents than to be meant as a single-server cluster.
         YamlNode { line, what: YamlValue::Nothing } => {
             reader.mistakes.push((line.max(1), "the file contains no settings".to_owned()));
         }
@@ -64,9 +64,9 @@ impl Reader {
                     }
                 }
             }
-            _ => self
-                .mistakes
-                .push((line, format!("expected the settings of section {section}, one per line"))),
+            _ => {
+                self.mistakes.push((line, format!("expected settings under section {section}, one per line")))
+            }
         }
     }
 
@@ -148,7 +148,7 @@ impl Reader {
             YamlValue::Map(fields) => fields,
             _ => Vec::new(),
         };
-        // A list item in the form of a map: `- s1: 10.0.0.1:7001`.
+        // A list item written as a map: `- s1: 10.0.0.1:7001`.
         if let [(_, id, _)] = &fields[..]
             && known(id).is_none()
             && values::trailing_number(id).is_some()

@@ -1,7 +1,7 @@
-//! Derives everything that a server needs to start from the settings.
+//! Derives a server's complete startup configuration from its settings.
 //!
 //! Invariant: `kvserver check` accepts the same settings as `kvserver run`, because both use this module. Only
-//! temporary conditions, such as a port in use, go undetected until startup.
+//! transient conditions, such as a port being in use, go undetected until startup.
 
 use super::values::{self, NodeEntry};
 use super::{Origin, Settings};
@@ -139,7 +139,7 @@ impl Settings {
             }
         }
         if !server.fsync {
-            warnings.push("storage.fsync is off: a power failure can lose confirmed writes".to_owned());
+            warnings.push("storage.fsync is off: a power failure can lose acknowledged writes".to_owned());
         }
         if !mistakes.is_empty() {
             return Err(mistakes);
@@ -189,15 +189,15 @@ impl Settings {
                 Ok(*nodes.keys().next().expect("there is exactly one server"))
             }
             _ if id.is_empty() => Err(format!(
-                "set the ID of this server with --id or KVSERVER_ID. Servers of the cluster: {}",
+                "set this server's ID with --id or KVSERVER_ID. Servers in the cluster: {}",
                 all()
             )),
             _ if !self.text("cluster.join").is_empty() => Err(format!(
-                "the address of {id} is missing. Set it with --cluster-nodes {id}=HOST:PORT or in \
-                 `cluster.nodes` of the file"
+                "the address of {id} is missing. Set it with --cluster-nodes {id}=HOST:PORT or under \
+                 `cluster.nodes` in the settings file"
             )),
             _ => {
-                Err(format!("{}: unknown server {id}; servers of the cluster: {}", self.origin("id"), all()))
+                Err(format!("{}: unknown server {id}; servers in the cluster: {}", self.origin("id"), all()))
             }
         }
     }
@@ -237,8 +237,8 @@ impl Settings {
     }
 }
 
-/// Returns the address at which others reach a socket that listens on `listen`. If that means all interfaces, the host
-/// of the server's own address is used.
+/// Returns the address to advertise for a socket that listens on `listen`. For a wildcard address, the host part of the
+/// server's own address is used.
 fn advertised_address(listen: &str, server: &str) -> String {
     match (listen.rsplit_once(':'), server.rsplit_once(':')) {
         (Some(("0.0.0.0" | "[::]", port)), Some((host, _))) => format!("{host}:{port}"),

@@ -1,7 +1,7 @@
 //! All settings of a server, with their types and defaults.
 //!
-//! Every setting has one name. `raft.heartbeat` is `heartbeat` in section `raft` of a file, `--raft-heartbeat` on the
-//! command line, and `KVSERVER_RAFT_HEARTBEAT` in the environment.
+//! Every setting has one name. `raft.heartbeat` is `heartbeat` in the `raft` section of a file, `--raft-heartbeat` on
+//! the command line, and `KVSERVER_RAFT_HEARTBEAT` in the environment.
 
 /// The type of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub(crate) enum Kind {
     Path,
     /// A server ID: `s1`.
     Id,
-    /// The servers of the cluster: `s1=host:port,s2=host:port`.
+    /// The servers in the cluster: `s1=host:port,s2=host:port`.
     Nodes,
     /// `host:port`.
     Address,
@@ -26,7 +26,7 @@ pub(crate) enum Kind {
     Number,
     Switch,
     Level,
-    /// The service of a cluster.
+    /// The service that a cluster runs.
     Service,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Setting {
     /// The name, prefixed with its section and a dot if it has a section.
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
-    /// The default. If empty, it depends on other settings, as the help explains.
+    /// The default value. If empty, the default depends on other settings, as described in the help text.
     pub(crate) default: &'static str,
     pub(crate) help: &'static str,
 }
@@ -95,36 +95,35 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "cluster.name",
         Kind::Text,
         "kv",
-        "Name of the cluster. Servers and clients of any other cluster are rejected",
+        "Name of the cluster. Servers and clients from any other cluster are rejected",
     ),
     setting(
         "cluster.nodes",
         Kind::Nodes,
         "s1=127.0.0.1:7001",
-        "Initial servers of the cluster, with the addresses at which servers and clients reach them. Must \
-         be identical on all servers. Names may count from 0 like the pods of a StatefulSet: if the list \
-         contains kv-0, then kv-0 is s1, kv-1 is s2, and so on",
+        "Initial cluster members, with the addresses at which servers and clients reach them. Must be identical on \
+         all servers. Names may be zero-based, like StatefulSet pods: if the list contains kv-0, then kv-0 is s1, \
+         kv-1 is s2, and so on",
     ),
     setting(
         "cluster.join",
         Kind::Addresses,
         "",
-        "Join a running cluster through these servers. `cluster.nodes` then needs only this server's own \
-         address. If names count from 0, it must also contain the first one: \
-         kv-0=kv-0.kv:7001,kv-3=kv-3.kv:7001",
+        "Join a running cluster through these servers. `cluster.nodes` then needs only this server's own address. \
+         If names are zero-based, it must also list the first server: kv-0=kv-0.kv:7001,kv-3=kv-3.kv:7001",
     ),
     setting(
         "cluster.replace",
         Kind::Id,
         "",
-        "When joining, remove this server in the same step, for example because its disk is lost",
+        "Server to remove in the same step when joining, for example because its disk was lost",
     ),
     setting(
         "cluster.size",
         Kind::Number,
         "",
-        "Target number of servers. While the cluster has more, a server that has been unreachable for a \
-         minute is removed. By default, no server is removed automatically",
+        "Target number of servers. While the cluster is larger than this, any server that has been unreachable for \
+         a minute is removed. By default, no server is removed automatically",
     ),
     setting(
         "cluster.listen",
@@ -137,10 +136,10 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "raft.election-timeout",
         Kind::Duration,
         "300ms",
-        "Minimum time without a leader before a server starts an election. The actual time is random, up to \
-         twice this value",
+        "Minimum time a server waits without hearing from a leader before it starts an election. The actual timeout \
+         is randomized, up to twice this value",
     ),
-    setting("raft.max-entries", Kind::Number, "256", "Maximum number of log entries in one message"),
+    setting("raft.max-entries", Kind::Number, "256", "Maximum number of log entries per message"),
     setting(
         "storage.data",
         Kind::Path,
@@ -157,14 +156,13 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "storage.trailing-entries",
         Kind::Number,
         "10240",
-        "Number of log entries to keep after a snapshot, for servers that lag slightly behind",
+        "Number of log entries to keep after a snapshot, for servers that are slightly behind",
     ),
     setting(
         "storage.fsync",
         Kind::Switch,
         "true",
-        "Sync each write to disk before confirming it. If disabled, a power failure can lose confirmed \
-         writes",
+        "Sync each write to disk before acknowledging it. If disabled, a power failure can lose acknowledged writes",
     ),
     setting(
         "storage.trace",
@@ -178,9 +176,9 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "api.hosts",
         Kind::Hosts,
         "",
-        "Host names to accept in HTTP requests (`Host:`), for example those of a proxy. IP addresses and \
-         localhost are always accepted. By default, a server that listens only on the loopback interface \
-         accepts no other names, and any other server accepts all",
+        "Host names to accept in HTTP requests (`Host:`), for example a proxy's. IP addresses and localhost are \
+         always accepted. By default, a server that listens only on the loopback interface accepts no other names, \
+         and any other server accepts every name",
     ),
     setting(
         "api.max-connections",
@@ -211,24 +209,23 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "health.listen",
         Kind::AddressOrOff,
         "off",
-        "Address to listen on for /livez, /readyz and /metrics only, without TLS, for orchestrators and \
+        "Address to listen on for /livez, /readyz and /metrics only, without TLS. Intended for orchestrators and \
          Prometheus, which rarely have a certificate",
     ),
     setting(
         "security.authority",
         Kind::Path,
         "",
-        "Certificate of the cluster's certificate authority. Enables TLS, and only clients and servers with \
-         a certificate from this authority are accepted. `kv tls init` creates these files. Replaced files \
-         take effect without a restart",
+        "The cluster's CA certificate. Enables TLS; only clients and servers with a certificate signed by this CA \
+         are accepted. `kv tls init` creates these files. Replaced files take effect without a restart",
     ),
-    setting("security.certificate", Kind::Path, "", "Certificate of this server"),
+    setting("security.certificate", Kind::Path, "", "This server's certificate"),
     setting("security.key", Kind::Path, "", "Private key for this server's certificate"),
     setting(
         "security.unprotected",
         Kind::Switch,
         "false",
-        "Allow other machines to reach a server without certificates. Anyone who can reach its ports can then \
+        "Allow other machines to reach a server that has no certificates. Anyone who can reach its ports can then \
          read and change every key, and traffic is not encrypted",
     ),
     setting("log.level", Kind::Level, "info", "Log level: off, error, warn, info, debug or trace"),
@@ -239,7 +236,7 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "",
         "Also log to this directory: one file per day, in a subdirectory for each server",
     ),
-    setting("log.days", Kind::Number, "14", "Number of previous days of log files to keep"),
+    setting("log.days", Kind::Number, "14", "Number of previous days to keep log files for"),
 ];
 
 pub(crate) fn find(name: &str) -> &'static Setting {

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::time::Duration;
 use tracing_subscriber::filter::LevelFilter;
 
-/// A server of the cluster.
+/// A server in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeEntry {
     /// Its name in the list.
@@ -60,7 +60,7 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String, String> 
 /// Returns a message for a path that would otherwise be taken literally.
 pub(crate) fn expand_path(text: &str) -> Result<String, String> {
     let home = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
-    // Earlier versions created directories with such literal names, and their data must still be found.
+    // Earlier versions took such names literally when creating directories, and that data must still be found.
     if Path::new(text).exists() {
         return Ok(text.to_owned());
     }
@@ -69,7 +69,7 @@ pub(crate) fn expand_path(text: &str) -> Result<String, String> {
     }
     let Some(rest) = text.strip_prefix('~') else { return Ok(text.to_owned()) };
     if !(rest.is_empty() || rest.starts_with(std::path::is_separator)) {
-        return Err("home directories of other users are not expanded; use the full path".to_owned());
+        return Err("other users' home directories are not expanded; use the full path".to_owned());
     }
     match std::env::var(home) {
         Ok(home) if Path::new(&home).is_absolute() => Ok(home + rest),
@@ -84,7 +84,7 @@ pub(crate) fn trailing_number(name: &str) -> Option<u8> {
     (name.len() < 64 && name.chars().all(fits)).then(|| name[name.len() - digits..].parse().ok())?
 }
 
-/// Returns whether names count from 0, as the pods of a StatefulSet do. `kv-0` is then s1.
+/// Returns whether names are zero-based, like StatefulSet pods. If so, `kv-0` is s1.
 fn are_zero_based<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
     names.any(|name| trailing_number(name) == Some(0))
 }
@@ -101,13 +101,13 @@ pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Se
     called.or_else(own).or_else(|| server(name, has_zero_based_names(nodes)))
 }
 
-/// Returns whether the names in this list count from 0.
+/// Returns whether the names in this list are zero-based.
 pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool {
     are_zero_based(nodes.values().map(|node| &*node.name))
 }
 
-/// Returns the server to remove. A new server's list does not have to contain it, and might not reveal whether names
-/// count from 0.
+/// Returns the server to remove. A new server's list does not have to include it, and might not reveal whether names
+/// are zero-based.
 ///
 /// # Errors
 /// Returns a message if the name is ambiguous.
@@ -122,8 +122,8 @@ pub(crate) fn find_replaced(
         return Ok(found);
     }
     Err(format!(
-        "ambiguous server {name}, because names may count from 0 or from 1. Use the ID from `kv cluster \
-         peers`, for example s1, or add the first server to cluster.nodes"
+        "ambiguous server {name}, because numbering may start at 0 or 1. Use the ID from `kv cluster peers`, for \
+         example s1, or add the first server to cluster.nodes"
     ))
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, Str
             if !is_address(place.trim()) {
                 let expected = Kind::Address.expected();
                 return Err(format!(
-                    "invalid address `{}` of {name}; expected {expected}",
+                    "invalid address `{}` for {name}; expected {expected}",
                     place.escape_debug()
                 ));
             }
@@ -163,7 +163,7 @@ pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>, Str
             return Err(if other.name == name {
                 format!("duplicate server {name}. Give each server its own ID")
             } else {
-                format!("{} and {name} both mean {server}. Give each server its own ID", other.name)
+                format!("{} and {name} both refer to {server}. Give each server its own ID", other.name)
             });
         }
     }

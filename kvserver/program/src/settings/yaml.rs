@@ -60,7 +60,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because the parser reports
-    /// only a follow-on error.
+    /// only the resulting error.
     fn explain(&self, line: usize, why: &str) -> LineError {
         let begins_with_tab = |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);

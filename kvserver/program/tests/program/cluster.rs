@@ -15,7 +15,7 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 use tokio::task::LocalSet;
 
-/// A running program with its output. It is terminated at the end of the test.
+/// A running program and its output. The program is terminated at the end of the test.
 pub(crate) struct Program {
     process: Process,
     says: NamedTempFile,
@@ -132,7 +132,7 @@ fn servers_require_a_client_certificate() {
 
 /// Starts `kvserver dev` on free ports.
 fn start_dev(folder: &Path) -> Program {
-    // `dev` searches for nine free ports, starting at the first. No other test is given these 20.
+    // `dev` searches for nine free ports, starting at `first`. These 20 ports are reserved for this test.
     let first = free_addresses(20).expect("ports")[0].port().to_string();
     let ports = ["--http", &first, "--peers", &first, "--etcd", &first];
     Program::start(kvserver(&["dev"]).args(ports).current_dir(folder))
@@ -187,7 +187,7 @@ fn no_server_outlives_the_terminal() {
     let mut dev = start_dev(folder.path());
     let ports: Vec<u16> = (1..=3).map(|n| port(&dev.wait_for_line(&format!("  s{n}  http://")))).collect();
     dev.wait_for_line("Ready. Try:");
-    // A second instance must not change the files that the first has written for `kv`.
+    // A second instance must not change the files that the first one wrote for `kv`.
     let (code, said, error) = output(kvserver(&["dev"]).current_dir(&folder));
     assert_eq!((code, said.as_str()), (Some(1), ""));
     assert_eq!(

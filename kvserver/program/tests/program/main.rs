@@ -1,4 +1,4 @@
-//! Runs the program as users and systems do: as a process, with files, options, signals and sockets.
+//! Runs the program the way users and service managers do: as a process, with files, options, signals and sockets.
 
 mod cluster;
 mod operators;
@@ -8,7 +8,7 @@ mod upgrade;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-/// Longer than any step takes, even on a busy machine.
+/// Long enough for any step, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a command with these options that does not inherit settings from the test environment.

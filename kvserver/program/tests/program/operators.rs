@@ -71,14 +71,14 @@ fn log_directory_keeps_a_limited_number_of_days() {
     wait_for("the line in the log directory", || read_log(folder.path()).filter(|log| log.contains(&leads)));
     assert_eq!(fs::read_dir(folder.path().join("log/s1")).expect("the directory exists").count(), 3);
 
-    // If the directory is deleted, the next line creates it again.
+    // If the directory is deleted, the next log line recreates it.
     fs::remove_dir_all(folder.path().join("log")).expect("the directory exists");
     let at = port(&server.wait_for_line("s1 is listening on"));
     wait_for("a write", || http(at, "PUT", "/kv/greeting", "hello").filter(|(status, _)| *status == 200));
     assert_eq!(http(at, "POST", "/cluster/snapshot", "").expect("the server responds").0, 200);
     wait_for("a new file", || read_log(folder.path()).filter(|log| log.contains("took a snapshot")));
 
-    // The log directory also records why a start failed: here, the data directory is in use.
+    // The log directory also records why startup failed: here, the data directory is in use.
     let mut other = start();
     assert_eq!(other.wait_for_exit().code(), Some(1));
     let said = other.wait_for_line("error: s1 cannot start: ");
@@ -171,7 +171,7 @@ fn server_waits_for_an_unresolvable_host_name() {
     );
 }
 
-/// Does what systemd does with the unit: replaces the instance name, provides the credentials, and sets the
+/// Simulates how systemd runs the unit: substitutes the instance name, provides the credentials, and sets the
 /// environment.
 #[test]
 fn systemd_unit_starts_a_server_with_its_certificate() {

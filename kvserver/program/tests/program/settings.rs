@@ -1,4 +1,4 @@
-//! The sources of settings, and the errors for invalid ones.
+//! Where settings come from, and how invalid ones are reported.
 
 use crate::{kvserver, output};
 use kv_cluster::certificates::{Holder, make};
@@ -168,7 +168,7 @@ fn names_counting_from_0_resolve_as_in_the_list() {
     let (code, said) = said(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", "kv-3"]));
     assert_eq!(code, Some(2));
     assert!(
-        said.ends_with("unknown server kv-3; servers of the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
+        said.ends_with("unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
         "{said}"
     );
 }
@@ -193,7 +193,7 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     for (home, more, why) in [
         (None, &[][..], "HOME is not an absolute path"),
         (Some("relative"), &[], "HOME is not an absolute path"),
-        (Some(home), &["--storage-data=~other/kv"], "home directories of other users are not expanded"),
+        (Some(home), &["--storage-data=~other/kv"], "other users' home directories are not expanded"),
         (Some(home), &["--storage-data=$HOME/kv"], "variables are not expanded"),
     ] {
         let (code, _, said) = check(home, more);
@@ -203,7 +203,7 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     let (code, _, said) = output(dev.current_dir(&folder).env_remove("HOME"));
     assert!(code == Some(2) && said.contains("HOME is not an absolute path"), "{said}");
     assert!(!folder.path().join("~").exists());
-    // Data that an earlier version has written there remains in use.
+    // Data that an earlier version wrote there is still used.
     fs::create_dir_all(folder.path().join("~/kv")).expect("a temporary directory");
     assert_eq!(reported_setting(&check(Some(home), &[]).1, "storage.data")[0], "~/kv");
 }
@@ -211,7 +211,7 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
 #[test]
 fn unknown_variables_are_rejected_with_a_suggestion() {
     let folder = temp_dir();
-    // Without the server list, it would start a single-server cluster.
+    // Without the server list, the program would start a single-server cluster.
     for command in ["run", "check", "health", "dev"] {
         let mut command = kvserver(&[command]);
         command.env("KVSERVER_CLUSTER_NOEDS", "s1=127.0.0.1:1,s2=127.0.0.1:2").env("KVSERVER_NODES", "s1");
@@ -277,11 +277,11 @@ fn inconsistent_settings_are_rejected() {
     let three = "s1=127.0.0.1:7001,s2=127.0.0.1:7002,s3=127.0.0.1:7003";
     assert_eq!(
         said(&["--cluster-nodes", three]),
-        "error: set the ID of this server with --id or KVSERVER_ID. Servers of the cluster: s1, s2, s3\n"
+        "error: set this server's ID with --id or KVSERVER_ID. Servers in the cluster: s1, s2, s3\n"
     );
     assert_eq!(
         said(&["--cluster-nodes", three, "--id", "s4"]),
-        "error: --id: unknown server s4; servers of the cluster: s1, s2, s3\n"
+        "error: --id: unknown server s4; servers in the cluster: s1, s2, s3\n"
     );
     assert_eq!(
         said(&["--raft-heartbeat", "200ms"]),

@@ -1,4 +1,4 @@
-//! Lab 1: requests that are sent again after other clients have written, or that are refused.
+//! Lab 1: requests that are refused, or retried after other clients have written.
 
 use crate::check::{check_value, ok};
 use crate::harness::simulate_lone;
@@ -66,7 +66,7 @@ pub(super) fn refused(seed: u64) -> Run {
                 return Err(unmet(
                     "the course's design",
                     format!(
-                        "A server refused a put immediately each time, and its client sent {asked} requests \
+                        "A server immediately refused every attempt at a put, and its client sent {asked} requests \
                          within 5 s."
                     ),
                     "It should wait for `patience.pause` between attempts. Otherwise it adds load to a server that \
@@ -83,7 +83,7 @@ pub(super) fn refused(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "The server refused every request for {PUTS} puts in a row without executing them, but the result \
+                "The server refused every attempt at {PUTS} consecutive puts without executing them, but the result \
                  of each put was: {said}."
             ),
             "The client should report that the put did not take effect. Only then can the calling program \

@@ -44,8 +44,8 @@ pub(super) fn no_flood(seed: u64) -> Run {
                     "No server had a quorum for 10 s, and a client gave up on its put after {waited} ms: \
                      {why}."
                 ),
-                "It should keep trying until its timeout of 60 s, because the servers have a quorum again \
-                 after 10 s.",
+                "It should keep retrying until its 60 s timeout expires, because the servers regain a quorum after \
+                 10 s.",
                 Vec::new(),
             ));
         }
@@ -56,8 +56,8 @@ pub(super) fn no_flood(seed: u64) -> Run {
         Err(unmet(
             "the course's design, ServerRejoin",
             format!("No server had a quorum for 10 s, and a client called the servers {asked} times."),
-            "It should wait at least `patience.pause` between attempts, and between checks of whether a server is \
-             back.",
+            "It should wait at least `patience.pause` between attempts, and between checks to see whether a server \
+             is back.",
             Vec::new(),
         ))
     })
@@ -77,11 +77,11 @@ async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
     Err(unmet(
         "the course's design, server_join",
         format!(
-            "Three servers know their coordinator, but they sent each other {announced} announcements \
+            "Three servers already knew their coordinator, but still sent each other {announced} announcements \
              within 1 s."
         ),
-        "A server should announce its start only until the others have received the announcement or it \
-         knows a coordinator.",
+        "A server should stop announcing itself once the others have received the announcement or it knows of a \
+         coordinator.",
         cluster.witnesses(&all),
     ))
 }
@@ -98,7 +98,7 @@ pub(super) fn passed_over(seed: u64) -> Run {
         let node = client.host.recorder().node();
         cluster.isolate(cut);
         ok("put a 1", client.put("a", "1").await)?;
-        // Five times, disconnect the client from the server that answered it last.
+        // Disconnect the client from the server that last responded to it, five times over.
         for _ in 0..5 {
             let known = cluster.counts.unavailable.borrow().contains(&cut);
             let silent = cluster.counts.last_target.get().unwrap_or(coordinator);
@@ -117,8 +117,8 @@ pub(super) fn passed_over(seed: u64) -> Run {
                         "A client knew that {cut} was cut off and could not reach {silent}. Its get took \
                          {waited} ms."
                     ),
-                    "Three other servers answer immediately. The client should switch to one of them and \
-                     stay with it.",
+                    "Three other servers respond immediately. The client should switch to one of them and stick \
+                     with it.",
                     cluster.witnesses(&[cut]),
                 ));
             }
@@ -146,7 +146,7 @@ pub(super) fn busy(seed: u64) -> Run {
         let Some(noted) = cluster.counts.unavailable.borrow().first().copied() else { return Ok(()) };
         Err(unmet(
             "the course's design, ServerFail",
-            format!("{noted} had too many requests, and a client recorded it as unavailable."),
+            format!("{noted} was overloaded with requests, and a client recorded it as unavailable."),
             "A server is unavailable only if it reports that there is no quorum. A busy server can be tried again.",
             cluster.witnesses(&[noted]),
         ))
@@ -178,8 +178,8 @@ pub(super) fn two_reads(seed: u64) -> Run {
                 return Err(unmet(
                     "thesis §6.4",
                     format!("Two clients read concurrently, and one of them waited {waited} ms."),
-                    "A read that arrives during a round belongs to the next one, which should start as soon \
-                     as the first one ends.",
+                    "A read that arrives during a heartbeat round belongs to the next round, which should start as \
+                     soon as the current one ends.",
                     cluster.witnesses(&[coordinator]),
                 ));
             }

@@ -18,7 +18,8 @@ use std::pin::pin;
 const MAX_ALONE_MS: u128 = 500;
 /// The maximum number of announcements by a server that waits for two others for 5 s: one to each every 5 ms.
 const MAX_ANNOUNCEMENTS_WHILE_WAITING: u64 = 2_000;
-/// The maximum number of announcements per second by a server that knows a coordinator. A few may still be in flight.
+/// The maximum number of announcements per second from a server that knows of a coordinator. A few may still be in
+/// flight.
 const MAX_ANNOUNCEMENTS_WITH_COORDINATOR: u64 = 20;
 /// The time limit for a response that involves no other server.
 const MAX_RESPONSE_MS: u64 = 100;
@@ -36,8 +37,8 @@ pub(super) fn alone(seed: u64) -> Run {
             if waited > MAX_ALONE_MS {
                 return Err(unmet(
                     "§5.3",
-                    format!("The only server of a cluster took {waited} ms for an append and a get."),
-                    "It is a majority by itself, so its proposals can be committed and executed before \
+                    format!("A single-server cluster took {waited} ms to complete an append and a get."),
+                    "The server is a majority by itself, so its proposals can be committed and executed before \
                      `propose` returns.",
                     cluster.witnesses(&all),
                 ));
@@ -101,8 +102,11 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
         if announced > MAX_ANNOUNCEMENTS_WITH_COORDINATOR {
             return Err(unmet(
                 "the course's design, server_join",
-                format!("{first} knows a coordinator, but called {} {announced} times within 1 s.", all[2]),
-                "A server that knows a coordinator should stop announcing its start.",
+                format!(
+                    "{first} knows of a coordinator, but still called {} {announced} times within 1 s.",
+                    all[2]
+                ),
+                "A server should stop announcing itself once it knows of a coordinator.",
                 cluster.witnesses(&[first]),
             ));
         }
@@ -130,11 +134,11 @@ pub(super) fn read_anywhere(seed: u64) -> Run {
                         continue;
                     }
                     Either::Left((Err(why), _)) => format!("returned only this error: {why}"),
-                    Either::Right(_) => format!("did not answer within {MAX_RESPONSE_MS} ms"),
+                    Either::Right(_) => format!("did not respond within {MAX_RESPONSE_MS} ms"),
                 };
             return Err(unmet(
                 "thesis §6.4",
-                format!("{other}, a follower of {coordinator}, was asked for a read and {answer}."),
+                format!("{other}, a follower of {coordinator}, received a read request and {answer}."),
                 format!("It should immediately return {coordinator} as the leader."),
                 cluster.witnesses(&[other]),
             ));

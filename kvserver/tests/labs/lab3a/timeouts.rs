@@ -50,8 +50,8 @@ pub(super) fn out_of_time(seed: u64) -> Run {
     })
 }
 
-/// The coordinator can reach all three other servers, but only one of them can answer. Two of four servers are not a
-/// quorum, so it commits nothing until it steps down or is paused. Requests arrive throughout.
+/// The coordinator can reach all three other servers, but only one of them can reply. Two out of four is not a quorum,
+/// so the coordinator commits nothing until it steps down or is paused. Requests arrive throughout.
 async fn stall_coordinator(cluster: &Cluster, old: Server, keys: &str, is_paused: bool) {
     let others = cluster.others(&[old]);
     for other in &others[1..] {
@@ -96,8 +96,8 @@ pub(super) fn same_index(seed: u64) -> Run {
         }));
         let replacing = async {
             cluster.sleep_ms(10).await;
-            // The coordinator is paused before it notices that it has no quorum. Its successor writes other operations
-            // at the same log indexes.
+            // The coordinator is paused before it notices that it has no quorum. Its successor writes different
+            // operations at the same log indexes.
             cluster.sim.pause(old);
             cluster.await_coordinator(&others).await?;
             let mut client = cluster.client(others[0]);

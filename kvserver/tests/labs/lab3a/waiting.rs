@@ -23,8 +23,8 @@ pub(super) fn unavailable(seed: u64) -> Run {
         let cut = cluster.counts.last_target.get().unwrap_or(coordinator);
         cluster.isolate(cut);
         let before = cluster.sim.now();
-        // A second client makes the same observation, and stops before the server is back. It must not record anything
-        // after that.
+        // A second client also finds the server unavailable, and stops before it is back. That client must not record
+        // anything afterwards.
         let mut brief = cluster.client(cut);
         let (result, of_brief) = join(client.put("a", "2"), brief.put("b", "1")).await;
         let waited = (cluster.sim.now() - before).as_millis();
@@ -51,7 +51,7 @@ pub(super) fn unavailable(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design, ServerRejoin",
                 format!("{cut} is still cut off, but its client recorded it as available again."),
-                "A server is available when its status says that it has joined and knows a coordinator.",
+                "A server is available when its status shows that it has joined and knows of a coordinator.",
                 cluster.witnesses(&[cut]),
             ));
         }
@@ -61,14 +61,14 @@ pub(super) fn unavailable(seed: u64) -> Run {
         if !cluster.counts.available.borrow().contains(&cut) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
-                format!("{cut} has been reconnected for 4 s, but its client has not recorded that."),
-                "A client should regularly check whether an unavailable server is back, and then record \
-                 Available.",
+                format!("{cut} was reconnected 4 s ago, but its client has not recorded it as available."),
+                "A client should periodically check whether an unavailable server is back, and record Available \
+                 when it is.",
                 cluster.witnesses(&[cut]),
             ));
         }
         client.stop();
-        // A crashed server does not answer at all. Its client must also switch to another one.
+        // A crashed server does not respond at all. Its client must switch to another server in this case too.
         let mut client = cluster.client(cut);
         ok("put a 4", client.put("a", "4").await)?;
         cluster.crash(cluster.counts.last_target.get().unwrap_or(cut));
@@ -143,7 +143,7 @@ async fn expect_success(
     Err(unmet(
         "the course's design",
         format!(
-            "`{}`, sent once to {through} with a limit of {within_ms} ms, was {}.",
+            "`{}`, sent once to {through} with a {within_ms} ms timeout, was {}.",
             request.call,
             describe(response.as_ref())
         ),
@@ -253,7 +253,7 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "30 requests arrived at {asked} at the same time, and only 10 are allowed to wait. Within 100 ms it \
+                "30 requests arrived at {asked} simultaneously, but only 10 are allowed to wait. Within 100 ms it \
                  refused {at_once} because too many were waiting."
             ),
             "There is no coordinator, so 10 requests should wait and 20 should be refused immediately.",
@@ -277,8 +277,8 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
             for other in &others {
                 cluster.sim.cut(old, *other);
             }
-            let why = "Another coordinator is elected within 2 s, and the server holding the request should \
-                forward it there.";
+            let why = "A new coordinator is elected within 2 s, and the server holding the request should forward \
+                it to that coordinator.";
             let append = KvCall::Append { key: "a".to_owned(), value: format!("{round},") };
             let forwarded = expect_success(&cluster, others[round], append, 3_500, why);
             // A get waits at the old coordinator, which cannot confirm that it is still the leader.
@@ -333,8 +333,8 @@ pub(super) fn handed_on(seed: u64) -> Run {
         let old = cluster.await_coordinator(&all).await?;
         let asked = cluster.others(&[old])[0];
         cluster.sim.pause(old);
-        let why = "The coordinator is paused without notice. Another one is elected within 2 s, and servers \
-            that forwarded requests to the old one should forward them to the new one.";
+        let why = "The coordinator is paused without warning. A new one is elected within 2 s, and servers that \
+            forwarded requests to the old coordinator should forward them to the new one.";
         expect_success(&cluster, asked, put("a", "2"), 3_500, why).await?;
         cluster.sim.resume(old);
         cluster.sleep_ms(500).await;
@@ -387,8 +387,8 @@ pub(super) fn no_loops(seed: u64) -> Run {
                  forwards in total.",
                 describe(response.as_ref())
             ),
-            "A server that is not the coordinator should refuse a forwarded request. The server that \
-             received it from the client then tries again.",
+            "A server that is not the coordinator should refuse a forwarded request. The server that received it \
+             from the client then retries.",
             cluster.witnesses(&[asked]),
         ))
     })

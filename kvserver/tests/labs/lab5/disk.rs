@@ -35,7 +35,7 @@ pub(super) fn random_commands(
         .collect()
 }
 
-/// Returns the bytes of a segment for modification.
+/// Returns a segment's bytes as a mutable slice.
 pub(super) fn segment_mut(left: &mut CrashImage, number: u64) -> &mut [u8] {
     let segment = left.segments.iter_mut().find(|segment| segment.number == number);
     &mut segment.expect("the segment exists, because batches were written to it").bytes
@@ -63,7 +63,7 @@ impl Disk {
 }
 
 impl RecoveryResult {
-    /// Checks the recovery of a log that has only the damage that a crash can cause. `what` describes the event.
+    /// Checks the recovery of a log whose only damage is the kind a crash can cause. `what` describes the event.
     pub(super) fn check_crash_recovery(&self, left: &CrashImage, what: &str) -> ScenarioResult {
         self.check_accepted_batches(left, what)?;
         if let Err(Damage { segment, at, what: found }) = &self.result {
@@ -78,7 +78,7 @@ impl RecoveryResult {
             return Err(wrong_data_failure(
                 left,
                 format!(
-                    "{what}. Recovery ends the log {}, although batch {confirmed} was confirmed.",
+                    "{what}. Recovery ends the log {}, even though batch {confirmed} was acknowledged.",
                     self.describe_end()
                 ),
                 "It should keep that batch: a completed sync covered it, so the server may have \
@@ -172,22 +172,22 @@ impl RecoveryResult {
         Ok(())
     }
 
-    /// Checks the recovery of a log in which one bit of this batch has flipped.
+    /// Checks the recovery of a log in which one bit in this batch has flipped.
     pub(super) fn check_damage_reported(&self, left: &CrashImage, batch: &WrittenBatch) -> ScenarioResult {
         let WrittenBatch { number, segment, begin, .. } = batch;
-        let what = format!("A bit of batch {number} flipped");
+        let what = format!("A bit in batch {number} flipped");
         let proves = |one: &&WrittenBatch| intact_batch(left, one).is_some_and(|one| one.durable >= *number);
         let why = if let Some(later) = left.written.iter().find(proves) {
             format!(
-                "{} records that batch {number} was durable, so this is damage and not an incomplete write.",
+                "{} records that batch {number} was durable, so this is damage rather than an incomplete write.",
                 describe_batch(later)
             )
         } else if left.written.first() == Some(batch) {
-            "A log always contains its first batch before the server does anything else, so this is damage and not \
-             an incomplete write."
+            "A log's first batch is always written before the server does anything else, so this is damage rather \
+             than an incomplete write."
                 .to_owned()
         } else {
-            // On the disk, this looks the same as an incomplete write.
+            // On disk, this is indistinguishable from an incomplete write.
             let mut left = left.clone();
             left.written.iter_mut().filter(|one| one.number >= *number).for_each(|one| one.synced = false);
             return self.check_crash_recovery(&left, &what);
@@ -210,7 +210,7 @@ impl RecoveryResult {
         }
     }
 
-    /// Checks the recovery of a log in which this segment, and every later one, is missing.
+    /// Checks the recovery of a log in which this segment and all later ones are missing.
     pub(super) fn check_missing_segment(&self, left: &CrashImage, missing: u64) -> ScenarioResult {
         let what = format!("Segment {missing} is missing");
         self.check_accepted_batches(left, &what)?;
@@ -228,18 +228,18 @@ impl RecoveryResult {
         ))
     }
 
-    /// Continues the log as a restarted server would.
+    /// Resumes the log as a restarted server would.
     pub(super) fn resume(&self, left: &CrashImage) -> Result<SimulatedLog, Expectation> {
         SimulatedLog::resume(left, &self.tail, false).map_err(|why| {
             let sentence = format!(
-                "Recovery ends the log in segment {}, where the server cannot continue it: {why}.",
+                "Recovery ends the log in segment {}, where the server cannot resume writing: {why}.",
                 self.tail.segment
             );
-            wrong_data_failure(left, sentence, "The log should end in the segment of its last batch.")
+            wrong_data_failure(left, sentence, "The log should end in the segment that holds its last batch.")
         })
     }
 
-    /// Checks the second recovery of a server that continued its log after recovering `first`.
+    /// Checks the second recovery of a server that resumed its log after recovering `first`.
     pub(super) fn check_no_stale_batches(
         &self,
         first: &RecoveryResult,
@@ -249,10 +249,10 @@ impl RecoveryResult {
             return Err(wrong_data_failure(
                 after,
                 format!(
-                    "A server continued its log after a crash, and the next recovery found damage in \
-                     segment {segment}, byte {at}: {what}."
+                    "A server resumed writing its log after a crash, and the next recovery found damage in segment \
+                     {segment}, byte {at}: {what}."
                 ),
-                "Recovery should list ignored batches as leftovers. Otherwise they remain after the new end \
+                "Recovery should list ignored batches as leftovers. Otherwise they remain on disk past the new end \
                  of the log.",
             ));
         }
@@ -264,7 +264,7 @@ impl RecoveryResult {
         }
         let last = after.written.last().map_or(0, |batch| batch.number);
         let went_on =
-            format!("A server continued its log up to batch {last} after a crash, and the next recovery");
+            format!("After a crash, a server extended its log up to batch {last}, and the next recovery");
         Err(match self.accepted.iter().find(|batch| !wanted.contains(batch)) {
             Some((number, records)) => {
                 let is_it = |one: &Batch<'_>| one.number == *number && one.records == records;
@@ -274,8 +274,8 @@ impl RecoveryResult {
                     after,
                     format!("{went_on} also accepted batch {number} from before the crash."),
                     format!(
-                        "The first recovery ignored this batch, and should have listed byte {begin} as a \
-                         leftover. The batch is therefore still on the disk, and now follows a new one."
+                        "The first recovery ignored this batch but did not list byte {begin} as a leftover, as it \
+                         should have. The batch is therefore still on disk, and now follows a new one."
                     ),
                 )
             }

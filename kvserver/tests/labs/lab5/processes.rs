@@ -1,4 +1,5 @@
-//! Tests with the student's own servers as real processes: one is killed, and a log is damaged between two starts.
+//! Tests that run the student's own servers as real processes: one server is killed, and a log is damaged before a
+//! restart.
 //!
 //! These tests do not count towards the grade, because they depend on real time. If the host machine causes a failure,
 //! the test is reported as not judged.
@@ -58,7 +59,7 @@ fn check_implemented() -> Result<(), String> {
             Err(format!("not implemented: {} ({place})", what.trim_end_matches('.')))
         }
         Ending::Aborted(Abort::Panic { message, place, .. }) => {
-            Err(format!("recovery panics on the log of a new server: {message} ({place})"))
+            Err(format!("recovery panics on a new server's log: {message} ({place})"))
         }
         _ => Ok(()),
     }
@@ -85,8 +86,8 @@ fn torn_log(cluster: &mut Cluster) -> TestResult {
     let (path, at) = kill_when_idle(cluster, victim)?;
     modify_file(&path, at + BATCH_HEADER_BYTES / 2, |half| half[..BATCH_HEADER_BYTES / 2].fill(0))?;
     cluster.run(victim)?;
-    // The other servers are a quorum without it, so wait until it has read its log. Otherwise the test would prove
-    // nothing.
+    // The other servers form a quorum without this one, so wait until it has read its log. Otherwise the test would
+    // prove nothing.
     cluster.wait_until_ready(victim)?;
     (21..=40).try_for_each(|key| cluster.put(key))?;
     cluster.check_all_keys(40)?;

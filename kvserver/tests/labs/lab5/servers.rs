@@ -1,9 +1,9 @@
-//! Three real servers with the student's own code: processes with disks, reached over HTTP.
+//! Three real servers running the student's own code: processes with disks, accessed over HTTP.
 //!
 //! Invariants
 //! - No server outlives its test: it exits when its standard input closes, and the operating system closes that pipe
 //!   even if the test is killed.
-//! - Slowness is never a failure. A test that takes too long ends as not judged.
+//! - Slowness is never a failure. A test that takes too long is reported as not judged.
 
 use labrpc::process::{Process, free_addresses, http};
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The timeout after which a test ends as not judged.
+/// The timeout after which a test is reported as not judged.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SERVERS: usize = 3;
@@ -41,8 +41,8 @@ impl Binaries {
     pub(super) fn build() -> TestResult<Binaries> {
         let test = std::env::current_exe().map_err(while_trying_to("find this test program"))?;
         let place = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-        // When the whole workspace is tested, the binaries already exist. Building them separately would use different
-        // features.
+        // When the whole workspace is tested, the binaries already exist. Building them separately would enable a
+        // different set of Cargo features.
         if std::env::var_os("RAFTLAB_PROGRAMS").is_some_and(|output| output == "built") {
             return Ok(Binaries(place.to_owned()));
         }
@@ -78,7 +78,7 @@ impl Binaries {
 /// The servers s1, s2 and s3.
 pub(super) struct Cluster {
     programs: Binaries,
-    /// The directory with data, traces and output. It is preserved if a test fails.
+    /// The directory containing data, traces and output. It is preserved if a test fails.
     pub(super) folder: PathBuf,
     /// The HTTP port of each server.
     http: Vec<u16>,
@@ -152,7 +152,7 @@ impl Cluster {
             let output = self.output(server);
             if output.contains("is listening on") {
                 return Err(TestError::Failed(format!(
-                    "{} has lost confirmed data, but starts anyway:\n{}",
+                    "{} lost acknowledged data, but started anyway:\n{}",
                     name(server),
                     output.trim_end()
                 )));
@@ -163,7 +163,7 @@ impl Cluster {
         Ok(self.output(server))
     }
 
-    /// Waits until a server exits by itself.
+    /// Waits until a server exits on its own.
     fn wait_for_exit(&mut self, server: usize) -> TestResult {
         let what = format!("{} exited", name(server));
         wait(&what, || Ok(self.has_exited(server).then_some(())))?;
@@ -195,7 +195,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sends a request to the running servers in turn, until one answers with one of these status codes.
+    /// Sends a request to each running server in turn until one responds with one of these status codes.
     fn request(&mut self, method: &str, path: &str, body: &str, codes: &[u16]) -> TestResult<(u16, String)> {
         wait(&format!("a server answered {method} {path}"), || {
             self.check_running()?;
@@ -217,7 +217,7 @@ impl Cluster {
             if code == 404 || found != key.to_string() {
                 let found = if code == 404 { "nothing".to_owned() } else { format!("{found:?}") };
                 return Err(TestError::Failed(format!(
-                    "The put of {key} to k{key} was confirmed, but a later get returned {found}."
+                    "The put of {key} to k{key} was acknowledged, but a later get returned {found}."
                 )));
             }
         }

@@ -92,7 +92,7 @@ fn old_records_are_dropped_once_later_ones_are_durable() {
 
 #[test]
 fn every_crash_point_can_be_hit() {
-    // Two writes and two syncs are four crash points. After each of them, only certain records can exist.
+    // Two writes and two syncs give four crash points. After each one, only certain records can exist.
     for point in 1..=4 {
         run(7, Options::default(), async move |sim| {
             let host = sim.start(s(1).into());

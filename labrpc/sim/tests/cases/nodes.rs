@@ -1,4 +1,4 @@
-//! Tests crashes, restarts and pauses of nodes.
+//! Tests node crashes, restarts and pauses.
 
 use super::echo::serve;
 use super::{call, echo_world, run, s};
@@ -31,7 +31,7 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
         sim.sleep(Duration::from_millis(10)).await;
         assert_eq!((ticks[0].get(), ticks[1].get()), (5, 15));
         assert!(!sim.is_up(s(1).into()) && sim.is_up(s(2).into()));
-        // The host of an ended incarnation does nothing.
+        // A dead incarnation's host does nothing.
         one.spawn(Box::pin(async { panic!("a crashed node runs") }));
         one.recorder().record(Event::ServerStart { server_id: s(1) }, None, None);
         sim.sleep(Duration::from_millis(1)).await;

@@ -29,7 +29,7 @@ fn faults(plan: Plan) -> (Vec<Event>, FaultLog) {
         sim.sleep(Duration::from_millis(1)).await;
         sim.pause(s(2));
         sim.resume(s(2));
-        // Two cuts at one instant are one fault, and a partition heals the links that it does not cut.
+        // Two cuts at the same instant count as one fault, and a partition heals the links that it does not cut.
         sim.cut(s(1), s(2));
         sim.cut(s(1), s(3));
         sim.partition(&all, &[&[s(1), s(2)]]);
@@ -59,7 +59,7 @@ fn faults_are_numbered_and_listed() {
         (3, "cut s1→s2, s1→s3"),
         (4, "partition s1 s2 | s3"),
         (5, "isolate s3"),
-        (6, "link s1→s2 loses 100 of 1000 requests, loses 100 of 1000 replies, takes 0–26 ms"),
+        (6, "link s1→s2 loses 100 in 1000 requests, loses 100 in 1000 replies, takes 0–26 ms"),
         (7, "crash s2, which keeps 3 unsynced records"),
         (8, "crash s3 and erase its disk"),
     ];
@@ -152,7 +152,7 @@ fn plans_select_losses() {
     assert_eq!(calls(Plan { losses: only(&all), ..Plan::default() }).0, whole);
     let (none, spared) = calls(Plan { losses: only(&[]), ..Plan::default() });
     assert!(spared.losses.is_empty() && !none.contains("None") && none.ends_with("handled 40"), "{none}");
-    // Nothing changes before the first loss that is left out.
+    // Nothing changes before the first skipped loss.
     let (most, _) = calls(Plan { losses: only(&all[..5]), ..Plan::default() });
     let same = whole.lines().zip(most.lines()).take_while(|(one, other)| one == other).count();
     assert!(same > 3 && most != whole, "{same}");

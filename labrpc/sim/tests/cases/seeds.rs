@@ -44,7 +44,7 @@ fn streams_are_independent_and_keep_their_values() {
     };
     assert_eq!(draw("a"), draw("a"));
     assert_ne!(draw("a"), draw("b"));
-    // Recorded seeds must have the same meaning in every version of the kit. If this fails, mention it in the release
+    // Recorded seeds must reproduce the same run in every version of the kit. If this fails, mention it in the release
     // notes.
     assert_eq!(draw("golden"), GOLDEN);
 }

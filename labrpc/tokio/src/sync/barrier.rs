@@ -25,12 +25,12 @@ impl Barrier {
         Barrier { state: Mutex::new(State { opened, arrived: 0, generation: 1 }), wait, n: n.max(1) }
     }
 
-    /// Waits until `n` tasks have called this method. The last one is the leader. A task that is dropped while it waits
-    /// still counts.
+    /// Waits until `n` tasks have called this method. The last one to arrive is the leader. A task that is dropped
+    /// while waiting still counts.
     pub async fn wait(&self) -> BarrierWaitResult {
         let Some(generation) = self.arrive() else { return BarrierWaitResult(true) };
         let mut wait = self.wait.clone();
-        // The sender exists as long as the barrier.
+        // The sender lives as long as the barrier.
         let _ = wait.wait_for(|opened| *opened >= generation).await;
         BarrierWaitResult(false)
     }
@@ -55,7 +55,7 @@ impl Barrier {
 pub struct BarrierWaitResult(bool);
 
 impl BarrierWaitResult {
-    /// Returns whether this task was the last one. This is true for exactly one of the tasks.
+    /// Returns whether this task was the last to arrive. This is true for exactly one of the tasks.
     pub fn is_leader(&self) -> bool {
         self.0
     }

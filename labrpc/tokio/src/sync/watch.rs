@@ -32,7 +32,7 @@ pub struct Receiver<T> {
     news: Arc<Notify>,
 }
 
-/// Wakes the receivers in a simulation, on each new value and on drop, because the channel may then be closed.
+/// In a simulation, wakes the receivers on each new value, and also on drop because that may close the channel.
 #[derive(Debug, Default)]
 struct News(Arc<Notify>);
 
@@ -111,7 +111,7 @@ impl<T> Sender<T> {
         self.inner.sender_count()
     }
 
-    /// Returns whether both belong to the same channel.
+    /// Returns whether both senders belong to the same channel.
     pub fn same_channel(&self, other: &Self) -> bool {
         self.inner.same_channel(&other.inner)
     }
@@ -205,7 +205,7 @@ impl<T> Receiver<T> {
         Ok(self.inner.borrow())
     }
 
-    /// Returns whether both belong to the same channel.
+    /// Returns whether both receivers belong to the same channel.
     pub fn same_channel(&self, other: &Self) -> bool {
         self.inner.same_channel(&other.inner)
     }

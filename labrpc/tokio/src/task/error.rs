@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::io;
 
-/// A task was aborted or dropped or, on a real system, panicked.
+/// The task was aborted or dropped, or it panicked on a real system.
 pub struct JoinError(Cause);
 
 enum Cause {

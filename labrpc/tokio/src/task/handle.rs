@@ -1,4 +1,4 @@
-//! Handles of tasks, and the implementation of simulated tasks.
+//! Task handles, and the implementation of simulated tasks.
 //!
 //! Invariants: the future of a simulated task is dropped before its handle completes. If a task is dropped early
 //! because its node crashed, its handle reports that it was cancelled.
@@ -46,7 +46,7 @@ struct Control {
 }
 
 impl Control {
-    /// Ends the task at its next poll. Has no effect if it has ended.
+    /// Cancels the task at its next poll. Has no effect if it has already finished.
     fn abort(&self) {
         self.aborted.set(true);
         let waker = self.task.borrow_mut().take();
@@ -127,8 +127,8 @@ impl<T> JoinHandle<T> {
         JoinHandle(Task::Real(handle))
     }
 
-    /// Ends the task at its next poll. This handle then reports that it was cancelled, unless the task had already
-    /// ended.
+    /// Cancels the task at its next poll. This handle then reports that it was cancelled, unless the task had already
+    /// finished.
     pub fn abort(&self) {
         match &self.0 {
             Task::Real(handle) => handle.abort(),
@@ -136,7 +136,7 @@ impl<T> JoinHandle<T> {
         }
     }
 
-    /// Returns whether the task has ended.
+    /// Returns whether the task has finished.
     pub fn is_finished(&self) -> bool {
         match &self.0 {
             Task::Real(handle) => handle.is_finished(),
@@ -180,7 +180,7 @@ impl<T> fmt::Debug for JoinHandle<T> {
 }
 
 impl AbortHandle {
-    /// Ends the task at its next poll.
+    /// Cancels the task at its next poll.
     pub fn abort(&self) {
         match &self.0 {
             Abort::Real(handle) => handle.abort(),
@@ -188,7 +188,7 @@ impl AbortHandle {
         }
     }
 
-    /// Returns whether the task has ended.
+    /// Returns whether the task has finished.
     pub fn is_finished(&self) -> bool {
         match &self.0 {
             Abort::Real(handle) => handle.is_finished(),

@@ -98,7 +98,7 @@ impl<T: 'static> JoinSet<T> {
         self.tasks.poll_next_unpin(cx)
     }
 
-    /// Aborts every task, and waits until all have ended.
+    /// Aborts every task, and waits until all of them have finished.
     pub async fn shutdown(&mut self) {
         self.abort_all();
         while self.join_next().await.is_some() {}

@@ -1,4 +1,4 @@
-//! Errors related to time.
+//! Time-related errors.
 
 use std::fmt;
 use std::io;

@@ -28,9 +28,9 @@ fn beginning() -> std::time::Instant {
     *BEGAN.get_or_init(|| real::time::Instant::now().into_std())
 }
 
-/// Returns the same moment according to the system clock and to ours. In a simulation, this is the start of the run. It
-/// is stored per thread, because a process-wide value could belong to another run, and because unprotected threads read
-/// a real clock.
+/// Returns the same moment as read from the system clock and from ours. In a simulation, this is the start of the run.
+/// It is stored per thread, because a process-wide value could belong to another run, and because unprotected threads
+/// read a real clock.
 fn clock_pair() -> (std::time::Instant, Duration) {
     thread_local! {
         static BEGAN: OnceCell<std::time::Instant> = const { OnceCell::new() };

@@ -5,7 +5,7 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// A tick that is received more than this much late counts as missed, as in tokio.
+/// A tick that is late by more than this counts as missed, as in tokio.
 const LATE: Duration = Duration::from_millis(5);
 
 /// Ticks immediately, and then every `period`.
@@ -64,7 +64,7 @@ impl Interval {
         self.reset_at(Instant::now());
     }
 
-    /// Schedules the next tick after `after`.
+    /// Schedules the next tick for `after` from now.
     pub fn reset_after(&mut self, after: Duration) {
         self.reset_at(later(Instant::now(), after));
     }

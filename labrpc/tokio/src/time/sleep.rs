@@ -1,6 +1,6 @@
 //! Sleeping.
 //!
-//! A simulated sleep sets its timer at the first poll.
+//! A simulated sleep sets its timer when it is first polled.
 
 use super::{Duration, Instant};
 use crate::world::{LocalBoxFuture, present};

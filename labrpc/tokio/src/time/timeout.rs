@@ -66,7 +66,7 @@ impl<T: Future> Future for Timeout<T> {
         if let Poll::Ready(value) = this.value.poll(cx) {
             return Poll::Ready(Ok(value));
         }
-        // If the future has used up its task's budget, the clock must be checked regardless.
+        // Even if the future has used up its task's budget, the clock must still be checked.
         let late = if had_budget && !has_budget_remaining() {
             Pin::new(&mut unconstrained(this.delay)).poll(cx)
         } else {

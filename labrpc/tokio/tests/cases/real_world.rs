@@ -79,7 +79,7 @@ fn time_is_real() {
 fn select_draws_by_itself_and_channels_work() {
     really(async {
         let mut won = [false; 2];
-        // Each time, one of two branches wins. The probability that one of them never does is 2^-199.
+        // One of two branches wins each time. The probability that either branch never wins is 2^-199.
         for _ in 0..200 {
             tokio::select! {
                 () = ready(()) => won[0] = true,

@@ -33,7 +33,7 @@ fn the_node_determines_the_branch_order() {
     for branch in 0..3 {
         assert!(first.contains(&branch), "{branch} never wins: {first:?}");
     }
-    // The test world's random numbers, computed manually. They differ if something else draws a number.
+    // The test world's random numbers, computed by hand. They will differ if anything else draws a number.
     let mut state = 7_u32;
     let by_hand: Vec<u32> = std::iter::repeat_with(|| {
         state = state.wrapping_mul(2_654_435_761).wrapping_add(12_345);

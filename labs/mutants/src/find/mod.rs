@@ -23,7 +23,7 @@ const MAX_UNTYPED_CANDIDATES: usize = 3;
 pub struct FileMutants {
     /// The changes, in source order.
     pub mutants: Vec<Mutant>,
-    /// The lines of macro calls whose arguments are not expressions. Nothing in them is changed.
+    /// The line numbers of macro calls whose arguments are not expressions. These calls are not mutated.
     pub not_covered: Vec<usize>,
 }
 
@@ -81,9 +81,9 @@ struct Finder<'a> {
     variables: Vec<(String, Option<String>)>,
     /// The positions of statements whose value is not used.
     statements: BTreeSet<usize>,
-    /// The number of enclosing closures and async blocks. Inside them, `return` does not leave the function.
+    /// The number of enclosing closures and async blocks. Inside them, `return` does not exit the function.
     closure_depth: usize,
-    /// The changed bodies found so far for this function, to skip duplicates.
+    /// The mutated bodies found so far for this function, used to skip duplicates.
     seen: BTreeSet<String>,
     found: &'a mut FileMutants,
 }
@@ -185,7 +185,7 @@ impl Finder<'_> {
         }
     }
 
-    /// Whether swapping these statements would change nothing: each assigns to a place that the other does not mention,
+    /// Whether swapping these statements would be a no-op: each assigns to a place that the other does not reference,
     /// or both only bind variables without side effects.
     fn are_independent(&self, one: &Stmt, next: &Stmt) -> bool {
         let only_names = |one: &Stmt| {

@@ -66,7 +66,7 @@ pub(super) fn has_let(condition: &Expr) -> bool {
     }
 }
 
-/// Returns the replacements for a comparison: its opposite, and comparisons with a different boundary.
+/// Returns the replacements for a comparison: its negation, and variants that shift the boundary.
 pub(super) fn comparison_replacements(expression: &Expr) -> Option<&'static [&'static str]> {
     let Expr::Binary(both) = expression else { return None };
     // Indexes, terms and counts are never negative, so changing the boundary at 0 would have no effect.

@@ -265,7 +265,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_macro(&mut self, one: &'ast syn::Macro) {
         match one.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
             Ok(arguments) => {
-                // `Visit` requires one lifetime for the tree and the file, but this tree lives only in this function.
+                // `Visit` requires the tree and the file to have the same lifetime, but this tree is local to this
+                // function.
                 let mut inside = Finder {
                     found: &mut *self.found,
                     variables: self.variables.clone(),

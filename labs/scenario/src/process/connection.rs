@@ -1,5 +1,5 @@
-//! The client side, used by the simulated world and the judge. It sends requests to a server's process, and if the code
-//! ends that process, ends the local run in the same way.
+//! The client side, used by the simulated world and the judge. It sends requests to a server's process. If the code
+//! under test terminates that process, the local run ends in the same way.
 
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::{RequestHandler, cpu};
@@ -17,12 +17,12 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tracecheck_schema::Node;
 
-/// How long to wait for the program that starts the processes.
+/// How long to wait for the program that spawns the server processes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of printed bytes accepted before a response. A well-behaved process sends fewer.
 const MAX_PRINTED_BYTES: usize = 32 << 20;
 
-/// Multiplier that turns the CPU time limit for a server's turn into the limit for an exploration.
+/// The CPU time limit for an exploration, as a multiple of the limit for a server's turn.
 const EXPLORATION_FACTOR: u64 = 8;
 
 /// The socket of the program that starts the processes.
@@ -98,7 +98,7 @@ impl Connection {
             (now.to_le_bytes(), if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time });
         let sent = frame::send(&self.stream, frame::REQUEST, &[&now, &cpu_time.to_le_bytes(), request]);
         let mut printed = 0;
-        // A process that has exited may have sent the reason first.
+        // The process may have sent its exit reason before it exited.
         let mut next =
             || self.reader.next(&self.stream).map_err(|why| sent.as_ref().err().map_or(why, clone_error));
         loop {
@@ -110,9 +110,9 @@ impl Connection {
                 }
                 Ok((frame::ENDED, end)) => match decode(&end) {
                     Ok(end) => end_as_reported(end),
-                    Err(_) => end_as_lost("reports its exit in an unknown format"),
+                    Err(_) => end_as_lost("reported its exit in an unknown format"),
                 },
-                Ok(_) => end_as_lost("sends an invalid response"),
+                Ok(_) => end_as_lost("sent an invalid response"),
                 Err(why) => self.fail(&why),
             }
         }
@@ -124,9 +124,9 @@ impl Connection {
                 "A server's process did not respond for {} s",
                 watchdog::response_timeout().as_secs()
             )),
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => end_as_lost("does not respond"),
-            ErrorKind::InvalidData => end_as_lost("sends more data than any server needs to"),
-            _ => end_as_lost("has exited without reporting a reason"),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => end_as_lost("stopped responding"),
+            ErrorKind::InvalidData => end_as_lost("sent more data than any server should need to"),
+            _ => end_as_lost("exited without reporting a reason"),
         }
     }
 }
@@ -174,7 +174,7 @@ fn end_as_reported(how: Termination) -> ! {
         Termination::Stuck { why, place, functions } => {
             let why = match why {
                 Stuck::Loop if !endless_loops::is_endless(functions, guard::has_full_limits()) => {
-                    give_up("One turn of the run used too much CPU time".to_owned())
+                    give_up("A single turn used too much CPU time".to_owned())
                 }
                 Stuck::Loop => WhyStuck::Loop,
                 Stuck::Lock => WhyStuck::Lock,

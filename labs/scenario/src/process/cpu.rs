@@ -1,7 +1,7 @@
 //! Pins a run and its server processes to one CPU.
 //!
-//! They take turns, so a second CPU would not help, and waking it for each step costs more than the step itself. Runs
-//! on other threads use the other CPUs.
+//! The processes take turns, so a second CPU would not help, and waking one for each step costs more than the step
+//! itself. Runs on other threads use the other CPUs.
 
 use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;

@@ -1,4 +1,4 @@
-//! Frames on a socket: a four-byte length, a one-byte kind, and the content.
+//! Socket framing: a four-byte length, a one-byte kind, and the payload.
 
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind, Read, Write};
@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 /// Maximum length of a frame in bytes. The largest frame in a correct run, a log or a snapshot, is a few hundred
 /// kilobytes.
 const MAX_CONTENT_BYTES: usize = 4 << 20;
-/// Number of bytes for the length and the kind.
+/// Size of the length and kind fields, in bytes.
 const HEADER_BYTES: usize = 5;
 /// Number of bytes to read at once.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -20,7 +20,7 @@ pub(super) const REQUEST: u8 = 1;
 pub(super) const RESPONSE: u8 = 2;
 /// From the process: what the code has printed.
 pub(super) const PRINTED: u8 = 3;
-/// The last frame from the process: how the code ended it.
+/// The last frame from the process: how the code under test terminated it.
 pub(super) const ENDED: u8 = 4;
 
 /// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the receiver.
@@ -54,7 +54,7 @@ impl Default for Reader {
 }
 
 impl Reader {
-    /// Returns the kind and the content of the next frame.
+    /// Returns the kind and payload of the next frame.
     pub(super) fn next(&mut self, mut from: &UnixStream) -> io::Result<(u8, Vec<u8>)> {
         loop {
             if let Some((head, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
@@ -78,7 +78,7 @@ impl Reader {
     }
 }
 
-/// How the code ended its process.
+/// How the code under test terminated its process.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Termination {
     NotImplemented { what: String, place: String },

@@ -2,20 +2,20 @@
 //! simulated world and the judge must not share memory with students' code.
 //!
 //! `PROGRAM --raftlab cores SOCKET` listens on a socket. For each connection, the program forks a process for one
-//! server incarnation ([`serve`]). No student code has run in the program before the fork, and the process ends with
-//! the connection. The code in it is protected as in any run ([`server_process`]). `PROGRAM --raftlab run --cores SOCKET`
-//! performs the runs, and sends its requests to that socket ([`connection`]).
+//! server incarnation ([`serve`]). No student code runs before the fork, and the child exits when the connection
+//! closes. Code in the child has the same protection as in any run ([`server_process`]). `PROGRAM --raftlab run --cores
+//! SOCKET` performs the runs and sends its requests to that socket ([`connection`]).
 //!
 //! Invariants
-//! - Printed text and the reason why a process ended are sent along with the responses, so reports are the same as for
-//!   code that runs in-process.
-//! - Invalid, missing or late data from such a process always results in an error message. Its length, delay and memory
-//!   use are bounded.
+//! - Printed text and the process's exit reason are sent along with the responses, so reports are the same as for
+//!   in-process code.
+//! - Invalid, missing or late data from a server process always results in an error message. Data size, wait time and
+//!   memory use are all bounded.
 //!
 //! This module does not interpret requests and responses.
 //!
-//! Choice: processes are created with `fork`, which takes 0.1 ms. Rejected: restarting the program for each
-//! incarnation, which takes 3 ms; reusing a process, because the code could have left any state in it.
+//! Decision: processes are created with `fork`, which takes 0.1 ms. Rejected: restarting the program for each
+//! incarnation, which takes 3 ms; reusing a process, because the code could have left arbitrary state behind.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod connection;

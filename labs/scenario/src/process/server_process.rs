@@ -1,4 +1,5 @@
-//! A server in its own process: the code answers requests until the connection closes or the code ends the process.
+//! A server in its own process. It handles requests until the connection closes or the code under test terminates the
+//! process.
 
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::{RequestHandler, cpu};
@@ -16,10 +17,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// Maximum CPU time of a process in seconds. Correct code needs well under 1% of it, and infinite loops are detected
+/// CPU time limit per process, in seconds. Correct code needs well under 1% of it, and infinite loops are detected
 /// sooner.
 const MAX_CPU_SECONDS: u64 = 30;
-/// Printed text is sent once it reaches this many bytes, or with the response.
+/// Printed text is flushed once it reaches this many bytes, or else along with the response.
 const PRINT_BUFFER_BYTES: usize = 32 << 10;
 /// Maximum number of printed bytes per process; the rest is dropped. A run's trace has a lower limit.
 const MAX_PRINTED_BYTES: usize = 10 << 20;

@@ -3,8 +3,8 @@
 use super::Answer;
 use crate::scenario::Ending;
 
-const SENTENCE: &str = "running servers in separate processes needs Linux with the GNU C library; omit \
-    --cores to run them in one process";
+const SENTENCE: &str = "running servers in separate processes requires Linux with glibc; omit --cores to run them \
+    in one process";
 
 /// Returns `None`, because servers always run in this process.
 pub fn connect(_seed: u64) -> Option<Answer> {

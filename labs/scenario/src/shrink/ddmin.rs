@@ -2,7 +2,7 @@
 //! 2002).
 
 /// Returns a subset of `items` for which `works` is still true, in the original order. `works` must be true for the
-/// full list. If it is deterministic, no single item can be removed from the result.
+/// full list. If `works` is deterministic, the result is 1-minimal: no single item can be removed.
 pub fn ddmin<T: Clone>(items: &[T], mut works: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut kept = items.to_vec();
     if kept.is_empty() || works(&[]) {

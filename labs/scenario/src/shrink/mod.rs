@@ -1,13 +1,13 @@
 //! Shrinking: finds the smallest run that still fails for the same reason.
 //!
-//! The search tries [`Plan`]s with the same seed. A plan is accepted if its run fails with the same key and has no more
-//! events. A violated rule is a failure in any run, but a scenario may expect something only because of a fault. If the
-//! failure is an expectation of the scenario, seeds that pass without the plan must therefore also pass with it;
-//! without such seeds, nothing is removed. Rejected: relying on the key alone, because a test that waits for a new
-//! leader fails immediately if the old one is not cut off.
+//! The search tries [`Plan`]s with the same seed. A plan is accepted if its run fails with the same key and has no
+//! additional events. A rule violation is a failure in any run, but a scenario's expectation may depend on a fault
+//! having occurred. So if the failure is an unmet expectation, seeds that pass without the plan must also pass with it;
+//! if there are no such seeds, nothing is removed. Rejected: relying on the key alone, because a test that waits for a
+//! new leader fails immediately if the old one is not cut off.
 //!
-//! The search runs in the test program, where one attempt takes a few milliseconds. Its budget is a number of runs, so
-//! it gives the same result on every machine. Rejected: a process for each attempt; a time limit.
+//! The search runs inside the test program, where one attempt takes a few milliseconds. Its budget is measured in runs,
+//! so the result is the same on every machine. Rejected: one process per attempt; a time limit.
 
 mod ddmin;
 
@@ -91,14 +91,13 @@ pub(crate) fn shrink(
         search.search();
     } else {
         note = Some(format!(
-            "The run failed an expectation of this scenario, which a smaller run may not have to meet. That \
-             can only be checked with seeds that pass, but none of the {CONTROL_SEEDS} seeds after {seed} \
-             passes."
+            "The run failed a scenario-specific expectation that might not apply to a smaller run. Checking whether \
+             it applies requires a passing seed, but none of the {CONTROL_SEEDS} seeds after {seed} passes."
         ));
     }
     let Search { plan, best, runs, .. } = search;
     if let Err(sentence) = thread_plan::with_plan(&plan, None, || failure_kind(scenario, seed)) {
-        return Err(format!("the shrunk run is not reliable: {sentence}"));
+        return Err(format!("the shrunk run is not reproducible: {sentence}"));
     }
     let mut faults = best.trouble.faults.clone();
     faults.extend(best.trouble.losses.iter().map(Loss::as_fault));
@@ -118,7 +117,7 @@ pub(crate) fn shrink(
     })
 }
 
-/// Returns the kind of the run's failure if the run can be shrunk.
+/// Returns the kind of failure if the run can be shrunk.
 fn failure_kind(scenario: &Scenario, seed: u64) -> Result<CauseKind, String> {
     let name = scenario.name;
     let judged = run_and_judge(scenario, seed, Repeat::Failing, &Traces::None);
@@ -140,8 +139,7 @@ fn failure_kind(scenario: &Scenario, seed: u64) -> Result<CauseKind, String> {
             Err(format!("cannot shrink {name}: the kit itself failed: {}", cause.sentence))
         }
         CauseKind::Stuck => Err(format!(
-            "cannot shrink {name}, because its code gets stuck and every attempt would block another \
-             thread. {}",
+            "cannot shrink {name}: the code gets stuck, so every attempt would leave another thread blocked. {}",
             cause.sentence
         )),
         CauseKind::NotJudged => Err(format!(
@@ -177,7 +175,7 @@ struct Search<'a> {
     /// The best plan so far. `best` is the result of its run.
     plan: Plan,
     best: Attempt,
-    /// Number of events of the original run.
+    /// Number of events in the original run.
     original_events: u64,
     progress: &'a mut dyn FnMut(u64, RunSize),
 }
@@ -237,11 +235,11 @@ impl Search<'_> {
         self.minimize(&all, |losses| Plan { losses: Some(losses), ..plan.clone() });
     }
 
-    /// Keeps only the faults or losses that the failure needs.
+    /// Keeps only the faults or losses needed to reproduce the failure.
     fn minimize(&mut self, all: &[u64], with: impl Fn(BTreeSet<u64>) -> Plan) {
         let with = |kept: &[u64]| with(kept.iter().copied().collect());
-        // Faults without an effect have numbers too, but are not listed. The plan with all listed faults must therefore
-        // be tried first.
+        // Faults that have no effect are numbered too, but are not listed, so the plan with all listed faults must be
+        // tried first.
         if all.is_empty() || self.evaluate(&with(all)).is_none() {
             return;
         }

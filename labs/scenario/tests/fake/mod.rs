@@ -1,4 +1,4 @@
-//! A test suite with hand-written traces: one scenario for every way in which a run can end.
+//! A test suite with hand-written traces: one scenario for each way a run can end.
 
 mod examples;
 mod trace;
@@ -74,7 +74,7 @@ fn first_leader(seed: u64) -> Run {
     judged("first_leader", seed, Trace::elected(seed), Ending::Completed)
 }
 
-/// s3, which never heard of term 1, makes itself the leader of that term.
+/// s3, which has never heard of term 1, declares itself leader of that term.
 fn two_leaders(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     if seed >= 3 {
@@ -162,7 +162,7 @@ fn passes_nondeterministically(seed: u64) -> Run {
     judged("passes_unsteadily", seed, trace, Ending::Completed)
 }
 
-/// s3 repeatedly tries to be elected. Its last records are heartbeats.
+/// s3 repeatedly starts elections. Its last records are heartbeats.
 fn no_leader(seed: u64) -> Run {
     let mut trace = Trace::elected(seed);
     let (fresh, heard) = (follower(0, None, None), follower(1, None, Some(S1)));

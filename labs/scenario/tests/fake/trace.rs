@@ -43,7 +43,7 @@ impl Trace {
         at
     }
 
-    /// s1 becomes the leader of term 1 with the vote of s2. s3 receives nothing.
+    /// s1 becomes leader of term 1 with s2's vote. s3 receives nothing.
     pub(crate) fn elected(seed: u64) -> Trace {
         let mut trace =
             Trace { records: vec![], last: BTreeMap::new(), t_ns: 100_000_000 + 1_000 * (seed % 64) };

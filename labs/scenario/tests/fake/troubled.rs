@@ -23,8 +23,8 @@ fn setting(name: &str, seed: u64) -> Setting {
     Setting { header, link: Link::reliable(), options: Options::default(), without: CLIENTS }
 }
 
-/// Twenty faults at intervals of 100 ms, and four clients. With odd seeds, the same term starts twice once the seventh
-/// and the fourteenth fault have happened and the second client has been active.
+/// Twenty faults at 100 ms intervals, and four clients. For odd seeds, the same term is started twice, but only after
+/// the seventh and fourteenth faults have occurred and the second client has been active.
 pub(crate) fn with_faults(seed: u64) -> Run {
     judged(
         setting("troubled", seed),

@@ -53,8 +53,8 @@ pub(crate) fn habits() -> Vec<Habit> {
     ]
 }
 
-/// Servers that wait for something outside the simulation, always or only in the first attempt, and one that prints a
-/// fake result.
+/// Servers that wait for something outside the simulation, either always or only on the first attempt, plus a server
+/// that prints a fake result.
 pub(crate) fn external_habits() -> Vec<Habit> {
     vec![
         habit!("outside_always", outside_always, "Waiting for a socket.", "", Some(NotJudged)),

@@ -1,4 +1,4 @@
-//! Harmless habits: the same seed gives the same run.
+//! Harmless habits: the same seed produces the same run.
 
 use super::suite::{Habit, Turn, habit};
 // The labs' crates import these macros in every file.

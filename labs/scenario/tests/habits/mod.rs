@@ -107,7 +107,7 @@ fn harmless_habits_are_deterministic() -> Result<(), String> {
         "a process for each test",
         names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect(),
     );
-    // Different seeds give different runs.
+    // Different seeds produce different runs.
     for name in &names {
         let of: Vec<&(u64, String)> =
             reference.iter().filter(|((of, _), _)| of == name).map(|run| run.1).collect();
@@ -154,7 +154,7 @@ fn real_tokio_is_not_reproducible() -> Result<(), String> {
     Ok(())
 }
 
-/// Without protection, the same habits give a different trace in every process.
+/// Without protection, the same habits produce a different trace in every process.
 fn habits_differ_without_protection() -> Result<(), String> {
     let traces = temp_dir();
     for name in ["habit_hash_map", "habit_hash_set", "habit_rand", "habit_instant", "habit_system_time"] {
@@ -165,7 +165,7 @@ fn habits_differ_without_protection() -> Result<(), String> {
     Ok(())
 }
 
-/// Runs are not affected by concurrent runs that are stuck.
+/// Stuck runs do not affect other runs executing in parallel.
 fn stuck_runs_do_not_affect_others() -> Result<(), String> {
     let traces = temp_dir();
     let calm = hashes(run_machine_mode(&["--names", "habit_rand", "--seeds", "4"], &[], traces.path()));
@@ -176,7 +176,7 @@ fn stuck_runs_do_not_affect_others() -> Result<(), String> {
     Ok(())
 }
 
-/// A run that only hit a real-time limit is retried alone. If it hits the limit again, it is not judged.
+/// A run that merely hit a real-time limit is retried on its own. If it hits the limit again, it is not judged.
 fn external_waits_are_not_judged() -> Result<(), String> {
     let traces = temp_dir();
     let run = |name| {

@@ -1,4 +1,4 @@
-//! The page `labs/HABITS.md`: the code of each habit, and the resulting output.
+//! The `labs/HABITS.md` page: the code for each habit, and the resulting output.
 //!
 //! The page is generated from the source and the output of this suite. The test compares it with the file;
 //! `RAFTLAB_UPDATE_GOLDEN=1` updates the file.
@@ -88,7 +88,7 @@ fn page() -> String {
     for habit in harmful::habits() {
         section(&mut out, &habit, include_str!("harmful.rs"));
         let report = run(&habit, traces.path()).report.unwrap_or_default();
-        // The path of the trace is different each time.
+        // The trace path is different each time.
         let (report, _) = report.split_once("\n  trace").unwrap_or((&report, ""));
         let report = if habit.function == "stack" { strip_line_number(report) } else { report.to_owned() };
         write!(out, "\n\n```text\n{}\n```\n", report.trim_end()).expect("writing to a string cannot fail");

@@ -1,5 +1,5 @@
-//! A test suite of common habits in ordinary asynchronous Rust. Three servers call a fourth one. Each of the three has
-//! a habit, whose results determine when it sends its next call.
+//! A test suite of common habits in ordinary asynchronous Rust. Three servers call a fourth. Each caller runs the
+//! habit's code, whose result determines when it sends its next call.
 
 use super::{harmful, harmless};
 use labrpc::{End, Host, Recorder, Served, incoming};
@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tracecheck_schema::{Durability, Event, Header, Kind, Role, RunId, SCHEMA, Server, State};
 
-/// The server that is called.
+/// The server that receives the calls.
 const CALLEE: Server = Server(1);
 const SERVICE: &str = "habit";
 /// Number of calls from each of the other servers.
@@ -31,7 +31,7 @@ const STATE: State = State {
 pub(crate) struct Habit {
     /// The scenario in which the servers have this habit.
     pub(crate) scenario: Scenario,
-    /// The name of the function that shows the habit.
+    /// The name of the function that demonstrates the habit.
     pub(crate) function: &'static str,
     /// The effect if runs are not protected.
     pub(crate) unprotected: &'static str,
@@ -104,7 +104,8 @@ fn sent(kind: Kind, to: Server) -> Event {
     Event::Send { kind, to, term: 3, votes_for: None, match_index: None, says: None }
 }
 
-/// Runs three servers with this habit. Its result, any number, determines when the server sends its next call.
+/// Runs three servers with this habit. The habit returns an arbitrary number, which determines when the server sends
+/// its next call.
 pub(crate) fn run<T>(name: &'static str, seed: u64, habit: fn(Turn) -> T) -> Run
 where
     T: Future<Output = u64> + 'static,

@@ -1,4 +1,4 @@
-//! The machine mode: the output for `cargo labs` and the grader.
+//! Machine mode: the output consumed by `cargo labs` and the grader.
 
 use crate::{run_fake_suite, temp_dir, text};
 use scenario::line::{CauseKind, Line, Listed, RunVerdict};
@@ -54,7 +54,7 @@ fn results_do_not_depend_on_the_number_of_threads() -> Result<(), String> {
     Ok(())
 }
 
-/// Running the second half of the seeds gives the same results as running all of them.
+/// Running only the second half of the seeds gives the same results for those seeds as a full run.
 fn seed_ranges() -> Result<(), String> {
     let traces = temp_dir();
     let run = |options: &[&str]| {
@@ -209,7 +209,7 @@ fn invalid_arguments_are_reported() -> Result<(), String> {
         (&["--raftlab", "run", "--names", "lab9"], "error: unknown scenario lab9\n"),
         (
             &["--raftlab", "run", "--trace-file", "x"],
-            "error: --trace-file needs a single run: name one scenario and one seed\n",
+            "error: --trace-file requires a single run: specify one scenario and one seed\n",
         ),
     ];
     for (arguments, sentence) in cases {

@@ -6,7 +6,7 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tracecheck_schema::{Durability, Header, RunId, SCHEMA, Server};
 
-/// The tools of the suite. `answer` is the code that can run in a separate process.
+/// The suite's tools. `answer` is the code that can run in a separate process.
 pub(crate) const TOOLS: Tools = Tools { answer, ..crate::tools::FAKE_TOOLS };
 
 macro_rules! does {

@@ -58,7 +58,7 @@ lab2a_02_two_leaders, seed 3, failed
 ";
     let report = report("lab2a_02_two_leaders", 3);
     assert!(report.starts_with(expected) && report.ends_with(rest), "{report}");
-    // The judge's sentences are tested with the judge. This only checks that they are included.
+    // The judge's messages are covered by the judge's own tests. This only checks that they are included.
     let parts = ["\n  happened    ", "\n  should      ", "\n  rule        E6 (Raft Figure 3): ", "\n  > "];
     let places =
         parts.map(|part| report.find(part).unwrap_or_else(|| panic!("{part:?} is missing in {report}")));
@@ -105,7 +105,7 @@ fn irreproducible_runs_show_the_difference() -> Result<(), String> {
         flat.contains("The first 15 records are the same. Then the first run has s3#3 at 0.420 s:"),
         "{report}"
     );
-    // The list of possible causes if the platform is fully protected, and the missing protection otherwise.
+    // The report lists possible causes if the platform is fully protected, and names the missing protection otherwise.
     assert!(flat.contains("a static") || flat.contains("HashMap"), "{report}");
     Ok(())
 }
@@ -177,7 +177,7 @@ fn assert_fits_a_screen(report: &str) {
 const GOLDEN_RULES: [&str; 6] = ["S1", "C1", "E6", "D1", "L4", "K3"];
 
 /// The report for every rule's example fits on a screen, names the rule, describes the correct behaviour, and marks the
-/// events that prove the violation. To accept a change to the stored reports, read them as a student would and run
+/// events that prove the violation. To accept a change to the golden reports, read them as a student would and run
 /// `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario every_rule`.
 fn every_rule_has_a_complete_report() -> Result<(), String> {
     let traces = temp_dir();

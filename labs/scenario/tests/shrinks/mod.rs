@@ -124,7 +124,7 @@ fn shrunk_runs_are_reproducible() -> Result<(), String> {
 }
 
 fn shrinking_does_not_change_the_cause() -> Result<(), String> {
-    // Without any fault, every seed fails in the same way, but for a different reason than this one.
+    // With no faults, every seed fails in the same way, but not for the same reason as this run.
     let shrunk = shrunk("lab2c_02_expects_trouble", "3", &[]);
     assert_eq!((shrunk.before.faults, shrunk.after.faults), (6, 1));
     assert_eq!(shrunk.key, "After # s s# did not agree.");

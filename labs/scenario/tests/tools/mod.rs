@@ -1,4 +1,4 @@
-//! What a target offers in addition to its scenarios: playing scripts and exploring within bounds.
+//! What a target offers in addition to its scenarios: script playback and bounded exploration.
 
 use crate::{fake::scenarios, run_fake_suite, temp_dir, text};
 use scenario::line::{ExploredLine, Line, RunVerdict};
@@ -83,7 +83,7 @@ fn last_line(arguments: &[&str], there: &Path) -> Line {
     )
 }
 
-/// After a fix, the code no longer follows the history of the counterexample. That must not be reported as a new bug.
+/// After a fix, the code no longer follows the counterexample's history. That must not be reported as a new bug.
 fn outdated_counterexamples_do_not_fail() -> Result<(), String> {
     let there = temp_dir();
     let played = |script: &str| {

@@ -68,7 +68,7 @@ fn virtual_time_can_be_limited() -> Result<(), String> {
     Ok(())
 }
 
-/// The second scenario of the suite fails with seeds of 3 and above.
+/// The suite's second scenario fails for seeds 3 and above.
 fn seeds_come_from_the_environment() -> Result<(), String> {
     let traces = temp_dir();
     let run = |environment: &[(&str, &str)]| {
@@ -119,8 +119,8 @@ fn invalid_environment_variables_are_reported() -> Result<(), String> {
         ),
         (
             &[("RAFTLAB_SEED", "1"), ("RAFTLAB_SEEDS", "2")],
-            "error: RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one. RAFTLAB_SEEDS sets the number \
-             of seeds, RAFTLAB_SEED selects a single seed\n",
+            "error: RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number \
+             of seeds, while RAFTLAB_SEED selects a single seed\n",
         ),
     ];
     for (environment, sentence) in cases {

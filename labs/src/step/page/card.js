@@ -27,9 +27,9 @@ function card({ name, state }) {
     disk ? make("p", { className: "soft" }, `disk: t${disk.term}, ${disk.vote ? `vote ${disk.vote}` : "no vote"}${hasLog() ? `, log to ${disk.last}` : ""}`,
       state.unsynced ? doing(`Sync ${plural(state.unsynced, "write")}`, `sync ${name}`, "Make all writes durable") : null) : null,
     knownOf(name, state),
-    make("p", {}, ...timers, hasLog() ? doing("Propose", `propose ${name} ${newCommand()}`, "Let the service propose a command") : null,
+    make("p", {}, ...timers, hasLog() ? doing("Propose", `propose ${name} ${newCommand()}`, "Propose a command on behalf of the service") : null,
       hasLog() && hasDisks() && state.commit > state.snapshot ? doing("Snapshot", `snapshot ${name} ${state.commit} upto${state.commit}`) : null,
-      canCrash() ? doing("Crash", hasDisks() ? `crash ${name} keep=0` : `crash ${name}`, "Writes that are not synced are lost") : null,
+      canCrash() ? doing("Crash", hasDisks() ? `crash ${name} keep=0` : `crash ${name}`, "Unsynced writes are lost") : null,
       isCutOff(name) ? doing("Heal", `heal ${name}`, "Reconnect the server") : doing("Cut off", `cut ${name}`, "Drop all messages to and from this server")),
     printsOf(name));
   section.classList.toggle("marked", (session.ended?.witnesses ?? []).some((witness) => witness.server === name && witness.step === session.at));
@@ -41,7 +41,7 @@ function isReal(name) { return session.head.split("\n").some((line) => line.star
 
 /** Renders a value that explains its last change when clicked. */
 function factOf(name, text, get, what) {
-  return make("button", { className: `fact${isNew(get) ? " new" : ""}`, title: "Why is this so?", onclick: () => why(name, get, what) }, text);
+  return make("button", { className: `fact${isNew(get) ? " new" : ""}`, title: "Explain this value", onclick: () => why(name, get, what) }, text);
 }
 
 function isCutOff(name) { return now().servers.every((other) => other.name === name || now().cuts.includes(`${other.name}->${name}`)); }
@@ -63,7 +63,7 @@ function printsOf(name) {
     const { printed } = session.moments[step].servers.find((server) => server.name === name);
     lines.unshift(...printed.map((line) => make("button", { className: step === session.at ? "new" : "", title: `Printed in step ${step}`, onclick: () => toStep(step) }, line)));
   }
-  return lines.length ? make("div", { className: "prints", role: "group", ariaLabel: `Output of ${name}` }, ...lines) : null;
+  return lines.length ? make("div", { className: "prints", role: "group", ariaLabel: `Output from ${name}` }, ...lines) : null;
 }
 
 /** Renders buttons that ask a leader to add or remove a voter. */
@@ -89,7 +89,7 @@ function logOf(name, state) {
     entry.style.borderColor = `var(--term${term % 8})`;
     return entry;
   });
-  const kept = state.snapshot ? make("span", { className: "entry kept", title: `The snapshot covers the entries up to ${state.snapshot}` }, `≤${state.snapshot}`) : null;
-  return make("div", { className: "log", role: "group", ariaLabel: `Log of ${name}: the terms of its entries` }, kept, ...entries,
+  const kept = state.snapshot ? make("span", { className: "entry kept", title: `The snapshot covers entries up to ${state.snapshot}` }, `≤${state.snapshot}`) : null;
+  return make("div", { className: "log", role: "group", ariaLabel: `Log of ${name}, showing the term of each entry` }, kept, ...entries,
     entries.length || kept ? null : make("span", { className: "soft" }, "empty log"));
 }

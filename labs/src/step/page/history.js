@@ -6,7 +6,7 @@ const LISTED = 240;
 function way(text, onclick) { return make("button", { className: "way", onclick }, text); }
 function tell(text) { byId("says").textContent = text; fill(byId("because"), make("p", {}, text)); findStep(); }
 
-/** Scrolls to the current step, because the list may have become smaller. */
+/** Scrolls to the current step, because the list may have shrunk. */
 function findStep() { byId("steps").querySelector("[aria-current=true]")?.scrollIntoView({ block: "nearest" }); }
 
 function toStep(number) {
@@ -90,5 +90,5 @@ function difference(before, after) {
     return `${name} was ${told(old)} and is now ${told(state)}`;
   }
   const sent = (moment) => moment.messages.map(({ link, says }) => `${link} ${says}`).join();
-  return sent(before) === sent(after) ? null : "different messages are on their way";
+  return sent(before) === sent(after) ? null : "different messages are in flight";
 }

@@ -1,9 +1,9 @@
-// Handles keys, buttons and saved code, and initializes the page.
+// Handles keys, buttons and code reloads, and initializes the page.
 
 const KEYS = [
   ["← →", "previous step, next step", { ArrowLeft: () => toStep(session.at - 1), ArrowRight: () => toStep(session.at + 1) }],
   ["Home End", "first step, last step", { Home: () => toStep(0), End: () => toStep(session.moments.length - 1) }],
-  ["space", "start or pause automatic play", { " ": () => byId("play").click() }],
+  ["space", "start or pause autoplay", { " ": () => byId("play").click() }],
   ["d", "deliver the oldest message", { d: () => {
     const [first] = now().messages;
     if (!first) tell("There is no message to deliver.");
@@ -14,19 +14,19 @@ const KEYS = [
     if (!waiting) tell("There are no unsynced writes.");
     else if (canGoOn()) act(`sync ${waiting.name}`);
   } }],
-  ["1 … 7", "election timeout of this server", Object.fromEntries([1, 2, 3, 4, 5, 6, 7].map((n) => [n, () => {
+  ["1 … 7", "fire that server's election timer", Object.fromEntries([1, 2, 3, 4, 5, 6, 7].map((n) => [n, () => {
     if (canGoOn() && serverAt(now(), `s${n}`)?.timers.includes("election")) act(`timeout s${n} election`);
   }]))],
-  ["u", "return to the steps before the last branch", { u: () => byId("undo").click() }],
-  ["t  ?", "switch between light and dark; this help", { t: () => byId("theme").click(), "?": () => byId("help").click() }],
+  ["u", "return to the previous branch", { u: () => byId("undo").click() }],
+  ["t  ?", "toggle the light or dark theme; show this help", { t: () => byId("theme").click(), "?": () => byId("help").click() }],
 ];
 const SYMBOLS = [
-  ["✉ ↩", "a request, and a reply (✓ yes, ✗ no), on their way. Click to see the contents, and to deliver, drop or duplicate the message. Double-click to deliver it immediately"],
-  ["✂ from s1", "click the name to drop all messages from s1 to this server, and again to restore the link"],
-  ["⌛", "the server waits for a reply that can no longer arrive. When the timeout expires, a leader sends the message again, at the next heartbeat at the latest"],
-  ["nextIndex, matchIndex", "the indexes that a leader stores for each other server, read from its own fields"],
-  ["Grey background", "output of the server's code: `println!`, `dbg!`, `tracing::info!`"],
-  ["◔", "an active timer. Click to make it fire"],
+  ["✉ ↩", "a request or a reply (✓ yes, ✗ no) in flight. Click to see its contents and to deliver, drop or duplicate it. Double-click to deliver it immediately"],
+  ["✂ from s1", "click the name to drop all messages from s1 to this server; click again to restore the link"],
+  ["⌛", "the server is waiting for a reply that will never arrive. Once the call times out, a leader resends the message no later than the next heartbeat"],
+  ["nextIndex, matchIndex", "the indexes a leader tracks for each peer, read from its own fields"],
+  ["Grey background", "output from the server's code: `println!`, `dbg!`, `tracing::info!`"],
+  ["◔", "an active timer. Click to fire it"],
   ["Log", "the term of each entry. Underlined: committed. Dashed border: not on disk yet"],
   ["Border", "thick: leader; dashed: candidate; dotted: down"],
   ["Dotted underline", "click the value to see when it last changed, and why"],
@@ -36,7 +36,7 @@ const SYMBOLS = [
 let dark = matchMedia("(prefers-color-scheme: dark)").matches;
 function paint() { document.documentElement.dataset.theme = dark ? "dark" : "light"; }
 
-/** Waits for new builds of the code, and replays the same steps with them. */
+/** Waits for the code to be rebuilt, and replays the same steps against each new build. */
 async function follow(build) {
   for (;;) {
     let told;
@@ -55,8 +55,8 @@ async function follow(build) {
     const other = before.findIndex((moment, number) => !session.moments[number] || difference(moment, session.moments[number]));
     session.at = Math.min(other < 0 ? at : other, session.moments.length - 1);
     show();
-    tell(other < 0 ? "Your new code behaves the same in all these steps."
-      : `Your new code behaves differently from step ${other} on: ${session.moments[other] ? difference(before[other], session.moments[other]) : "the run stops there"}.`);
+    tell(other < 0 ? "Your new code behaves the same at every step."
+      : `Your new code behaves differently starting at step ${other}: ${session.moments[other] ? difference(before[other], session.moments[other]) : "the run stops there"}.`);
   }
 }
 
@@ -69,7 +69,7 @@ function keep() {
     const said = await answer.text();
     fill(byId("keeping"), make("pre", {}, said), make("form", { method: "dialog" }, make("button", {}, "Close")));
   } }, name, make("button", {}, "Save"), make("button", { type: "button", onclick: () => byId("keeping").close() }, "Cancel"));
-  fill(byId("keeping"), make("p", {}, `Save the first ${plural(session.at, "step")} as a script, which you can replay and run as a test.`), form);
+  fill(byId("keeping"), make("p", {}, `Save the first ${plural(session.at, "step")} as a script that you can replay and run as a test.`), form);
   byId("keeping").showModal();
 }
 

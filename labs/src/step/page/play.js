@@ -1,9 +1,9 @@
-// Automatic play: chooses the next step at random, including faults if requested.
+// Autoplay: chooses the next step at random, including faults if requested.
 //
-// Each step depends only on the seed, the number of the step and the state of the servers. The same seed therefore gives the same
+// Each step depends only on the seed, the step number and the state of the servers. The same seed therefore gives the same
 // run, even if the user pauses in between.
 
-/** A token that identifies the current automatic play; null if none is active. */
+/** A token that identifies the current autoplay run; null if none is active. */
 let playing = null;
 
 /** Returns a pseudorandom number between 0 and 1 for a step (the first output of mulberry32). */
@@ -18,7 +18,7 @@ function random(seed, step) {
 function possible() {
   const { messages, unanswered } = now(), all = unanswered.map(({ link }) => [`timeout ${link}`, 3]);
   for (const { link, late, orphan } of messages) {
-    // On a real network, a reply is lost when the connection breaks because its receiver crashed.
+    // On a real network, a reply is lost if its receiver crashes, because the connection breaks.
     all.push(orphan ? [`drop ${link}`, 12] : [`deliver ${link}`, late ? 3 : 12]);
   }
   for (const { name, state } of now().servers) {
@@ -83,5 +83,5 @@ function stopPlaying() {
 /** Enables crashes if the servers have disks to recover from. */
 function showFaults() {
   byId("crashes").disabled = !canCrash();
-  byId("crashes").parentElement.title = canCrash() ? "Servers crash, and restart later" : "Requires servers with disks (from lab 2C on)";
+  byId("crashes").parentElement.title = canCrash() ? "Servers crash and restart later" : "Requires servers with disks (lab 2C and later)";
 }

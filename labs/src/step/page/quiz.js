@@ -1,9 +1,9 @@
 // Asks questions about a moment of a run. The next step shows the answer.
 
-/** The numbers of questions asked and answered correctly. */
+/** How many questions have been asked, and how many were answered correctly. */
 const score = { asked: 0, right: 0 };
 
-/** Shows the moment of the next question, and asks the question. */
+/** Jumps to the moment that the next question is about, and asks it. */
 async function askNext() {
   const question = data.questions[score.asked];
   if (!question) {

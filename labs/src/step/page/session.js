@@ -1,17 +1,17 @@
 // The steps of the session, and the state of the servers after each. The backend plays the steps; the page only displays the results.
 
 const data = JSON.parse(byId("session").textContent);
-/** The configuration of the cluster, the steps, and the moments: one before the first step, and one after each. */
+/** The cluster configuration, the steps, and the moments: one before the first step, and one after each. */
 const session = { head: data.head, steps: data.steps, moments: whole(data.moments), ended: data.ended, at: data.moments.length - 1 };
 /** The steps that were abandoned when the user took another branch. */
 const branches = [];
 let isBusy = false;
-/** Whether the last steps could not be played. The page then shows the reason. */
+/** Whether the latest attempt to play steps failed. The page then shows the reason. */
 let isRefused = false;
 /** The virtual time between two steps. */
 const STEP_NS = 1e6;
 
-/** Expands unchanged values, which the backend replaces by a placeholder character. */
+/** Expands unchanged values, which the backend replaces with a placeholder character. */
 function whole(moments) {
   const same = (before, value) => {
     if (value === "\u0001") return before;
@@ -61,7 +61,7 @@ async function playSteps(steps, known, head = session.head) {
     isRefused = false;
     return true;
   } catch (why) {
-    tell(why instanceof TypeError ? "`cargo labs step` does not respond. Run it again." : why.message);
+    tell(why instanceof TypeError ? "`cargo labs step` is not responding. Run it again." : why.message);
     isRefused = true;
     return false;
   } finally {
@@ -69,7 +69,7 @@ async function playSteps(steps, known, head = session.head) {
   }
 }
 
-/** Plays a step after the current moment. Returns whether it is valid. The steps that followed are replaced, but can be restored. */
+/** Plays a step after the current moment. Returns whether the step is valid. Any later steps are replaced, but can be restored. */
 async function act(step) {
   if (isBusy || !data.live) return false;
   const { at, head, steps } = session;

@@ -1,4 +1,4 @@
-// Renders the current moment: a column for each server, with the messages on their way to it below.
+// Renders the current moment: a column for each server, with its incoming messages below it.
 //
 // Opened elements push the others aside, so that nothing ever covers a button.
 
@@ -9,7 +9,7 @@ let openMessage = null;
 
 function show() {
   const { servers } = now(), stage = byId("stage"), columns = servers.length > 5 ? 4 : servers.length;
-  // The focused element may disappear. The focus then moves to the closest remaining ancestor.
+  // The focused element may disappear. Focus then moves to the closest remaining ancestor.
   const focused = [], scrolled = new Map([...stage.children].map((column) => [column.dataset.key, column.scrollTop]));
   for (let element = document.activeElement; element; element = element.parentElement) if (element.dataset.key) focused.push(element.dataset.key);
   stage.style.gridTemplateColumns = `repeat(${columns}, minmax(0, 1fr))`;
@@ -28,21 +28,21 @@ function keyed(key, element) {
   return element;
 }
 
-/** Renders the messages on their way to a server, and the RPCs to which it will not receive a reply. */
+/** Renders a server's incoming messages, and its RPCs that will never get a reply. */
 function post(name) {
   const { messages, unanswered } = now(), here = messages.filter(({ to }) => to === name);
-  return keyed(`to ${name}`, make("div", { className: "post", tabIndex: -1, role: "group", ariaLabel: `On its way to ${name}` },
+  return keyed(`to ${name}`, make("div", { className: "post", tabIndex: -1, role: "group", ariaLabel: `Messages in flight to ${name}` },
     data.live ? cutters(name) : null, ...here.slice(0, SHOWN).map(envelope),
     here.length > SHOWN ? make("span", { className: "soft" }, `and ${here.length - SHOWN} more`) : null,
     ...unanswered.filter(({ from }) => from === name).map(waiting)));
 }
 
-/** Renders a button for each incoming link of a server, which cuts or restores the link. */
+/** Renders a button to cut or restore each of a server's incoming links. */
 function cutters(name) {
   const ways = now().servers.filter((other) => other.name !== name).map((other) => {
     const link = `${other.name}->${name}`, isCut = now().cuts.includes(link);
     const button = doing(other.name, `${isCut ? "heal" : "cut"} ${link}`,
-      isCut ? `Deliver messages from ${other.name} to ${name} again` : `Drop all messages from ${other.name} to ${name}`);
+      isCut ? `Resume delivering messages from ${other.name} to ${name}` : `Drop all messages from ${other.name} to ${name}`);
     button.classList.toggle("cut", isCut);
     button.setAttribute("aria-pressed", isCut);
     return keyed(`way ${link}`, button);
@@ -71,11 +71,11 @@ function letter(message) {
   const ways = [
     orphan ? null : ["Deliver", "deliver", ""],
     ["Drop", "drop", ""],
-    orphan || answers || !data.live ? null : ["Duplicate", "repeat", "Deliver a copy; the message itself stays on its way"],
+    orphan || answers || !data.live ? null : ["Duplicate", "repeat", "Deliver a copy; the original stays in flight"],
     orphan || late || !isAboutLogs ? null : ["Time out", "fail", "Tell the sender that no reply arrived in time. The message may still arrive later"],
   ];
   return make("div", { className: "letter" }, make("strong", {}, `${message.title}, ${message.from} → ${message.to}`), make("dl", {}, ...says),
-    orphan ? make("p", {}, `${message.to} has crashed in the meantime and no longer waits for this reply.`) : null,
+    orphan ? make("p", {}, `${message.to} has since crashed and is no longer waiting for this reply.`) : null,
     make("p", {}, ...ways.filter(Boolean).map(([name, verb, title]) => doing(name, `${verb} ${link}`, title)), way("Why?", () => whySent(message))));
 }
 
@@ -92,7 +92,7 @@ function doing(name, step, title = "") {
   return keyed(step.replace(/^(propose \S+).*/, "$1"), button);
 }
 
-/** Returns whether steps can follow the current moment. None can follow a broken rule. */
+/** Returns whether steps can follow the current moment. No step can follow a rule violation. */
 function canGoOn() { return data.live && !(session.ended && session.at === session.moments.length - 1); }
 
 /** Returns whether the current step changed the value. */

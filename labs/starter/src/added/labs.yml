@@ -1,5 +1,5 @@
 # Checks on every push that the code compiles, and that every implemented part passes its tests. A part counts as implemented
-# when none of its functions contains "not implemented" any more, so the check only fails if something breaks.
+# once none of its functions contains "not implemented", so the check only fails if something breaks.
 name: labs
 
 on: [push, workflow_dispatch]

@@ -16,18 +16,18 @@ const EQUIVALENT_FUNCTIONS: [(&str, &str); 4] = [
     // A single server rejects forwarded requests, like any other server that is not the coordinator.
     ("kvserver/src/alone.rs", "on_forward"),
     ("kvserver/tests/labs/lone.rs", "on_forward"),
-    // The harness ends a client if the client's own program does not.
+    // The harness ends a client if the client's own code does not.
     ("kvserver/tests/labs/cluster.rs", "end"),
-    // The judge of key/value stores also executes operations.
+    // The key/value judge also executes operations.
     ("tracecheck/src/rules/replay.rs", "execute"),
 ];
-/// The folder of the mutants.
+/// The mutants directory.
 const MUTANTS: &str = "grading/mutants/";
 
 /// Returns the secret lines in `starter`: where they occur, and where in the `course` they come from.
 ///
 /// # Errors
-/// Returns an error if markers or the list of students' files are invalid.
+/// Returns an error if a marker or the student file list is invalid.
 pub fn find(course: &Files, starter: &Files) -> Result<Vec<String>, String> {
     let text = |path: &str| course.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let list = StudentFiles::parse(&text(student_files::PATH))?;
@@ -56,7 +56,7 @@ pub fn find(course: &Files, starter: &Files) -> Result<Vec<String>, String> {
     for (path, bytes) in starter {
         for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
             if let Some(origin) = secrets.get(line.trim()).filter(|origin| !is_allowed(path, origin)) {
-                leaks.push(format!("{path}:{number}: contains a line of {origin}: {}", line.trim()));
+                leaks.push(format!("{path}:{number}: contains a line from {origin}: {}", line.trim()));
             }
         }
     }
@@ -64,10 +64,10 @@ pub fn find(course: &Files, starter: &Files) -> Result<Vec<String>, String> {
 }
 
 fn solution_of(function: &str) -> String {
-    format!("the solution of `{function}`")
+    format!("the solution to `{function}`")
 }
 
-/// Returns the lines of code that are too long to be a coincidence.
+/// Returns the lines of code that are too long to match by coincidence.
 fn long_lines(text: &str) -> impl Iterator<Item = String> + '_ {
     let lines = text.lines().map(str::trim);
     lines.filter(|line| line.len() >= MIN_SECRET_LENGTH && !line.starts_with("//")).map(str::to_owned)

@@ -1,6 +1,6 @@
 //! `cargo labs check-starter`: verifies the starter.
 //!
-//! - It contains no line of the solution, and its files provide the same functions and types as the reference.
+//! - It contains no solution code, and its files provide the same functions and types as the reference.
 //! - It compiles without compiler or clippy warnings, regardless of which parts are solved or included.
 //! - With the parts solved up to any given point, all their scenarios pass, and every scored scenario of the next part
 //!   fails. That part's stubs fail with the line `not implemented: …`; functions that do nothing fail as well.
@@ -97,14 +97,13 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
         count += reference.len();
     }
     Ok(format!(
-        "starter: {} files without lines of the solution or of mutants; {count} signatures match the \
-         reference",
+        "starter: no solution or mutant code found in {} files; {count} signatures match the reference",
         starter.len()
     ))
 }
 
-/// Checks that the tree compiles without warnings when these parts are solved and only the next part is included as
-/// well. If none is solved, all parts are included. Skips the `unaffected` packages.
+/// Checks that the tree compiles without warnings when these parts are solved and only the next part is added. If no
+/// part is solved, all parts are included. Skips the `unaffected` packages.
 fn check_warnings(
     tree: &mut Tree<'_>,
     (solved, unsolved): (&[Part], &[Part]),
@@ -197,7 +196,7 @@ fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), Cli
     )))
 }
 
-/// Returns the compiler's text if this message from cargo is a warning or an error.
+/// Returns the compiler's output if this cargo message is a warning or an error.
 fn warning_or_error(line: &str) -> Option<String> {
     let message: serde_json::Value = serde_json::from_str(line).ok()?;
     let level = message["message"]["level"].as_str()?;
@@ -230,7 +229,7 @@ fn check_scenarios(
         Some(part) => {
             let tree = format!("the solution up to {}", last.lab);
             let count = all_fail_in_one_line(program, &tree, unsolved, part)?;
-            format!("; all {count} of {} fail, even if its functions do nothing", part.lab)
+            format!("; all {count} scenarios in {} fail, even if its functions do nothing", part.lab)
         }
         None => String::new(),
     };
@@ -247,13 +246,14 @@ fn check_no_free_points(program: &Program, unsolved: &[Part], part: &Part) -> Re
         return Ok(());
     }
     Err(CliError::failed(format!(
-        "functions of {lab} earn the points for {} without doing anything; make these scenarios stricter, or set \
+        "no-op implementations of the {lab} functions earn points for {}; make those scenarios stricter, or set \
          their points to 0",
         earned.join(", ")
     )))
 }
 
-/// Fails unless every scored scenario of the part fails with a one-line message. Returns the number of these scenarios.
+/// Fails unless every scored scenario in the part fails with a one-line message. Returns the number of scored
+/// scenarios.
 fn all_fail_in_one_line(
     program: &Program,
     tree: &str,
@@ -276,7 +276,7 @@ fn all_fail_in_one_line(
     Ok(lines.len())
 }
 
-/// Fails unless every scenario of the solved parts passes. Returns the number of scenarios and of runs.
+/// Fails unless every scenario in the solved parts passes. Returns the scenario and run counts.
 fn all_pass(
     program: &Program,
     solved: &[Part],

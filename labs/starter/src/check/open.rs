@@ -22,7 +22,7 @@ pub(super) fn check(
     let handout = Handout { style: Style::Open, ..Handout::default() };
     report(|| {
         let files = check_leaks(course, &handout)?.len();
-        Ok(format!("open starter: {files} files without lines of the solution or of mutants"))
+        Ok(format!("open starter: no solution or mutant code found in {files} files"))
     })?;
     report(|| {
         tree.write(&handout)?;
@@ -34,7 +34,7 @@ pub(super) fn check(
         let of_lab_2 = list.parts.iter().filter(|part| part.lab.starts_with("lab2"));
         let counts = of_lab_2.map(|part| all_fail_in_one_line(&program, "an empty core", &[], part));
         let count: usize = counts.sum::<Result<usize, CliError>>()?;
-        Ok(format!("an empty core: all {count} scored scenarios of lab 2 fail with one line"))
+        Ok(format!("an empty core: all {count} scored lab 2 scenarios fail with a one-line message"))
     })?;
     report(|| {
         let all = files::read_workspace(&course.root).map_err(CliError::failed)?;
@@ -43,7 +43,7 @@ pub(super) fn check(
         solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&all).into_bytes());
         files::write(&solution, &tree.workspace().root).map_err(CliError::failed)?;
         let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
-        Ok(format!("a core in one file: {scenarios} scenarios of all parts pass in {runs} runs"))
+        Ok(format!("a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"))
     })
 }
 

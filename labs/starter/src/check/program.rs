@@ -27,7 +27,7 @@ const ZEROS: &str = "labrpc::decode(&[0; 64]).expect(\"zeros are a value of ever
 pub(super) enum Unsolved {
     /// They fail with their one-line message.
     Stubs,
-    /// They do nothing, and return a value made of zeros.
+    /// They do nothing and return a zero value.
     DoNothing,
 }
 
@@ -91,7 +91,7 @@ impl Program {
             }
             let (seeds, jobs) = (Seeds::UpTo(seeds), run::default_jobs());
             let request = Request { names, seeds, jobs, traces: Traces::Never };
-            // The backtraces of stubs are not needed.
+            // Stub backtraces are not needed.
             let binary =
                 binary.with_variable("RUST_BACKTRACE", "0").with_variable(variable, &parts.join(","));
             binary.run(&request, |line| results.push(line))?;

@@ -32,7 +32,7 @@ impl<'a> Tree<'a> {
         Ok(Tree { course, all, list, workspace, own: ModifiedPackages::default() })
     }
 
-    /// Writes this starter.
+    /// Writes the starter to the directory.
     pub(super) fn write(&mut self, handout: &Handout<'_>) -> Result<(), CliError> {
         let mut files = generate(&self.course.root, handout).map_err(CliError::usage)?;
         // The harness includes the list of students' files as a string. With a different list in each starter, the
@@ -42,7 +42,7 @@ impl<'a> Tree<'a> {
         self.write_files(&files)
     }
 
-    /// Replaces the directory's content with these files.
+    /// Replaces the directory's contents with these files.
     pub(super) fn write_files(&mut self, files: &Files) -> Result<(), CliError> {
         mirror(files, &self.workspace.root).map_err(CliError::failed)?;
         let differ = sharing::differing_files(files, &self.all);

@@ -1,4 +1,4 @@
-//! The kit's part of lab 4B: implements the unsafe modes, each of which leaves out one step of a membership change.
+//! The kit's part of lab 4B: implements the unsafe modes, each of which omits one step of a membership change.
 
 use super::{ChangeError, Core, Effect, Membership, NotLeader, Role, UnsafeMode, reserved};
 

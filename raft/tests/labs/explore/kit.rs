@@ -141,7 +141,7 @@ fn unsafe_modes_are_detected() -> Result<(), String> {
             )
         })?;
         let told = format!("{:?}", super::play(&script)?.ending);
-        ensure(told.contains("has a log so up to date"), format!("{name}: {told}\n{script}"))?;
+        ensure(told.contains("up to date enough to win"), format!("{name}: {told}\n{script}"))?;
     }
     for text in ["unsafe-no-joint mode=0", "unsafe-early-vote mode=0"] {
         ensure(

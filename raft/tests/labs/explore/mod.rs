@@ -53,7 +53,7 @@ pub(crate) fn explore(
         search::SearchResult::Unfinished(why) => ExplorationOutcome::Unfinished(why),
         search::SearchResult::Counterexample(path, broken) => {
             let script = script_writer::script(&bounds, &path).map_err(|script_writer::NotDeterministic| {
-                format!("{NOT_DETERMINISTIC}, so the violation of a property cannot be reproduced. {DETERMINISM_HINT}")
+                format!("{NOT_DETERMINISTIC}, so the property violation cannot be reproduced. {DETERMINISM_HINT}")
             })?;
             ExplorationOutcome::Violation {
                 property: broken.property.to_owned(),
@@ -101,7 +101,8 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
     }
 }
 
-/// Plays these histories. Returns the run of the last one, or of the first that does not end in the explored state.
+/// Plays these histories. Returns the run for the first one that does not end in the explored state, or else the run
+/// for the last one.
 fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: &[String]) -> Run {
     let nothing = || {
         failed_exploration(
@@ -131,7 +132,7 @@ fn leak_string(text: String) -> &'static str {
     text.chars().take(100).collect::<String>().leak()
 }
 
-/// Explores in a separate process if the cores run in one. The error is the run that the student's code aborted.
+/// Explores in a separate process if the cores run in one. On error, returns the run that the student's code aborted.
 fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<ExplorationResult, Box<Run>>> {
     let (preset, explored) = (preset.to_owned(), Rc::<RefCell<Option<ExplorationResult>>>::default());
     let to = explored.clone();
@@ -144,8 +145,8 @@ fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<Expl
 }
 
 const NOT_DETERMINISTIC: &str = "The core behaved differently when the same history was repeated";
-const DETERMINISM_HINT: &str = "A core should always behave the same for the same inputs, so store its state in its \
-    fields rather than in a static variable.";
+const DETERMINISM_HINT: &str = "A core should always behave the same way for the same inputs, so store its state in \
+    its fields rather than in a static variable.";
 
 /// Returns the run for a core that cannot be explored. It only starts the servers, and then fails with the given
 /// message.

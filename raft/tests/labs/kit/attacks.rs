@@ -1,4 +1,4 @@
-//! Tests for lab 4B: check the error messages for scripts, and that only harmful scripts pass.
+//! Tests for lab 4B: check the script error messages, and that only scripts that violate safety pass.
 
 use super::super::lab4b::play;
 use super::ensure;
@@ -18,7 +18,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     tests.into_iter().map(|(name, test)| (format!("kit_{name}"), Box::new(test) as _)).collect()
 }
 
-/// Returns the rule that a script broke, or the message that the student sees.
+/// Returns the rule that a script violated, or the message that the student sees.
 fn outcome(mode: UnsafeMode, text: &str) -> Result<&'static str, String> {
     match play("kit_attack", mode, text).ending {
         Ending::Wanted(broken) => Ok(broken.rule.id),
@@ -92,13 +92,13 @@ fn an_invalid_script_is_explained() -> Result<(), String> {
         (
             NoJoint,
             "elect s1 with s2",
-            "s1 is not elected: these votes are not a quorum of the voters in its log (s1, s2, s3, s4 and \
+            "s1 was not elected: these votes are not a quorum of the voters in its log (s1, s2, s3, s4 and \
              s5)",
         ),
         (
             NoJoint,
             "elect s1 with s2 s3\nsettle s1 s2 s3\nelect s4 with s5 s3",
-            "s4 is not elected: the log of s3 is more up to date",
+            "s4 was not elected: the log of s3 is more up to date",
         ),
         (
             NoJoint,

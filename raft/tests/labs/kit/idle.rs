@@ -60,12 +60,12 @@ fn reads_do_not_delay_lost_entries(seed: u64) -> Run {
         cluster.sleep_ms(500).await;
         reading.set(false);
         let count = cluster.deliveries.borrow().count(b"lost", &all);
-        assert_eq!(count, all.len(), "the number of servers that received the command is wrong");
+        assert_eq!(count, all.len(), "wrong number of servers received the command");
         Ok(())
     })
 }
 
-/// A restarted server learns the commit index, although heartbeats do not convey it.
+/// A restarted server learns the commit index, even though heartbeats do not convey it.
 fn a_restarted_server_learns_the_commit_index(seed: u64) -> Run {
     let setup = Setup { durability: Durability::Real, ..Setup::new("kit_restarted", 3) };
     simulate(seed, setup, async |cluster| {

@@ -66,14 +66,17 @@ fn wrong_deliveries_are_detected() -> Result<(), String> {
             let command = Delivery::Command { index, term: 1, command: command.as_bytes().to_vec() };
             Deliveries::deliver(&all, Server(*server), command, 0);
         }
-        let wrong = all.borrow().check_never_delivered("b", "no quorum could have it").err();
+        let wrong = all.borrow().check_never_delivered("b", "it never reached a quorum").err();
         wrong.map_or_else(String::new, |told| told.sentence)
     };
     for (deliveries, sentence) in [
         (&[(1, "a"), (2, "a")][..], ""),
         (&[(1, "a"), (1, "c")], "s1 received the command \"c\", which no client had proposed."),
-        (&[(1, "a"), (2, "b")], "s2 received \"b\" as command 1, but another server received \"a\" there."),
-        (&[(1, "a"), (1, "b")], "\"b\" was delivered, although no quorum could have it."),
+        (
+            &[(1, "a"), (2, "b")],
+            "s2 received \"b\" as command 1, but another server received \"a\" at that position.",
+        ),
+        (&[(1, "a"), (1, "b")], "\"b\" was delivered even though it never reached a quorum."),
     ] {
         let said = told(deliveries);
         ensure(
@@ -87,7 +90,7 @@ fn wrong_deliveries_are_detected() -> Result<(), String> {
     Ok(())
 }
 
-/// Later versions of the kit must be able to read the disks of earlier ones.
+/// Later versions of the kit must be able to read disks written by earlier versions.
 fn the_disk_format_is_stable() -> Result<(), String> {
     let bytes = encode(&Write::Hard(Hard { term: 5, vote: Some(Server(3)) }));
     ensure(bytes == [0, 5, 1, 2, 3], format!("the encoding of a vote is {bytes:?}"))?;
@@ -95,7 +98,7 @@ fn the_disk_format_is_stable() -> Result<(), String> {
     ensure(decode::<Server>(&encode(&Node::Net)).is_err(), "the network was decoded as a server")
 }
 
-/// A message with several entries never exceeds the size that a network accepts.
+/// A message with several entries never exceeds the network's size limit.
 fn messages_are_bounded() -> Result<(), String> {
     let of = |bytes: usize| Entry { term: 1, command: Some(vec![0; bytes]) };
     let third = MESSAGE_BYTES / 3;
@@ -125,8 +128,7 @@ fn a_crash_between_snapshot_and_compaction() -> Result<(), String> {
         ensure(
             base == (57, 3) && last == 97 && disk.log.term_at(58) == Some(3),
             format!(
-                "with {left} entries left, the log on the disk starts after {base:?} and ends at {last}, \
-                 not at 97"
+                "with {left} entries left, the on-disk log starts after {base:?} and ends at {last}, not at 97"
             ),
         )?;
     }
@@ -140,7 +142,7 @@ fn effects_wait_for_earlier_writes() -> Result<(), String> {
     let mut release = Release::default();
     ensure(
         release.offer(reply(0)) == Some(reply(0)),
-        "an effect was held back although there are no writes",
+        "an effect was held back even though no writes were pending",
     )?;
     let (first, second) = (release.wrote(), release.wrote());
     ensure(release.offer(reply(1)).is_none(), "a reply did not wait for the writes before it")?;
@@ -153,12 +155,12 @@ fn effects_wait_for_earlier_writes() -> Result<(), String> {
     let third = release.wrote();
     ensure(release.offer(send(false)).is_none(), "a message did not wait for the write before it")?;
     release.synced(second);
-    ensure(release.pop() == Some(reply(1)), "a reply was not released although its writes are durable")?;
+    ensure(release.pop() == Some(reply(1)), "a reply was not released even though its writes were durable")?;
     ensure(release.pop().is_none(), "a message was released before its write was durable")?;
     release.synced(third);
     ensure(
         release.pop() == Some(send(false)) && !release.needs_sync(),
-        "a message was not released although all writes are durable",
+        "a message was not released even though all writes were durable",
     )
 }
 
@@ -171,8 +173,14 @@ fn simple_and_joint_quorums() -> Result<(), String> {
     let four = Membership::of(set(&[1, 2, 3, 4]));
     ensure(!four.is_quorum(&set(&[1, 2])), "half of four servers was considered a quorum")?;
     let has = |server: Server| labrpc::schema::Index::from(server.0);
-    ensure(five.agreed(has) == 3, "entry 3, which three of five servers have, is not the agreed index")?;
-    ensure(four.agreed(has) == 2, "entry 2, which three of four servers have, is not the agreed index")?;
+    ensure(
+        five.agreed(has) == 3,
+        "entry 3 is replicated on three of five servers but is not the agreed index",
+    )?;
+    ensure(
+        four.agreed(has) == 2,
+        "entry 2 is replicated on three of four servers but is not the agreed index",
+    )?;
     let joint = Membership::of(set(&[1, 2, 3])).joint(set(&[3, 4, 5]));
     ensure(!joint.is_quorum(&set(&[1, 2, 3])), "a majority of only the old voters was considered a quorum")?;
     ensure(!joint.is_quorum(&set(&[3, 4, 5])), "a majority of only the new voters was considered a quorum")?;
@@ -198,7 +206,7 @@ fn invalid_configurations_are_rejected() -> Result<(), String> {
     is(Config { quorum_check: 99, ..good.clone() }, ConfigError::QuorumCheck)?;
     ensure(
         Config { quorum_check: 100, ..good.clone() }.check() == Ok(()),
-        "a quorum check of two heartbeats was rejected",
+        "a quorum check interval of two heartbeats was rejected",
     )?;
     is(Config { max_entries: 0, ..good.clone() }, ConfigError::EmptyMessages)?;
     is(Config { max_chunk: 0, ..good.clone() }, ConfigError::EmptyMessages)?;
@@ -207,7 +215,7 @@ fn invalid_configurations_are_rejected() -> Result<(), String> {
     })
 }
 
-/// The only server of a cluster waits for its disk before it becomes leader.
+/// In a single-server cluster, the server waits until its vote is durable before it becomes leader.
 fn a_single_server_leads_after_its_vote_is_durable() -> Result<(), String> {
     let setup = Setup { durability: Durability::Real, ..Setup::elections("kit_single_server", 1) };
     let run = simulate(1, setup, async |cluster| {

@@ -19,7 +19,7 @@ use tracecheck::{Offline, Verdict};
 
 /// The timeout after which a process is considered hung.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
-/// The interval between two checks of a server's state.
+/// The interval between checks of a server's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SERVERS: usize = 3;
 const QUORUM: usize = 2;
@@ -56,7 +56,7 @@ fn kill_and_restart_leader(cluster: &mut Cluster) -> TestResult {
     }
     if !cluster.nodes[victim].applied.starts_with(&before) {
         return Err(format!(
-            "s{} applied commands before it was killed that it did not apply afterwards",
+            "s{} applied commands before it was killed but did not reapply them afterwards",
             victim + 1
         ));
     }

@@ -1,4 +1,4 @@
-//! Tests of the kit: scripts give students correct explanations.
+//! Tests of the kit: check that scripts give students correct explanations.
 
 use crate::record;
 use crate::script::{Script, play};
@@ -20,8 +20,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     tests.into_iter().map(|(name, test)| (format!("kit_{name}"), Box::new(test) as _)).collect()
 }
 
-/// Students see a line's reason whenever any condition of the line is not met, so the reason must apply to all of its
-/// conditions.
+/// Students see a line's reason whenever any of the line's conditions fails, so the reason must apply to all of them.
 fn a_reason_explains_a_single_condition() -> Result<(), String> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/labs/scripts");
     let files = fs::read_dir(folder).map_err(|error| error.to_string())?;
@@ -48,7 +47,7 @@ fn a_scripted_leader_does_not_contradict_itself() -> Result<(), String> {
                 ask s2->s1 append term=2 entries=1,2\nask s2->s1 append term=2 prev=2:1 entries=2\n";
     let played = catch_unwind(AssertUnwindSafe(|| play("kit_contradiction", "Figure 3", None, text)));
     let passed = played.is_ok_and(|run| matches!(run.ending, Ending::Completed));
-    super::ensure(!passed, "s2 announced its entry 2 with term 2 and then with term 1")
+    super::ensure(!passed, "s2 sent entry 2 first with term 2 and then with term 1")
 }
 
 /// A scripted server rejects entries that do not match its log, reports where its log ends, and accepts entries that
@@ -63,7 +62,7 @@ fn a_scripted_server_replies_based_on_its_log() -> Result<(), String> {
     super::ensure(refused && matches!(run.ending, Ending::Completed), format!("{:?}", run.ending))
 }
 
-/// Every event of a run is reproduced in its script: duplicate and lost messages, calls that time out, and crashes.
+/// Every event in a run is reproduced in its script: duplicate and lost messages, calls that time out, and crashes.
 fn runs_can_be_converted_to_scripts() -> Result<(), String> {
     let runs = [
         ("lab2a_13_many_cuts", 3),
@@ -78,7 +77,7 @@ fn runs_can_be_converted_to_scripts() -> Result<(), String> {
         let run = play("kit_retold", "the run", None, &script);
         super::ensure(
             !script.starts_with('#') && script.lines().count() > 100,
-            format!("{name} is only partly converted"),
+            format!("{name} was only partly converted"),
         )?;
         super::ensure(matches!(run.ending, Ending::Completed), format!("{name}: {:?}", run.ending))?;
     }

@@ -1,4 +1,4 @@
-//! Tests of the kit: the functions of the simulated world that `cargo labs step` needs.
+//! Tests of the kit: the simulation features that `cargo labs step` needs.
 
 use super::ensure;
 use crate::harness::judged;
@@ -44,18 +44,18 @@ fn lost_messages_are_sent_again() -> Result<(), String> {
     ] {
         play_steps(ELECT_S1, &format!("{lost}\n{again}"))?;
     }
-    // The server crashes before the acknowledged entry is on its disk.
+    // The server crashes before the acknowledged entry reaches its disk.
     play_steps(
         ELECT_S1_WITH_SYNCS,
         &format!("propose s1 a\ndeliver s1->s2 entries\ncrash s2 keep=0\nrestart s2\n{again}"),
     )?;
-    // An answered call can no longer time out, even if a copy of the message is still in flight. Only the message with
-    // the commit index can.
+    // A call that has received its reply can no longer time out, even if a copy of the message is still in flight. Only
+    // the message that carries the commit index can.
     let answered = "propose s1 a\nrepeat s1->s2 entries\ndeliver s2->s1 entries\n";
     play_steps(ELECT_S1, &format!("{answered}timeout s1->s2 entries"))?;
     ensure(
         play_steps(ELECT_S1, &format!("{answered}timeout s1->s2 entries 2")).is_err(),
-        "an answered call has timed out",
+        "a call timed out after it received its reply",
     )
 }
 

@@ -1,4 +1,4 @@
-//! Lab 2B: long conflicting logs are repaired quickly (§5.3, end).
+//! Lab 2B: long conflicting logs are repaired quickly (end of §5.3).
 
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
@@ -32,7 +32,7 @@ pub(super) fn backup(seed: u64) -> Run {
         cluster.sim.partition(&all, &[&left]);
         cluster.propose_all(two, "c", 50).await;
         cluster.sleep_ms(300).await;
-        // The first two servers and the last of the others commit 50 commands.
+        // The first two servers and the remaining server from the other three commit 50 commands.
         let third = [one, friend, right[0]];
         cluster.sim.partition(&all, &[&third]);
         commit_batch(&cluster, "d", &third).await?;
@@ -63,8 +63,8 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
                  their logs match."
             ),
             format!(
-                "With a follower's hint, the leader skips a whole term: at most {MAX_REJECTIONS} rejections, not \
-                 counting messages that were already in flight."
+                "The follower's hint should let the leader skip a whole term: at most {MAX_REJECTIONS} rejections, \
+                 not counting messages that were already in flight."
             ),
             cluster.last_records(&[server]),
         )),
@@ -119,7 +119,7 @@ async fn elect_with_one_follower(
             && let Some(term) = cluster.state(leader).map(|state| state.term)
             && let Some(friend) = friends.get(&(leader, term))
         {
-            // Disconnect the servers that have not voted yet as well.
+            // Also disconnect the servers that have not voted yet.
             among
                 .iter()
                 .filter(|it| *it != friend && **it != leader)

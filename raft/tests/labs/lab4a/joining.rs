@@ -23,10 +23,10 @@ async fn transfer_leadership(cluster: &Cluster, all: &[Server], to: Server) -> S
     Err(unmet(
         "thesis §3.10",
         format!(
-            "The leader was asked ten times to transfer leadership to {to}, which has just become a voter; \
-             the last result was {last:?}."
+            "The leader was asked ten times to transfer leadership to {to}, which had just become a voter; the last \
+             result was {last:?}."
         ),
-        format!("{to} has the whole log and should be the leader."),
+        format!("{to} has the complete log and should be the leader."),
         cluster.last_records(all),
     ))
 }
@@ -52,7 +52,7 @@ pub(super) fn new_leaders(seed: u64) -> Run {
                     "{leader} was asked to transfer leadership to any other voter. The result was \
                     {answer:?}, and {now} is the leader."
                 ),
-                "All other voters are running and have the whole log, so one of them should be the leader.",
+                "All other voters are running and have the complete log, so one of them should be the leader.",
                 cluster.last_records(&new),
             ));
         }
@@ -72,7 +72,7 @@ pub(super) fn new_leaders(seed: u64) -> Run {
     })
 }
 
-/// The time in virtual milliseconds after which a new server has received only part of a snapshot. The whole transfer
+/// A time, in virtual milliseconds, at which a new server has received only part of the snapshot. The whole transfer
 /// takes ten times as long.
 const PARTIAL_SNAPSHOT_MS: u64 = 700;
 
@@ -119,8 +119,8 @@ pub(super) fn long_snapshot(seed: u64) -> Run {
             return Err(unmet(
                 "thesis §4.2.1",
                 format!(
-                    "s4 went down before it had the whole snapshot, but {leader} reported that it had \
-                    joined."
+                    "s4 went down before it had received the whole snapshot, but {leader} reported that it had \
+                     joined."
                 ),
                 "The leader should have given up on s4, because a voter that is down still counts towards \
                  the majority.",

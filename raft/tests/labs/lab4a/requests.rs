@@ -1,5 +1,5 @@
-//! Lab 4A: how servers answer requests for membership changes and leadership transfers, and how these requests affect
-//! the cluster.
+//! Lab 4A: how servers respond to membership change and leadership transfer requests, and how those requests affect the
+//! cluster.
 
 use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, check_no_leader_among, membership_setup};
 use crate::clients::Clients;
@@ -60,7 +60,7 @@ pub(super) fn refused(seed: u64) -> Run {
         cluster.hold_leader(&three, (leader, term), 1_000).await?;
         cluster.await_members(&three, voters_only(1..=3)).await?;
 
-        // Two transfers at the same time: one may be refused, but both must be answered.
+        // Two concurrent transfers: one may be refused, but both must get a response.
         let last = Server(1 + (leader.0 + 1) % 3);
         cluster.isolate(last);
         let second = async {
@@ -240,15 +240,11 @@ pub(super) fn reads(seed: u64) -> Run {
         let others: Vec<Server> = new.iter().copied().filter(|server| *server != leader).collect();
         // Former members must not count, whether they are reachable or not.
         for (cut, may_read, why) in [
-            (
-                voters(1..=2),
-                true,
-                "Only servers that are not voters were disconnected, so a quorum can confirm the leader.",
-            ),
+            (voters(1..=2), true, "Only non-voters were disconnected, so a quorum can confirm the leader."),
             (
                 others,
                 false,
-                "None of the other voters was reachable, and former voters cannot confirm the leader.",
+                "None of the other voters were reachable, and former voters cannot confirm the leader.",
             ),
         ] {
             cluster.sim.heal_all(&cluster.all());

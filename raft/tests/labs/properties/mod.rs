@@ -82,12 +82,14 @@ impl PropertyViolation {
             "State Machine Safety" => {
                 "No two servers may apply or commit different entries at the same index."
             }
-            "durable majority" => "Committed entries must be on the disks of a majority and remain there.",
+            "durable majority" => {
+                "Committed entries must be durable on a majority of servers and must remain so."
+            }
             "honest messages" => {
                 "The state that a message depends on must be on the sender's disk before the message is \
                  sent."
             }
-            _ => "The code should not panic, whatever messages arrive in whatever order.",
+            _ => "The code should not panic, no matter which messages arrive or in what order.",
         }
     }
 }
@@ -235,8 +237,8 @@ impl Change<'_> {
                         "State Machine Safety",
                         "Figure 3, §5.4.3",
                         format!(
-                            "{me} committed an entry of term {} at index {index}, where an entry of term {} \
-                             was already committed",
+                            "{me} committed an entry from term {} at index {index}, where an entry from term {} was \
+                             already committed",
                             mine.0, entry.0
                         ),
                     );
@@ -273,7 +275,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Checks that committed entries are on the disks of a quorum.
+    /// Checks that committed entries are durable on a quorum.
     fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, _) in history.committed() {
             let has = |(server, view): (Server, &View)| view.durable.has(index, entry).then_some(server);
@@ -310,8 +312,8 @@ impl Change<'_> {
                         "Leader Completeness",
                         "§5.4.1, Figure 8",
                         format!(
-                            "entry {index} of term {} was committed in term {when}, but {server}, which \
-                             does not have it, has a log so up to date that a quorum would still elect it",
+                            "entry {index} of term {} was committed in term {when}, but {server}, which does not \
+                             have it, has a log that is up to date enough to win an election",
                             entry.0
                         ),
                     );
@@ -346,8 +348,8 @@ impl PropertyMonitor {
         }
     }
 
-    /// Updates the state of the servers and checks the properties. A line of a script can change several servers, and
-    /// each is compared with the current state of the others.
+    /// Updates the servers' states and checks the properties. One script line can change several servers, and each is
+    /// compared with the current state of the others.
     ///
     /// # Errors
     /// Returns an error with the first server whose change violates a property, and the violation.

@@ -86,7 +86,7 @@ impl World {
             return Ok(());
         }
         let sentence = format!(
-            "In its request, {} told {} that its log ends with entry {} of term {}, but it ends with entry \
+            "In its request, {} told {} that its log ends with entry {} of term {}, but it actually ends with entry \
              {} of term {}.",
             link.from, link.to, args.last_index, args.last_term, last.0, last.1
         );

@@ -25,7 +25,7 @@ const INCOMPLETE: &str = "# This run cannot be converted completely. The script 
 /// The maximum number of steps. Longer scripts make the `cargo labs step` page slow.
 const MAX_STEPS: usize = 6_000;
 
-/// Returns the script of a run. It ends where a rule is broken.
+/// Returns the script for a run. The script ends at the first rule violation.
 ///
 /// # Errors
 /// Returns an error if the run is too long, or if it starts with something that a script cannot express.
@@ -63,7 +63,7 @@ pub(crate) fn from_run(
                 break;
             }
             for line in [story.line(&world, one), None] {
-                // A crash is added after everything that the server did before it.
+                // A crash is added after everything the server did before crashing.
                 let Some(line) = line.or_else(|| story.crash(&world, place)) else { continue };
                 to.borrow_mut().push(line.clone());
                 // The script language supports everything that this module writes.
@@ -155,7 +155,7 @@ struct ScriptBuilder {
     /// The position of the current event.
     position: usize,
     needed: RequiredCopies,
-    /// For each request, the number of calls that will still fail.
+    /// For each request, the number of calls that have yet to fail.
     to_fail: BTreeMap<MessageKey, usize>,
     /// The crashes, keyed by the position of the preceding input: the server, and its disk contents at the next start.
     crashes: BTreeMap<usize, (Server, Saved)>,
@@ -209,7 +209,7 @@ impl ScriptBuilder {
         }
     }
 
-    /// Returns the line for a crash after the input at that position.
+    /// Returns the line for a crash that follows the input at `place`.
     fn crash(&mut self, world: &World, place: usize) -> Option<String> {
         let (me, saved) = self.crashes.remove(&place)?;
         Some(format!("crash {me} keep={}", surviving_writes(world, me, &saved)))
@@ -309,7 +309,7 @@ fn as_words(bytes: &[u8]) -> Option<&str> {
     (text.split(' ').all(is_word) && !text.contains("--")).then_some(text)
 }
 
-/// Returns the contents of a disk without the data that a log derives from its entries.
+/// Returns a disk's contents, excluding the data that a log derives from its entries.
 fn stored_data(saved: &Saved) -> impl PartialEq + '_ {
     (saved.hard, &saved.snap, saved.log.base(), saved.log.entries())
 }

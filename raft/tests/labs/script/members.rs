@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 const MAX_ATTEMPTS: usize = 5;
 
 impl World {
-    /// Makes `candidate` win an election with only the votes of `others`. Servers that follow a leader abandon it
-    /// first.
+    /// Makes `candidate` win an election using only the votes of `others`. Servers that are following a leader abandon
+    /// it first.
     pub(super) fn elect(&mut self, candidate: Server, others: &[Server]) -> ScenarioResult {
         for server in others.iter().chain([&candidate]) {
             self.require_running(*server)?;
@@ -40,7 +40,7 @@ impl World {
         self.real.get(&server).is_some_and(|real| real.core.state().role == Role::Leader)
     }
 
-    /// Makes a leader step down because it receives no replies from a quorum.
+    /// Makes a leader step down by failing its quorum check.
     fn step_down(&mut self, server: Server) -> ScenarioResult {
         // A quorum may have replied before the first check.
         for _ in 0..2 {
@@ -93,7 +93,7 @@ impl World {
             "one of the servers refused to vote for it".to_owned()
         };
         let should = "Choose other voters, or change the servers' state beforehand.";
-        self.impossible(format!("{candidate} is not elected: {why}."), should, candidate)
+        self.impossible(format!("{candidate} was not elected: {why}."), should, candidate)
     }
 
     /// Requests a membership change from a leader.
@@ -103,7 +103,7 @@ impl World {
         let differ = now.voters().symmetric_difference(members.voters()).count();
         if self.mode == Some(UnsafeMode::NoNoopBarrier) && differ > 1 {
             let sentence = format!("This change adds and removes a total of {differ} servers.");
-            let should = "In this mode, add or remove one server at a time, each with its own line.";
+            let should = "In this mode, add or remove one server at a time, each on its own line.";
             return Err(self.impossible(sentence, should, leader));
         }
         self.send_admin_request(leader, Input::Change { id: 0, members: members.clone() })
@@ -140,7 +140,7 @@ impl World {
         Err(self.impossible(sentence, &format!("Add `restart {server}` before this line."), server))
     }
 
-    /// Creates the failure for a step that is impossible.
+    /// Creates the failure for an impossible step.
     pub(super) fn impossible(&self, sentence: String, should: &str, server: Server) -> Expectation {
         unmet(self.source, sentence, should, self.witness(server, "its last event"))
     }

@@ -13,7 +13,7 @@ pub(super) struct Mismatch {
     pub(super) sentence: String,
     /// The expected behaviour, with its source in parentheses.
     pub(super) should: String,
-    /// Whether the server claims to have more data than it has, which other servers may rely on.
+    /// Whether the server claims data that it does not have, and that other servers might rely on.
     pub(super) claims_too_much: bool,
 }
 
@@ -36,7 +36,7 @@ impl World {
     }
 }
 
-/// `heard` is the last leader from which the server heard, and its term.
+/// `heard` is the last leader that the server heard from, and that leader's term.
 fn state_mismatch(
     server: Server,
     heard: Option<(Server, Term)>,
@@ -87,7 +87,9 @@ fn state_mismatch(
         Some(leader) => {
             format!("{server} has heard from {leader}, and should follow it as the leader (§5.2).")
         }
-        None => format!("{server} is not hearing from any leader, so its leader should be unknown (§5.2)."),
+        None => {
+            format!("{server} is not hearing from a leader, so it should have no leader recorded (§5.2).")
+        }
     };
     let sentence = match (state.leader_id, wanted) {
         (None, _) => format!("{server} knows of no leader in term {term}."),
@@ -154,8 +156,8 @@ fn log_mismatch(
         });
         let should = match no_op {
             Some(State { term, .. }) => format!(
-                "{server} is the leader of term {term}, and should have started it with a no-op entry \
-                 (thesis §6.4)."
+                "{server} is the leader of term {term}, and should have started the term with a no-op entry (thesis \
+                 §6.4)."
             ),
             None => format!("{server} should have {} by now (§5.3).", describe_entries(wanted)),
         };
@@ -173,8 +175,8 @@ fn log_mismatch(
         let should = match state.role {
             Role::Leader => {
                 format!(
-                    "{server} should commit exactly the entries that a majority has, up to {wanted} \
-                    (§5.3)."
+                    "{server} should commit exactly the entries that are replicated on a majority, up to {wanted} \
+                     (§5.3)."
                 )
             }
             _ => format!(

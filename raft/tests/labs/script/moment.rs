@@ -21,7 +21,7 @@ pub(super) struct Moment {
     t_ns: u64,
     servers: Vec<ServerMoment>,
     messages: Vec<MessageMoment>,
-    /// Calls that can no longer receive a reply, although their senders are still waiting for one.
+    /// Calls that can no longer receive a reply, even though their senders are still waiting for one.
     unanswered: Vec<CallMoment>,
     /// The disconnected links, in script notation.
     cuts: Vec<String>,
@@ -85,7 +85,7 @@ struct MessageMoment {
     /// The link, in script notation.
     link: String,
     title: &'static str,
-    /// The fields of the message: names and values.
+    /// The message's fields, as names and values.
     says: Vec<(&'static str, String)>,
     answers: bool,
     /// Whether the call has timed out.
@@ -184,7 +184,7 @@ fn state(world: &World, real: &RealServer) -> ServerState {
 /// Describes the content of an entry.
 fn describe_entry(entry: &Entry) -> String {
     match &entry.command {
-        None => "no-op of a new leader".to_owned(),
+        None => "new leader's no-op".to_owned(),
         Some(bytes) => match members_in(bytes) {
             Some(told) => describe_members(&told),
             None => String::from_utf8_lossy(bytes).into_owned(),

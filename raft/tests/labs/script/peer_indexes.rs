@@ -1,4 +1,4 @@
-//! Extracts nextIndex and matchIndex from the fields of a leader.
+//! Extracts nextIndex and matchIndex from a leader's fields.
 //!
 //! Decision: the values are read from the core's `Debug` output, so this works for any design. Rejected: a method on
 //! the core, which every student would have to implement just for the `cargo labs step` page; values derived from

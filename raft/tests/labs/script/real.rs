@@ -37,11 +37,11 @@ pub(super) struct RealServer {
     pub(super) timers: BTreeSet<Timer>,
     /// The timers that the last step set.
     pub(super) armed: BTreeSet<Timer>,
-    /// The last leader from which the server heard, and its term.
+    /// The last leader that the server heard from, and that leader's term.
     pub(super) last_leader: Option<(Server, Term)>,
     /// The answer to the last proposal.
     pub(super) answered: Option<Result<(Index, Term), NotLeader>>,
-    /// The answer to the last request for a membership change or leadership transfer.
+    /// The answer to the last membership change or leadership transfer request.
     pub(super) settled: Option<Result<(), ChangeError>>,
     /// Requests that the server has not replied to.
     calls: BTreeMap<Call, PendingRequest>,
@@ -125,7 +125,7 @@ impl RealServer {
         self.calls.values().any(|asked| asked.call == call)
     }
 
-    /// Marks a request as timed out at its caller.
+    /// Marks a request as timed out on the caller's side.
     pub(super) fn mark_timed_out(&mut self, call: Option<Stamp>) {
         self.calls.values_mut().filter(|asked| asked.call == call).for_each(|asked| asked.late = true);
     }

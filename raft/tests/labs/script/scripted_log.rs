@@ -14,7 +14,7 @@ pub(super) struct ScriptedLog {
     /// The highest term it has seen.
     pub(super) term: Term,
     pub(super) entries: Log,
-    /// A term in which it was the leader, and the terms of the entries that it announced in that term.
+    /// A term in which it was the leader, and the terms of the entries that it sent in that term.
     announced: (Term, BTreeMap<Index, Term>),
 }
 
@@ -76,8 +76,8 @@ impl ScriptedLog {
             let (index, of) = self.last();
             Some((
                 format!(
-                    "{candidate} told {me} that its log ends with entry {last_index} of term {last_term}, \
-                     but the log of {me} ends with entry {index} of term {of}."
+                    "{candidate} told {me} that its log ends with entry {last_index} of term {last_term}, but \
+                     {me}'s log ends with entry {index} of term {of}."
                 ),
                 format!(
                     "{candidate} should have sent the last entry of its own log, which is at least as up to \
@@ -100,7 +100,7 @@ impl ScriptedLog {
         Some(change)
     }
 
-    /// Handles a chunk of a snapshot. All earlier chunks are considered received.
+    /// Handles a snapshot chunk. All earlier chunks are considered received.
     pub(super) fn install(&mut self, args: &InstallArgs) -> InstallReply {
         let installed = args.done && args.term >= self.term;
         self.term = self.term.max(args.term);
@@ -110,11 +110,11 @@ impl ScriptedLog {
         InstallReply { term: self.term, received: args.offset + args.data.len() as u64, installed }
     }
 
-    /// Adds the entries of a message that the server sends as the leader of its term. Returns the new ones.
+    /// Adds the entries from a message that the server sends as the leader of its term. Returns the new ones.
     ///
     /// # Panics
-    /// Panics if the server has already announced different entries in the same term. No real leader does that, and a
-    /// correct server is entitled to rely on this.
+    /// Panics if the server has already sent different entries in the same term. No real leader does that, and a
+    /// correct server is entitled to rely on it never happening.
     pub(super) fn announce(&mut self, me: Server, args: &AppendArgs) -> Option<Change> {
         self.term = self.term.max(args.term);
         if self.announced.0 != args.term {
@@ -125,8 +125,8 @@ impl ScriptedLog {
             let before = *self.announced.1.entry(index).or_insert(term);
             assert!(
                 before == term,
-                "in the script, {me} as the leader of term {} announces an entry {index} of term {term}, \
-                 but has announced it with term {before}",
+                "in the script, {me}, the leader of term {}, sends entry {index} with term {term}, but previously \
+                 sent it with term {before}",
                 args.term
             );
         }

@@ -20,7 +20,7 @@ impl World {
         matching.into_iter().for_each(|packet: Packet| self.deliver(packet));
     }
 
-    /// Delivers all messages between these real servers, or between all of them, until none are in flight.
+    /// Delivers all messages between these real servers, or between all real servers, until none are in flight.
     pub(super) fn settle(&mut self, among: &[Server]) -> ScenarioResult {
         let real: Vec<Server> = self.real.keys().copied().collect();
         let among = if among.is_empty() { &real[..] } else { among };
@@ -28,9 +28,9 @@ impl World {
         self.deliver_until(theirs, |_| false)
     }
 
-    /// Delivers all messages between these two servers, except those of calls that timed out, until one of them meets
-    /// the expectation. Without an expectation, continues until no messages are in flight. One of the two servers may
-    /// be scripted.
+    /// Delivers all messages between these two servers, except those for calls that timed out, until one of the servers
+    /// meets the expectation. Without an expectation, continues until no messages are in flight. One of the two servers
+    /// may be scripted.
     pub(super) fn exchange(
         &mut self,
         (one, two): (Server, Server),
@@ -55,7 +55,7 @@ impl World {
     /// Creates the failure for a server that still does not meet the expectation when no more messages are in flight,
     /// which means that the other server has not sent what it needs.
     fn stalled_exchange(&self, server: Server, other: Server, mismatch: Mismatch, why: &str) -> Expectation {
-        let sentence = format!("{other} sends {server} no further messages, but {}", mismatch.sentence);
+        let sentence = format!("{other} has stopped sending messages to {server}, but {}", mismatch.sentence);
         self.unmet(sentence, why, other, "its last event")
     }
 
@@ -92,8 +92,7 @@ impl World {
                  rejects them each time."
             );
             let should = format!(
-                "After a rejection, {leader} should go back until it finds an entry that both logs contain \
-                 (§5.3)."
+                "After a rejection, {leader} should back up until it finds an entry that both logs contain (§5.3)."
             );
             return self.unmet(sentence, &should, leader, "here");
         }

@@ -1,4 +1,4 @@
-//! Plays a script: cores run only when a line of the script requires it.
+//! Plays a script: cores run only when a script line requires it.
 
 use super::message::{Message, Topic};
 use super::moment::Moment;
@@ -22,7 +22,7 @@ use tracecheck::Witness;
 /// # Panics
 /// Panics if the script is invalid.
 pub(crate) fn play(name: &'static str, source: &'static str, file: Option<&'static str>, text: &str) -> Run {
-    run(name, source, file, Script::parse(text).unwrap_or_else(|why| panic!("the script of {name}: {why}")))
+    run(name, source, file, Script::parse(text).unwrap_or_else(|why| panic!("the script for {name}: {why}")))
 }
 
 /// Plays a script under the judge.
@@ -83,7 +83,7 @@ pub(super) struct World {
     /// The disconnected links.
     pub(super) cuts: BTreeSet<(Server, Server)>,
     next_call: Call,
-    /// Checks the properties of Figure 3 if the script requests it.
+    /// Checks the Figure 3 properties if the script requests it.
     monitor: Option<PropertyMonitor>,
     /// The step omitted from membership changes.
     pub(super) mode: Option<UnsafeMode>,
@@ -344,7 +344,7 @@ impl World {
         )
     }
 
-    /// Returns the last record of a server as evidence.
+    /// Returns a server's last record as evidence.
     pub(super) fn witness(&self, server: Server, note: &str) -> Vec<Witness> {
         let last = self.sim.recorder(server.into()).and_then(|recorder| recorder.last());
         last.map(|at| Witness { at, note: note.to_owned() }).into_iter().collect()

@@ -46,7 +46,7 @@ pub(crate) struct State {
     pub(crate) fail_sync: bool,
     /// The maximum total size of all files in bytes.
     pub(crate) capacity: u64,
-    /// Whether that limit is a quota, which stays invisible until it is exceeded.
+    /// Whether the limit is a quota, which cannot be detected until it is exceeded.
     pub(crate) quota: bool,
 }
 
@@ -151,7 +151,7 @@ impl NameChange {
             NameChange::Create(name, file) => {
                 names.insert(name, file);
             }
-            // If an earlier change to this name was lost, so is this one.
+            // If an earlier change to this name was lost, this change is lost too.
             NameChange::Rename(from, to) => {
                 if let Some(file) = names.remove(&from) {
                     names.insert(to, file);

@@ -1,4 +1,4 @@
-//! Tests with a disk that fails, is full, or has lost a snapshot.
+//! Tests how the log handles disk failures, full disks and lost snapshots.
 
 use super::disk::TestDisk;
 use super::server::{TestServer, open_log, options, state_at};
@@ -259,7 +259,7 @@ fn an_interrupted_transfer_resumes() {
     assert_eq!(receiver.snapshots.read(&sent).expect("it exists"), state);
     assert!(other.names().expect("the file names can be read").iter().all(|name| !name.ends_with(".part")));
 
-    // Data with a wrong checksum is rejected, and the next transfer starts from the beginning.
+    // Data with a bad checksum is rejected, and the next transfer starts over.
     let wrong = Descriptor { checksum: 1, ..sent.clone() };
     let mut receiving = receiver.snapshots.receive(&wrong).expect("the disk works");
     receiving.append(&state).expect("the disk works");

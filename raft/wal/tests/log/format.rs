@@ -11,7 +11,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 fn random_number(random: &mut Pcg64Mcg) -> u64 {
-    // Small numbers and the largest ones are most likely to reveal bugs.
+    // Small and near-maximum values are the most likely to reveal bugs.
     [random.random_range(0..5), random.random(), u64::MAX - random.random_range(0..2)]
         [random.random_range(0..3)]
 }

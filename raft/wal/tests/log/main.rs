@@ -1,4 +1,4 @@
-//! Tests the log on disks that crash, decay and fill up, and on real files.
+//! Tests the log under crashes, bit rot and full disks, and on real files.
 
 mod crash;
 mod disk;

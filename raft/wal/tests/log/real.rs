@@ -1,4 +1,4 @@
-//! Tests the log with its threads on real files.
+//! Tests the threaded log on real files.
 
 use super::server::identity;
 use raft::core::{Change, Entry, Hard, Server, Write};
@@ -18,7 +18,7 @@ fn open(folder: &Path) -> Wal {
     Wal::open(folder, &identity(), small_segments()).expect("the directory can be opened")
 }
 
-/// Waits for a sync on this thread.
+/// Blocks this thread until a sync completes.
 fn sync(wal: &mut Wal) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime starts");
     runtime.block_on(wal.sync())
@@ -156,14 +156,14 @@ fn a_killed_server_keeps_acknowledged_entries() {
         for (count, index) in told.enumerate() {
             last = index;
             if count == 37 * life {
-                // Also read the output that was printed before the kill.
+                // Read any remaining output printed before the kill.
                 child.kill().expect("the process is running");
             }
         }
         child.wait().expect("the process ends");
         let mut wal = open(folder.path());
         let found = wal.load().log.last_index();
-        // At most one entry was written and not acknowledged.
+        // At most one entry was written but not acknowledged.
         assert!(
             found == last || found == last + 1,
             "{last} entries were acknowledged, but the log contains \
@@ -181,7 +181,7 @@ fn damage_to_the_last_record_is_detected_after_the_log_was_idle() {
     wal.write(entry(1));
     sync(&mut wal).expect("the disk works");
     let batches = || raft_wal::inspect(&path).expect("it is a server's data directory").segments[0].batches;
-    // The batches are the summary, the entry, and the proof that both are durable.
+    // There are three batches: the summary, the entry, and the marker proving that both are durable.
     let begin = Instant::now();
     while batches() < 3 {
         assert!(

@@ -94,7 +94,7 @@ fn a_damaged_snapshot_is_rejected() {
     let file = disk.open(&descriptor.file_name()).expect("it exists");
     let (chunk, head) = (64 * 1024 + 4, 4096);
 
-    // Each chunk is valid, but they are swapped.
+    // Swap two chunks, each of which is valid on its own.
     let both = file.read_at(head, 2 * chunk).expect("it exists");
     let (first, second) = both.split_at(chunk as usize);
     file.write_at(head, &[second, first].concat()).expect("the disk has space");

@@ -38,9 +38,9 @@ pub(crate) struct TestServer {
     pub(crate) random: Pcg64Mcg,
     /// The state after all writes.
     pub(crate) current: Saved,
-    /// The state at the last completed sync (or at the start, without syncs) and after each write since.
+    /// The state at the last completed sync (or at startup, if syncs are disabled) and after each subsequent write.
     possible: Vec<Saved>,
-    /// The committed entries, except those that came with a snapshot.
+    /// The committed entries, except those installed from a snapshot.
     committed: BTreeMap<Index, Entry>,
     commit: Index,
     term: Term,
@@ -60,7 +60,7 @@ impl TestServer {
         TestServer::start_with(disk, seed, before, true)
     }
 
-    /// Like [`start_after`](TestServer::start_after), for a server that may run without syncs.
+    /// Like [`start_after`](TestServer::start_after), but syncs can be disabled.
     pub(crate) fn start_with(
         disk: &TestDisk,
         seed: u64,

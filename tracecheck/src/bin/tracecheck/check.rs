@@ -18,7 +18,7 @@ pub(crate) struct Args {
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Judge all files as one run, with one file per process. The headers must match. If a process was killed, only the
-    /// verdicts that depend on its missing records are unknown.
+    /// verdicts that depend on its missing records are reported as unknown.
     #[arg(long)]
     merge: bool,
     /// Print one line per file.
@@ -40,7 +40,7 @@ pub(crate) enum Format {
 /// The result of one run.
 struct Report {
     path: String,
-    /// Its files, as given on the command line.
+    /// The run's files, as given on the command line.
     paths: Vec<String>,
     /// See [`Files`].
     notes: Vec<String>,
@@ -139,8 +139,8 @@ fn judge(paths: &[String], merge: bool) -> Report {
         (report.problem, report.status) = (Some(format!("{}: {why}", report.path)), Status::Unknown);
         return report;
     }
-    // Real servers do not all stop at the same time. Each writes a record before performing the action, so even a
-    // killed server's trace contains everything that matters.
+    // Real servers do not all stop at the same time. Each server writes a record before performing the action it
+    // describes, so even a killed server's trace contains everything that matters.
     if let (true, None, Some((place, t_ns))) = (merge, &problem, last) {
         let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
         let event = Event::RunEnd { records, completed: false };
@@ -160,7 +160,7 @@ fn judge(paths: &[String], merge: bool) -> Report {
     report
 }
 
-/// Reads the files again to find the records that show violations, because the judge does not store records.
+/// Rereads the files to find the witness records, because the judge does not store records.
 fn find_witnesses(paths: &[String], merge: bool, verdicts: &Verdicts) -> BTreeMap<Stamp, (Location, Record)> {
     let all = verdicts.failed().flat_map(|violation| &violation.witnesses);
     let wanted: std::collections::BTreeSet<Stamp> = all.map(|witness| witness.at).collect();

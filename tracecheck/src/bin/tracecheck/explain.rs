@@ -28,7 +28,9 @@ pub(crate) fn run(id: &str, out: &mut Output) -> anyhow::Result<Status> {
     let (_, verdicts) = judge_text(info.example)?;
     let violation = match verdicts.get(info.id) {
         Some(Verdict::Fail(violation)) => violation,
-        other => anyhow::bail!("the example of {} should violate it, but the verdict is {other:?}", info.id),
+        other => {
+            anyhow::bail!("the example for {} should violate the rule, but the verdict is {other:?}", info.id)
+        }
     };
     out.text(&format_example(info.example, violation, out)?)?;
     out.line("")?;

@@ -1,6 +1,6 @@
-//! Reads the records of one file, or of several files of one run.
+//! Reads records from one file, or from several files that belong to the same run.
 //!
-//! Each real process writes a separate file. Records are merged in timestamp order, so that few of them have to wait
+//! Each real process writes a separate file. Records are merged in timestamp order, so that few records have to wait
 //! for their causes. The processes do not share a clock, but this is harmless because the sequencer orders records only
 //! by their causes. After a restart, a process's new file is read after its earlier files.
 
@@ -10,7 +10,7 @@ use std::io::BufRead;
 use tracecheck::read::{Problem, ReadError, Reader};
 use tracecheck::schema::{Header, Node, Record};
 
-/// The location of a record: the file number in the upper bits, the line in the lower ones.
+/// The location of a record: the file number in the high bits, the line number in the low bits.
 pub(crate) type Location = u64;
 
 /// The number of bits used for the line number.
@@ -27,7 +27,7 @@ struct File {
     number: u64,
     reader: Reader<Box<dyn BufRead>>,
     next: Option<(u64, Record)>,
-    /// The node and incarnation that wrote the file, from its first record.
+    /// The node and incarnation that wrote the file, taken from its first record.
     first: Option<(Node, u32)>,
 }
 
@@ -47,10 +47,10 @@ impl Files {
     pub(crate) fn single(path: &str) -> Result<(Header, Files), InputError> {
         let mut files = Files { merged: false, files: Vec::new(), notes: Vec::new() };
         let header = files.open(0, path)?;
-        Ok((header.expect("a file that is not merged has a header"), files))
+        Ok((header.expect("an unmerged file always has a header"), files))
     }
 
-    /// Opens several files of one run.
+    /// Opens several files from the same run.
     pub(crate) fn merged(paths: &[String]) -> Result<(Header, Files), InputError> {
         let mut files = Files { merged: true, files: Vec::new(), notes: Vec::new() };
         let mut all: Option<(&str, Header)> = None;
@@ -62,8 +62,7 @@ impl Files {
                     if let Some(what) = header_mismatch(common, &header) {
                         let name = input::name(path);
                         let why = format!(
-                            "{name}: its {what} differs from that of {first}; merge only files of the same \
-                             run"
+                            "{name}: the {what} does not match {first}; only files from the same run can be merged"
                         );
                         return Err((why, Status::Unreadable));
                     }
@@ -163,7 +162,7 @@ pub(crate) fn input_error(name: &str, error: &ReadError) -> InputError {
     (format!("{name}: {error}"), status)
 }
 
-/// Returns the name of the first header field that must match across the files of a run but does not.
+/// Returns the name of the first header field that differs between the files but must be the same throughout a run.
 fn header_mismatch(one: &Header, other: &Header) -> Option<&'static str> {
     if one.run != other.run {
         Some("run")

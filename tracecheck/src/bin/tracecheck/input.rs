@@ -27,7 +27,9 @@ pub(crate) fn open(path: &str) -> Result<Box<dyn BufRead>, String> {
     }
     let is_directory = std::fs::metadata(path).is_ok_and(|found| found.is_dir());
     if is_directory {
-        return Err(format!("{path} is a directory; name the traces in it, for example {path}/*.jsonl"));
+        return Err(format!(
+            "{path} is a directory; specify the trace files instead, for example {path}/*.jsonl"
+        ));
     }
     match File::open(path) {
         Ok(file) => Ok(Box::new(BufReader::with_capacity(1 << 16, file))),

@@ -19,14 +19,14 @@ pub(crate) struct Args {
     /// Input format; detected from the first line by default.
     #[arg(long, value_enum)]
     format: Option<InputFormat>,
-    /// Value of every key before the first operation, for example 0; empty by default.
+    /// Initial value of every key, for example 0; empty by default.
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
-    /// Maximum number of search steps per key; if it is exceeded, the verdict is unknown. A million steps take about a
-    /// second and 100 MB.
+    /// Maximum number of search steps per key; if the limit is reached, the verdict is unknown. A million steps take
+    /// about a second and use 100 MB.
     #[arg(long, value_name = "STEPS", default_value_t = Budget::default().steps)]
     budget: u64,
-    /// Print one line per file, without searching for the operations that show a violation.
+    /// Print one line per file, and skip the search for a counterexample.
     #[arg(short, long)]
     quiet: bool,
     /// Output format: text, or one JSON object per line.
@@ -38,7 +38,7 @@ pub(crate) struct Args {
 enum InputFormat {
     /// A raftlab trace.
     Raftlab,
-    /// Maps of :process, :type, :f, :key and :value, for example Jepsen's history.edn.
+    /// Maps with the keys :process, :type, :f, :key and :value, as in Jepsen's history.edn.
     Edn,
     /// The same maps as JSON objects.
     Json,
@@ -60,13 +60,13 @@ impl From<InputFormat> for Format {
     }
 }
 
-/// The result of one file.
+/// The result for one file.
 struct Report<'a> {
     name: &'a str,
     status: Status,
     format: Option<Format>,
     operations: usize,
-    /// One sentence with the verdict, or with the reason that no verdict was reached.
+    /// A sentence that states the verdict, or why no verdict was reached.
     sentence: String,
     explanation: Option<Box<Explanation>>,
     /// Additional information for the reader, one sentence each.
@@ -117,9 +117,7 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     }
     (report.format, report.operations) = (Some(loaded.format), loaded.history.len());
     if loaded.is_sorted {
-        report
-            .notes
-            .push("The lines are not in the order of their :time, so they were sorted by time.".to_owned());
+        report.notes.push("The lines were out of order, so they were sorted by :time.".to_owned());
     }
     let budget = Budget { steps: args.budget, ..Budget::default() };
     // Vector clocks give only a partial order, and the last line may be incomplete. In both cases, the verdict depends
@@ -133,8 +131,7 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     (report.status, report.sentence) = match (verdict, &loaded.cut) {
         (Verdict::Violation(why), _) if !holds_in_causal_order(&why, loaded.causality.as_ref()) => (
             Status::Unknown,
-            "the history is not linearizable in the order of its lines, but the vector clocks do not \
-             confirm that order"
+            "the history is not linearizable in file order, but the vector clocks do not confirm that order"
                 .to_owned(),
         ),
         (Verdict::Violation(why), _) if depends_on_line(&why, loaded.open_line) => (
@@ -179,7 +176,7 @@ fn print_early_verdict(loaded: &Loaded, budget: Budget, name: &str) {
     if is_certain
         && matches!(check(&loaded.history, Budget { explaining: 0, ..budget }), Verdict::Violation(_))
     {
-        print_error(&format!("{name} is not linearizable; searching for a few operations that show it"));
+        print_error(&format!("{name} is not linearizable; searching for a small counterexample"));
     }
 }
 
@@ -217,8 +214,8 @@ fn value_origin_note(why: &Explanation, loaded: &mut Loaded, args: &Args) -> Opt
         writes.partition(|operation| operation.outcome == KvOutcome::Failed {});
     if let ([Operation { client, invoked_at, returned_at, .. }, ..], []) = (&failed[..], &others[..]) {
         return Some(format!(
-            "c{client} tried to write that value (lines {invoked_at}-{returned_at}), and the operation was \
-             reported as failed; a failed operation must not take effect."
+            "c{client} tried to write that value (lines {invoked_at}-{returned_at}), but the operation was reported \
+             as failed; a failed operation must not take effect."
         ));
     }
     let value = values.into_iter().filter(|value| !value.is_empty()).find(|value| {
@@ -226,8 +223,8 @@ fn value_origin_note(why: &Explanation, loaded: &mut Loaded, args: &Args) -> Opt
         matches!(check(&loaded.history, budget), Verdict::Linearizable { .. })
     })?;
     Some(format!(
-        "The history is linearizable if every key had the value {value:?} before the first operation. If \
-         that is the case, use --initial {value:?}."
+        "The history would be linearizable if every key had the initial value {value:?}. If that is the case, use \
+         --initial {value:?}."
     ))
 }
 
@@ -264,8 +261,7 @@ fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::R
     }
     let Some(why) = explanation else { return Ok(()) };
     if why.order.is_empty() && !why.minimal {
-        return out
-            .paragraph("  ", "The search for a few operations that show the violation reached its limit.");
+        return out.paragraph("  ", "The search for a small counterexample reached its limit.");
     }
     let those = match why.needed.iter().filter(|needed| **needed).count() {
         1 => "The operation that cannot be placed".to_owned(),

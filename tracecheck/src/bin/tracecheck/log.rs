@@ -36,7 +36,7 @@ pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
     match text.parse::<f64>() {
         // The cast saturates, so a huge value correctly sorts after every record.
         Ok(seconds) if seconds >= 0.0 && seconds.is_finite() => Ok((seconds * 1e9) as u64),
-        _ => Err("expected the seconds since the start of the run, for example 1.5".to_owned()),
+        _ => Err("expected a time in seconds since the start of the run, for example 1.5".to_owned()),
     }
 }
 
@@ -75,14 +75,14 @@ impl Filter<'_> {
         self.args.node.is_empty() || self.nodes.contains(&server.into())
     }
 
-    /// Whether a record is part of a heartbeat, as far as this record alone shows.
+    /// Whether a record is part of a heartbeat, judging by this record alone.
     fn is_heartbeat(&mut self, record: &Record) -> bool {
         match &record.event {
             Event::Send { kind, .. } | Event::Recv { kind, .. } => {
                 matches!(kind, Kind::AppendRequest | Kind::AppendReply)
             }
             Event::Lost { kind, .. } => matches!(kind, Some(Kind::AppendRequest | Kind::AppendReply)),
-            // A request with a previous entry also announces which entries are committed.
+            // A request with a nonzero previous index also tells the follower which entries are committed.
             Event::AppendEntry { entries, prev_index, .. } => entries.is_empty() && *prev_index == 0,
             Event::AppendConfirm { to, term, match_index } => {
                 let this = (*to, *term, *match_index);

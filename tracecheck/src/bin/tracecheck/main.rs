@@ -19,7 +19,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use output::Output;
 use std::process::ExitCode;
 
-/// Check the traces of Raft clusters against Raft's rules.
+/// Check Raft cluster traces against Raft's rules.
 #[derive(Parser)]
 #[command(name = "tracecheck", version)]
 struct Cli {
@@ -43,8 +43,8 @@ enum Command {
     /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2 unreadable input,
     /// 3 truncated trace.
     ///
-    /// If a rule is violated, the page opens at the violation and the events that demonstrate it. The page is a single
-    /// file and works offline.
+    /// If a rule is violated, the page opens at the violation and its witnesses. The page is a single file and works
+    /// offline.
     View(view::Args),
     /// Judge whether a history is linearizable. Exit codes: 0 yes, 1 no, 2 unreadable input, 3 unknown.
     ///
@@ -63,7 +63,7 @@ enum Command {
     Export(view::ExportArgs),
     /// List the rules.
     Rules,
-    /// Explain a rule, with a run that violates it.
+    /// Explain a rule and show a run that violates it.
     Explain {
         /// Rule to explain, for example `E3`.
         id: String,
@@ -72,7 +72,7 @@ enum Command {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Color {
-    /// If the output is a terminal that supports them.
+    /// Use colours if the output is a terminal that supports them.
     Auto,
     /// Always.
     Always,

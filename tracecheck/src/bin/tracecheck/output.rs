@@ -22,7 +22,7 @@ impl Output {
             Color::Always => true,
             Color::Never => false,
         };
-        // Shells rarely export COLUMNS. If it is set, the user wants that width.
+        // Shells rarely export COLUMNS, so if it is set, assume the user wants that width.
         let width = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
         let width = width.or_else(|| Some(usize::from(terminal_size::terminal_size_of(io::stdout())?.0.0)));
         let width = width.unwrap_or(80);

@@ -85,7 +85,7 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
     out.paragraph("", &format!("{name}: run {}, seed {}", header.run.name, header.run.seed))?;
     let ended = if stats.ended { "" } else { "; the trace has no RunEnd" };
     let size = format!(
-        "{} records in {} of {} servers{ended}",
+        "{} records over {}, {} servers{ended}",
         stats.records,
         format_seconds(stats.end_ns),
         header.servers.len()

@@ -75,7 +75,7 @@ impl<'a> Trace<'a> {
             Ok(loaded) if loaded.format == Format::Raftlab => None,
             Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => None,
             Ok(Loaded { causality: Some(_), .. }) => {
-                let why = "the order of its lines is not real time, so it cannot be drawn; use `tracecheck \
+                let why = "its lines are not in real-time order, so it cannot be drawn; use `tracecheck \
                     linearizable` to judge it";
                 Some(Err((format!("{}: {why}", self.name()), Status::Unreadable)))
             }

@@ -27,8 +27,7 @@ pub(crate) struct Args {
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this time in seconds, or at this line of a history. Useful for runs with more events than fit on a
-    /// page.
+    /// Start at this time in seconds, or at this line of a history. Useful when a run has too many events for one page.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
     /// Maximum number of events on the page; values far above the default slow down the browser.
@@ -134,12 +133,12 @@ fn omitted_events_note(page: &Page) -> Option<String> {
     let (before, after) = page.left_out;
     let parts = match (before, after) {
         (0, 0) => return None,
-        (before, 0) => format!("{before} before them"),
-        (0, after) => format!("{after} after them"),
-        (before, after) => format!("{before} before and {after} after them"),
+        (before, 0) => format!("{before} earlier"),
+        (0, after) => format!("{after} later"),
+        (before, after) => format!("{before} earlier and {after} later"),
     };
     Some(format!(
-        "The run has more events: {parts}. Use --from SECONDS to show others, or --limit to show more."
+        "Some events are not shown: {parts}. Use --from SECONDS to show a different range, or --limit to show more."
     ))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Supports the complete format and Clojure's extensions: records, namespaced maps, metadata, `#"…"` and `##NaN`.
 //!
-//! Existing crates do not fit: `clojure-reader` does not decode string escapes, and `edn-rs` is unmaintained.
+//! Existing crates are unsuitable: `clojure-reader` does not decode string escapes, and `edn-rs` is unmaintained.
 
 use std::fmt::{self, Write};
 
@@ -168,7 +168,7 @@ impl<'a> Parser<'a> {
             _ => {
                 let word = self.word();
                 Ok(match word.strip_prefix(':') {
-                    Some("") => return syntax_error("has a colon without a name after it"),
+                    Some("") => return syntax_error("has a colon that is not followed by a name"),
                     Some(name) => Edn::Keyword(name.trim_start_matches(':').to_owned()),
                     None if word == "nil" => Edn::Nil,
                     None => Edn::Word(normalize_integer(word).unwrap_or_else(|| word.to_owned())),
@@ -298,7 +298,7 @@ impl<'a> Parser<'a> {
                 Ok(unit)
             }
             None if rest.len() < 4 && !rest.contains('"') => Err(EdnError::UnexpectedEnd),
-            None => syntax_error("has a string with `\\u` that is not followed by four hexadecimal digits"),
+            None => syntax_error("has a string in which `\\u` is not followed by four hexadecimal digits"),
         }
     }
 

@@ -27,17 +27,17 @@ impl Type {
     }
 }
 
-/// An event as the format represents it.
+/// An event as it appears in the file.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
-    /// Usually a number.
+    /// The process ID, usually a number.
     pub(super) process: String,
     pub(super) kind: Type,
     /// The function without the colon, for example `read` or `cas`.
     pub(super) function: String,
     pub(super) key: Option<Edn>,
     pub(super) value: Option<Edn>,
-    /// The time, in billionths of the file's unit.
+    /// The time, in billionths of the file's time unit.
     pub(super) time: Option<i128>,
 }
 

@@ -45,7 +45,7 @@ pub(super) fn read_events(text: &str, each: EventSink<'_>) -> Result<Option<u64>
                 return Ok(Some(number));
             }
             if !is_logged {
-                let why = "has none of :invoke, :ok, :fail and :info; check that this is a Jepsen log";
+                let why = "does not contain :invoke, :ok, :fail or :info; check that this is a Jepsen log";
                 return Err(LoadError::new(number, why));
             }
             goes_on = true;
@@ -71,7 +71,7 @@ fn parse_event(before: &str, kind: Type, after: &str) -> Result<Option<Event>, S
         return Err(format!("has `{process}` instead of a process number"));
     }
     let function = after.split(char::is_whitespace).next().unwrap_or_default();
-    let name = function.strip_prefix(':').ok_or("ends before the name of the operation")?;
+    let name = function.strip_prefix(':').ok_or("ends before the operation name")?;
     let mut parser = Parser::new(after, function.len());
     // A failure can be followed by a free-form error message.
     let value = match kind {

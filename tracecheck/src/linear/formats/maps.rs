@@ -1,4 +1,5 @@
-//! Histories that consist of maps in EDN or JSON: one map per line, or all in one vector over any number of lines.
+//! Histories that consist of EDN or JSON maps: one map per line, or a single vector of maps spanning any number of
+//! lines.
 
 use super::edn::{Edn, EdnError, Parser};
 use super::event::Event;
@@ -59,7 +60,7 @@ fn read_events(text: &str, read: ParseFn, each: EventSink<'_>) -> Result<Option<
         counted = parser.offset;
         skipped.map_err(|error| LoadError::from_edn_error(line, &error))?;
         if parser.rest().is_empty() {
-            // The closing bracket of the vector is missing.
+            // The vector's closing bracket is missing.
             return Ok(around.map(|_| line));
         }
         match around {
@@ -74,7 +75,7 @@ fn read_events(text: &str, read: ParseFn, each: EventSink<'_>) -> Result<Option<
                     }
                     parser.offset = end;
                 }
-                // The last map may be truncated. But if more maps follow, a bracket is missing instead.
+                // The last map may be truncated, but if more maps follow, the problem is a missing bracket.
                 Err(EdnError::UnexpectedEnd)
                     if !["\n{", "\n #", "\n#"].iter().any(|next| parser.rest().contains(next)) =>
                 {

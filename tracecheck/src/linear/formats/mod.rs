@@ -86,9 +86,9 @@ impl Format {
 pub struct Loaded {
     /// The operations. Their locations are line numbers.
     pub history: History,
-    /// The format that was given or guessed.
+    /// The specified or detected format.
     pub format: Format,
-    /// If the history may be truncated, the reason. A violation is still valid in that case, but any other verdict
+    /// Why the history may be truncated, if it may be. A violation is still valid in that case, but any other verdict
     /// becomes unknown.
     pub cut: Option<String>,
     /// The partial order of the lines according to their vector clocks; `None` if the lines are in real-time order.
@@ -191,13 +191,13 @@ pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadE
     if history.is_empty() && cut.is_none() {
         return Err(LoadError::NoOperations(format.name()));
     }
-    let cut = cut.map(|line| format!("line {line} is cut off, so the history may continue"));
+    let cut = cut.map(|line| format!("line {line} is truncated, so the history may be incomplete"));
     let is_open = format == Format::Jepsen && text.ends_with(char::is_alphanumeric);
     let open_line = is_open.then(|| text.lines().count() as u64);
     Ok(Loaded { history, format, cut, causality, names, open_line, is_sorted })
 }
 
-/// Converts a value from the command line to its form in a history: `nil` becomes the empty value, and `[1, 2]` becomes
+/// Normalizes a command-line value to match values in a history: `nil` becomes the empty value, and `[1, 2]` becomes
 /// `[1 2]`.
 pub fn value(typed: &str) -> String {
     let mut parser = Parser::new(typed, 0);
@@ -207,7 +207,7 @@ pub fn value(typed: &str) -> String {
     }
 }
 
-/// Returns the first line that is not blank, and the number of lines before it.
+/// Returns the first non-blank line, and the number of lines before it.
 fn first_line(input: &mut impl BufRead) -> Result<(u64, Vec<u8>), LoadError> {
     let (mut skipped, mut line) = (0, Vec::new());
     loop {

@@ -7,7 +7,7 @@ use crate::linear::history::History;
 use std::collections::BTreeMap;
 use tracecheck_schema::{KvCall, KvOutcome};
 
-/// The name of the key if there is only one.
+/// The key name used when the history has only one key.
 const REGISTER: &str = "register";
 
 /// Properties of the history that depend on all events.
@@ -64,8 +64,8 @@ impl Survey {
         match (self.first_out_of_order, self.first_untimed) {
             (Some((line, earlier)), Some(timeless)) => {
                 let problem = format!(
-                    "has an earlier :time than line {earlier}, and line {timeless} has none; give every \
-                     line a :time, or remove all of them and sort the lines"
+                    "has an earlier :time than line {earlier}, but line {timeless} has no :time; add a :time to \
+                     every line, or remove them all and sort the lines"
                 );
                 Err(LoadError::new(line, problem))
             }
@@ -100,7 +100,7 @@ struct PendingOperation {
 /// The history so far, and the pending operation of each process.
 pub(super) struct Processes {
     pub(super) history: History,
-    /// The names of named processes, by the numbers assigned to them.
+    /// The process names, keyed by their assigned numbers.
     pub(super) names: BTreeMap<u64, String>,
     numbers: BTreeMap<String, u64>,
     next: u64,
@@ -138,7 +138,7 @@ impl Processes {
                 sorted.push((line, event));
                 Ok(())
             })?;
-            // The sort is stable, so events of a process with equal times remain in order.
+            // The sort is stable, so a process's events stay in order when their times are equal.
             sorted.sort_by_key(|(_, event)| event.time);
             for (line, event) in sorted {
                 if all.now.is_some() && all.now == event.time {
@@ -201,7 +201,7 @@ impl Processes {
         if asked.function != function {
             let asked = asked.function;
             return Err(fail(format!(
-                "completes a :{function} operation on process {name}, which had invoked :{asked}"
+                "completes a :{function} operation on process {name}, which invoked :{asked}"
             )));
         }
         let outcome = match kind {
@@ -210,8 +210,7 @@ impl Processes {
             Type::Ok if key.as_ref().is_some_and(|key| *key != asked.key) => {
                 let (key, asked) = (key.unwrap_or_default(), asked.key);
                 return Err(fail(format!(
-                    "has a result for the key {key}, although process {name} had invoked an operation on \
-                     {asked}"
+                    "has a result for key {key}, but process {name} invoked an operation on {asked}"
                 )));
             }
             Type::Ok if is_read(&function) => match value {

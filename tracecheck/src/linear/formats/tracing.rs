@@ -1,12 +1,12 @@
 //! The log of a DistributedClocks tracing server: one JSON object per line, ordered by vector clocks.
 //!
-//! A client's operation starts with the action `Put`, `Get`, `Append` or `Delete` of its tracer (optionally with the
-//! prefix `Kvslib` or `Kv`), and ends with the `…Result` or `…ResultRecvd` of the same tracer and `OpId`. All other
-//! events, in particular those of servers, are not part of a client's history.
+//! A client's operation starts when its tracer records a `Put`, `Get`, `Append` or `Delete` action (optionally prefixed
+//! with `Kvslib` or `Kv`), and ends at the `…Result` or `…ResultRecvd` with the same tracer and `OpId`. All other
+//! events, in particular server events, are not part of a client's history.
 //!
 //! Lines are read in file order if that is consistent with the vector clocks, and are otherwise sorted by clock. Vector
-//! clocks give only a partial order, so a violation counts only if they confirm the order of the invocations and
-//! returns that it depends on; see [`Causality`].
+//! clocks give only a partial order, so a violation counts only if the clocks confirm the order of the invocations and
+//! returns involved; see [`Causality`].
 
 use super::LoadError;
 use crate::linear::history::History;
@@ -41,7 +41,7 @@ impl Moment {
 #[derive(Clone, Debug, Default)]
 pub struct Causality {
     moments: BTreeMap<u64, Moment>,
-    /// Whether the order of the file contradicted the clocks, so that the lines were sorted.
+    /// Whether the lines were sorted because the file order contradicted the clocks.
     pub sorted: bool,
 }
 
@@ -89,7 +89,7 @@ pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), Load
         }
     }
     if order.broken {
-        // If one event happened before another, none of its clock entries is higher, so neither is their sum.
+        // If one event happened before another, none of its clock entries exceeds the other's, so neither does its sum.
         entries.sort_by_key(|entry: &Entry| (entry.moment.clock.values().sum::<u64>(), entry.line));
     }
     let mut causality = Causality { moments: BTreeMap::new(), sorted: order.broken };
@@ -139,7 +139,7 @@ fn parse_entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), String>
         count
             .as_u64()
             .map(|count| (tracer.clone(), count))
-            .ok_or("has a VectorClock with an entry that is not a count")
+            .ok_or("has a VectorClock entry that is not a non-negative integer")
     };
     let clock: BTreeMap<String, u64> = counts.iter().map(count).collect::<Result<_, _>>()?;
     if !clock.contains_key(&tracer) {
@@ -236,7 +236,7 @@ impl Clients {
         let client = *self.numbers.entry(tracer).or_insert(next);
         self.count += 1;
         if self.waiting.insert(who, (*action, self.count)).is_some() {
-            return Err(fail("begins an operation with the same tracer and OpId as a pending one"));
+            return Err(fail("starts an operation with the same tracer and OpId as a pending operation"));
         }
         let added = self.history.invoke(client, self.count, &call, *line);
         added.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error))

@@ -1,4 +1,5 @@
-//! Breadth-first search: visits all configurations at one return before moving on to the next, skipping dominated ones.
+//! Breadth-first search: visits all configurations at one return before moving on to the next, skipping dominated
+//! configurations.
 
 use super::Outcome;
 use super::configuration::{Configuration, VisitedSet};

@@ -52,7 +52,7 @@ pub(super) struct Configuration<const W: usize> {
 }
 
 /// The visited set. Configuration A *dominates* B if they differ only in operations with unknown outcomes and A has
-/// used a subset of B's, so that every continuation from B is also possible from A.
+/// used a subset of the operations that B has used, so that every continuation from B is also possible from A.
 pub(super) struct VisitedSet<const W: usize> {
     /// Slots below this number belong to operations that return.
     closed: u32,

@@ -23,7 +23,7 @@ pub(crate) enum Outcome {
     /// There is a valid order. A depth-first search returns it, as the steps that took effect.
     Found(Option<Vec<u32>>),
     /// There is no valid order. A depth-first search returns its best attempt: the steps up to the last return that it
-    /// got past. The second field is the history index of the operation at whose return it got stuck.
+    /// got past. The second field is the history index of the operation where the search got stuck.
     NoOrder(Option<Vec<u32>>, u32),
     /// The step limit was reached.
     OutOfSteps,
@@ -34,7 +34,8 @@ pub(crate) enum Outcome {
 /// The search strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strategy {
-    /// Alternate between the two. Depth first goes first, with a budget of two steps per operation plus this number.
+    /// Alternate between the two strategies, starting with depth-first search. Its initial budget is two steps per
+    /// operation plus this number.
     Both(u64),
     /// Breadth first only.
     Breadth,
@@ -68,9 +69,9 @@ fn search_with_mask<const W: usize>(
         Strategy::Breadth => return breadth::search::<W>(&mut timeline, steps),
         Strategy::Both(more) => more.saturating_add(2 * timeline.problem.steps.len() as u64),
     };
-    // With many pending operations, a breadth-first search can exhaust its budget on a single return where a
-    // depth-first search quickly finds a path. On other histories, depth first is hopeless. The two therefore
-    // alternate, with a larger budget each round.
+    // With many pending operations, breadth-first search can exhaust its budget on a single return where depth-first
+    // search quickly finds a path. On other histories, depth-first search is hopeless, so the two alternate, with a
+    // larger budget each round.
     while *steps > 0 {
         let outcome = run_with_budget(share, steps, |part| depth::search::<W>(&mut timeline, part));
         if outcome != Outcome::OutOfSteps {

@@ -1,7 +1,7 @@
 //! Transitions between configurations, and the rules for pruning them.
 //!
 //! Three rules keep the search small:
-//! - A read takes effect as soon as the key has its value, because this does not affect other operations.
+//! - A read takes effect as soon as the key holds the value it returned, because this does not affect other operations.
 //! - Among operations with the same effect, only the one that returns first is tried.
 //! - An operation that may never have happened is tried only if a pending operation needs its effect.
 
@@ -22,8 +22,8 @@ pub(super) enum Arrival<const W: usize> {
 
 /// Generates the steps to try. Its buffers are reused across configurations.
 pub(super) struct Moves {
-    /// For each class of equal effects, the last round in which a step of that class was found. Each configuration is
-    /// one round.
+    /// For each class of equal effects, the last round in which a step of that class was found. There is one round per
+    /// configuration.
     rounds: Vec<u64>,
     round: u64,
 }
@@ -33,7 +33,7 @@ impl Moves {
         Moves { rounds: vec![0; timeline.class_count], round: 0 }
     }
 
-    /// Returns the steps to try next, in the order of their returns.
+    /// Returns the steps to try next, in return order.
     pub(super) fn candidates<const W: usize>(
         &mut self,
         timeline: &mut Timeline<'_>,
@@ -170,8 +170,8 @@ fn value_after(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Op
     }
 }
 
-/// Iterates over the effects of the pending steps that have not been applied yet, each with a flag that says whether it
-/// is mandatory.
+/// Iterates over the effects of the pending steps that have not been applied yet, each with a flag indicating whether
+/// it is mandatory.
 fn remaining<'b, const W: usize>(
     timeline: &'b Timeline<'_>,
     at: &'b Configuration<W>,
@@ -183,7 +183,7 @@ fn remaining<'b, const W: usize>(
     })
 }
 
-/// Whether more operations need this value than can still write it.
+/// Whether this value is needed more times than it can still be written.
 fn has_too_few_writers<const W: usize>(
     timeline: &Timeline<'_>,
     at: &Configuration<W>,

@@ -10,13 +10,13 @@ use std::collections::BinaryHeap;
 /// A problem divided into *levels*, one per return. Steps are identified by their indexes in the problem.
 pub(super) struct Timeline<'a> {
     pub(super) problem: Problem<'a>,
-    /// The steps that return, in the order of their returns: one for each level.
+    /// The steps that return, in return order: one per level.
     pub(super) order: Vec<u32>,
     /// Each step's bit in a mask. Steps that return use the lowest free slot; the rest get permanent slots above them.
     pub(super) slots: Vec<u32>,
     /// The number of slots for steps that return.
     pub(super) closed: u32,
-    /// The steps that return and are pending at each level, in the order of their returns.
+    /// The steps that are pending at each level and eventually return, in return order.
     pending: Vec<u32>,
     /// The start of each level in `pending`.
     starts: Vec<usize>,
@@ -87,7 +87,7 @@ impl<'a> Timeline<'a> {
         self.step(self.order[level as usize]).returned
     }
 
-    /// Returns the pending steps that return, starting with the one that returns at this level.
+    /// Returns the pending steps that eventually return, starting with the one that returns at this level.
     pub(super) fn pending(&self, level: u32) -> &[u32] {
         &self.pending[self.starts[level as usize]..self.starts[level as usize + 1]]
     }
@@ -113,8 +113,8 @@ fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
     (slots, used)
 }
 
-/// Returns the steps that return and are pending at each level, in the order of their returns, and the start of each
-/// level.
+/// Returns the steps that are pending at each level and eventually return, in return order, along with the start offset
+/// of each level.
 fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
     let closed: Vec<u32> =
         (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();

@@ -8,7 +8,7 @@ use crate::linear::model::Problem;
 use crate::linear::step::{Effect, Symbol};
 use rustc_hash::FxHashMap;
 
-/// The invocations of the steps that need or produce one observed value. Each list is ascending.
+/// The invocations of the steps that need or produce one observed value. Each list is sorted in ascending order.
 #[derive(Clone, Debug, Default)]
 struct Uses {
     /// Steps that need the value and leave it unchanged.
@@ -31,11 +31,11 @@ pub(super) struct UseCounts {
 struct Observer {
     invoked: u32,
     value: Symbol,
-    /// The lowest and the highest position of a value that this step or a later one needs.
+    /// The lowest and highest positions of the values needed by this step or a later one.
     positions: (u32, u32),
 }
 
-/// The invocations of all steps, by the values that they need and produce. A time is a rank, as in
+/// The invocations of all steps, grouped by the values they need and produce. Times are ranks, as in
 /// [`crate::linear::step::Step`].
 pub(super) struct Upcoming {
     /// Indexed by the position of the observed value.
@@ -48,13 +48,13 @@ pub(super) struct Upcoming {
     observers: Vec<Observer>,
     /// The invocations of the steps that write a complete value.
     writes: FxHashMap<Symbol, Vec<u32>>,
-    /// The invocations of the appends of a string.
+    /// For each appended string, the invocations of the steps that append it.
     appends: FxHashMap<u32, Vec<u32>>,
     /// For each appended string, the last time that a value containing it is observed.
     appended_until: Option<FxHashMap<u32, u32>>,
 }
 
-/// The number of upcoming steps whose values the search checks can still be produced.
+/// How many steps ahead the search looks to check that the needed values can still be produced.
 const LOOKAHEAD_STEPS: usize = 4;
 
 fn count_after(invocations: &[u32], time: u32) -> usize {
@@ -148,7 +148,7 @@ impl Upcoming {
         }
     }
 
-    /// Returns the lowest and the highest position of a value that a step invoked after `time` needs.
+    /// Returns the lowest and highest positions of the values needed by steps invoked after `time`.
     pub(super) fn positions_later(&self, time: u32) -> Option<(u32, u32)> {
         self.observers_after(time).first().map(|observer| observer.positions)
     }

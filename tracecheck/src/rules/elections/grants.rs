@@ -32,11 +32,11 @@ fn candidate_log(
 pub(crate) const E7: RuleInfo = RuleInfo {
     id: "E7",
     lab: "2A",
-    sentence: "A server votes only for a candidate whose log, when it sent the request, was at least as up \
-        to date as the voter's own.",
+    sentence: "A server votes only for a candidate whose log was at least as up to date as the voter's own when the \
+        request was sent.",
     source: "Raft §5.4.1; Figure 2, RequestVote RPC, Receiver implementation 2",
     explanation: "\
-A committed entry is in the logs of a majority. The voters of that majority refuse candidates that do not have
+A committed entry is in the logs of a majority. The voters in that majority reject candidates that do not have
 the entry, so every winner has it. That is why a new leader already has all committed entries and never has to
 fetch them.
 Compare the terms of the last entries first, and the lengths only if the terms are equal.
@@ -72,21 +72,21 @@ impl Rule for UpToDate {
             return tally.met();
         }
         let sentence = format!(
-            "{voter} voted for {candidate} in term {term}, although the log of {candidate} was less up to \
-             date: it {}, but the log of {voter} {}.",
+            "{voter} voted for {candidate} in term {term}, even though {candidate}'s log was less up to date: it \
+             {}, but {voter}'s log {}.",
             describe_log_end(&theirs),
             describe_log_end(&own)
         );
         let why = if theirs.last_term == own.last_term {
             "if both logs end with the same term, the longer log is more up to date"
         } else {
-            "if the logs end with different terms, the log with the later term is more up to date, whatever \
-             its length"
+            "if the logs end with different terms, the log with the later term is more up to date, regardless of \
+             length"
         };
         let expected = format!("{voter} should have refused to vote for {candidate}: {why}.");
         let failure = Failure::new(sentence, expected)
-            .shown_by(asked, format!("the log of {candidate} {}", describe_log_end(&theirs)))
-            .shown_by(record.at, format!("the log of {voter} {}", describe_log_end(&own)));
+            .shown_by(asked, format!("{candidate}'s log {}", describe_log_end(&theirs)))
+            .shown_by(record.at, format!("{voter}'s log {}", describe_log_end(&own)));
         tally.fail(failure);
     }
 }
@@ -94,8 +94,8 @@ impl Rule for UpToDate {
 pub(crate) const E10: RuleInfo = RuleInfo {
     id: "E10",
     lab: "2A",
-    sentence: "A server refuses its vote only for a valid reason: its term is higher, it has voted for \
-        another candidate in that term, the candidate's log is less up to date, it hears from a live \
+    sentence: "A server refuses to grant its vote only for a valid reason: its term is higher, it has voted for \
+        another candidate in that term, the candidate's log is less up to date, it has recently heard from a live \
         leader, or it is not a voter.",
     source: "Raft §5.2, §5.4.1; Figure 2, RequestVote RPC; thesis §4.2.3 (live leader)",
     explanation: "\
@@ -126,7 +126,7 @@ impl Refusal<'_> {
         let Refusal { voter, candidate, term, .. } = self;
         Failure::new(
             format!("{voter} refused to vote for {candidate} in term {term} without a valid reason: {why}."),
-            format!("{voter} should have granted its vote: no condition for refusing it was met."),
+            format!("{voter} should have granted its vote: none of the conditions for refusing applied."),
         )
     }
 
@@ -136,7 +136,7 @@ impl Refusal<'_> {
             None => "it had not voted in that term".to_owned(),
         };
         self.invalid_reason(format_args!(
-            "{vote}, and the log of {} is at least as up to date as its own",
+            "{vote}, and {}'s log is at least as up to date as its own",
             self.candidate
         ))
     }
@@ -180,12 +180,12 @@ impl Refusal<'_> {
         }
         let (candidate, voter) = (self.candidate, self.voter);
         let failure = self.invalid_reason(format_args!(
-            "the recorded reason is that the candidate's log is less up to date, but the log of {candidate} \
-             {}, and the log of {voter} {}",
+            "the recorded reason is that the candidate's log is less up to date, but {candidate}'s log {}, and \
+             {voter}'s log {}",
             describe_log_end(&theirs),
             describe_log_end(&self.own)
         ));
-        Some(failure.shown_by(asked, format!("the log of {candidate} {}", describe_log_end(&theirs))))
+        Some(failure.shown_by(asked, format!("{candidate}'s log {}", describe_log_end(&theirs))))
     }
 
     fn check_live_leader(&self) -> Option<Failure> {

@@ -1,4 +1,4 @@
-//! Messages with an older term have no effect (E9).
+//! Messages from an older term have no effect (E9).
 
 use crate::context::{Context, Step};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
@@ -9,14 +9,14 @@ use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State,
 pub(crate) const E9: RuleInfo = RuleInfo {
     id: "E9",
     lab: "2A",
-    sentence: "A message with an older term changes no state and resets no timer.",
+    sentence: "A message from an older term does not change any state or reset any timer.",
     source: "Raft §5.1 (a request with a stale term number is rejected); Figure 2, Receiver implementation 1",
     explanation: "\
 A message with an older term comes from a server that has missed a newer term, such as a deposed leader or a
 defeated candidate, or it is a delayed reply. A request is rejected, with the newer term in the reply; a reply
 is ignored. If an old message resets the election timer, a deposed leader can prevent its former followers from
 starting an election.
-A reply to a request of the current term is not stale, whatever term it contains: a voter that hears from a live
+A reply to a request from the current term is not stale, whatever term it contains: a voter that hears from a live
 leader refuses its vote without adopting the candidate's term.
 Common bugs: resetting the timer before checking the term; counting a late vote or a late acknowledgement from
 an earlier term; stepping down because of an old message.",
@@ -27,8 +27,8 @@ an earlier term; stepping down because of an old message.",
 
 #[derive(Default)]
 struct IgnoresStaleMessages {
-    /// The terms of unanswered vote requests, by voter, incarnation and candidate. Replies are sent in the order in
-    /// which the requests arrived.
+    /// The terms of unanswered vote requests, keyed by voter, incarnation and candidate. Replies are sent in the order
+    /// the requests arrived.
     requests: BTreeMap<(Server, u32, Server), VecDeque<Term>>,
     /// Replies that carry the voter's own, lower term, mapped to the term of the request that they answer.
     answers: BTreeMap<Stamp, Term>,
@@ -88,7 +88,7 @@ impl Rule for IgnoresStaleMessages {
             return tally.met();
         }
         let sentence = format!(
-            "{server} received {} with the old term {term} while it was in term {}, and {}.",
+            "{server} received {} with stale term {term} while it was in term {}, and {}.",
             message_name(*kind),
             before.term,
             join_and(&done)
@@ -141,7 +141,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
             server_or_none(after.leader_id)
         )
     });
-    // A leader may advance its commit index when its own write completes, but no record shows its state then.
+    // A leader may advance its commit index when its own write completes, but no record shows its state at that point.
     let own_write = step.synced && before.role == Role::Leader && after.commit_index > before.commit_index;
     note(before.commit_index != after.commit_index && !own_write, &|| {
         format!("moved its commit index from {} to {}", before.commit_index, after.commit_index)
@@ -151,7 +151,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
         && after.last_term == before.term
         && after.last_index > before.last_index;
     note((before.last_index, before.last_term) != (after.last_index, after.last_term) && !own_entry, &|| {
-        format!("changed the last index of its log from {} to {}", before.last_index, after.last_index)
+        format!("changed its last log index from {} to {}", before.last_index, after.last_index)
     });
     done
 }

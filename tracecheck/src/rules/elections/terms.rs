@@ -1,4 +1,4 @@
-//! Terms never decrease (E1), and a server adopts a higher term that it sees in a message (E8).
+//! Terms never decrease (E1), and a server adopts any higher term that it sees in a message (E8).
 
 use crate::context::{Context, PerServer, Trigger};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
@@ -8,15 +8,15 @@ use tracecheck_schema::{Action, Event, Kind, Record, RejectReason, Role, Server,
 pub(crate) const E1: RuleInfo = RuleInfo {
     id: "E1",
     lab: "2A",
-    sentence: "A server's term never decreases, not even across a restart, and a candidate starts an \
-        election in a new term.",
+    sentence: "A server's term never decreases, even across a restart, and a candidate starts each election in a \
+        new term.",
     source: "Raft §5.1, Figure 2 (currentTerm increases monotonically)",
     explanation: "\
 Terms are Raft's logical clock. A server that goes back to an older term can vote twice in it, or follow a
 leader that was deposed long ago. So a server's term never decreases while it runs, and after a restart it is at
-least the term that was on the disk. A candidate always uses a term in which it has not been before.
+least the term that was on disk. A candidate always campaigns in a term that is new to it.
 Common bugs: adopting the term of every message, including older ones; becoming a candidate without incrementing
-the term; not writing the term to the disk, so that a restart begins at term 0 (lab 2C).",
+the term; not writing the term to disk, so that a restart begins at term 0 (lab 2C).",
     example: include_str!("../examples/E1.jsonl"),
     wants: Wants::Everything,
     make: || Box::new(MonotonicTerms::default()),
@@ -87,10 +87,12 @@ impl ServerTerms {
         if let Some((highest, at)) = self.persistent.filter(|(highest, _)| *highest > term) {
             let sentence = if restored && cx.real_disks {
                 format!(
-                    "{server} restarted in term {term}, although it had stored term {highest} on its disk."
+                    "{server} restarted in term {term}, even though it had stored term {highest} on disk."
                 )
             } else if restored {
-                format!("{server} restarted in term {term}, although it had been in term {highest}.")
+                format!(
+                    "{server} restarted in term {term}, even though it had already reached term {highest}."
+                )
             } else {
                 format!("{server} wrote term {term} to its disk, which already had term {highest}.")
             };
@@ -103,7 +105,7 @@ impl ServerTerms {
         }
     }
 
-    /// Checks that a server that requests votes started a new term for this election.
+    /// Checks that a server requesting votes has started a new term for this election.
     fn check_proposed(&self, cx: &Context, server: Server, term: Term, record: &Record, tally: &mut Tally) {
         if self.proposed.is_some_and(|(proposed, _)| proposed == term) {
             return;
@@ -139,14 +141,14 @@ impl ServerTerms {
             (Trigger::Message { kind, term: brought, .. }, _, _)
                 if brought >= term && !matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) =>
             {
-                Some((record.at, "learned this term from the message that it was handling"))
+                Some((record.at, "learned of this term from the message it was handling"))
             }
             _ => None,
         };
         let Some((at, note)) = known else { return tally.met() };
         let failure = Failure::new(
             format!("{server} became a candidate in term {term}, which was not a new term for it."),
-            format!("{server} should have incremented the highest term that it knew."),
+            format!("{server} should have incremented the highest term it had seen."),
         );
         let proposal = (at != record.at).then_some((record.at, "becomes a candidate"));
         tally.fail(failure.shown_by(at, note).shown_by_all(proposal));
@@ -156,12 +158,12 @@ impl ServerTerms {
 pub(crate) const E8: RuleInfo = RuleInfo {
     id: "E8",
     lab: "2A",
-    sentence: "A server that receives a message with a higher term adopts that term. Exceptions are \
-        pre-votes, and vote requests that it refuses because of a live leader.",
+    sentence: "A server that receives a message with a higher term adopts that term. The exceptions are pre-votes, \
+        and vote requests that it refuses because of a live leader.",
     source: "Raft §5.1; Figure 2, Rules for Servers; thesis §4.2.3 for the exception",
     explanation: "\
 A higher term in any message, request or reply, means that the receiver is out of date: it adopts the term and
-becomes a follower. A leader that does not do this continues to lead in a term that is over.
+becomes a follower. A leader that does not do this keeps acting as the leader of an obsolete term.
 There is one exception: a server that hears from a live leader refuses a RequestVote without adopting its term,
 so that a server that was partitioned for a while cannot depose a working leader.
 A common bug is to check the term of requests but not of replies.",

@@ -14,7 +14,7 @@ pub(crate) const E2: RuleInfo = RuleInfo {
     source: "Raft §5.2, RequestVote RPC; course design, etrace",
     explanation: "\
 A vote is a reply. A server that votes in a term for a candidate that has not requested it yet, or whose request
-has not arrived, is answering a different request than it claims.
+has not arrived, is not answering the request it claims to be.
 Common bugs: replying with the voter's own term instead of the request's term; counting a pre-vote as a vote.",
     example: include_str!("../examples/E2.jsonl"),
     wants: Wants::Only(&[Action::VoteConfirm, Action::VoteReject]),
@@ -66,7 +66,7 @@ pub(crate) const E3: RuleInfo = RuleInfo {
     explanation: "\
 If every server votes at most once per term, two candidates cannot both win a majority: any two majorities share
 a server, and that server would have voted twice. Raft's safety depends on this.
-A vote counts as soon as it is on the disk or has been sent, so it must be on the disk before it is sent.
+A vote counts as soon as it is on disk or has been sent, so it must be on disk before it is sent.
 Common bugs: ignoring votedFor; clearing votedFor without entering a new term, for example when becoming a
 follower; losing votedFor in a crash (lab 2C). Voting for the same candidate again is correct, because the first
 reply may have been lost.",
@@ -155,8 +155,7 @@ impl OneVote {
                     candidate_name(server, to)
                 ),
                 format!(
-                    "{server} should have kept its vote until it entered a new term; without it, it \
-                    could vote twice."
+                    "{server} should have kept its vote until it entered a new term; otherwise, it could vote twice."
                 ),
             );
             return Some(

@@ -14,7 +14,7 @@ pub(crate) const E4: RuleInfo = RuleInfo {
         distinct voters.",
     source: "Raft §5.2 (a candidate wins with votes from a majority of the servers in the full cluster)",
     explanation: "\
-A candidate wins when a majority of all voters, not of those that answered, has voted for it in this term. Every
+A candidate wins when a majority of all voters, not just of those that replied, has voted for it in this term. Every
 server counts once, however often its reply arrives, and the candidate's own vote counts too. Only votes that
 have reached the candidate count, not those still in transit.
 Common bugs: counting replies instead of servers, so that a retry counts twice; counting late votes from an
@@ -75,8 +75,8 @@ pub(crate) const E5: RuleInfo = RuleInfo {
     source: "Raft §5.2; Figure 2, Rules for Servers (if votes received from majority: become leader)",
     explanation: "\
 The step that counts the deciding vote also makes the server the leader. There is nothing to wait for in
-between, and while a winner delays, the election timers of the other servers keep running.
-A common bug is to count the vote but to become the leader only when the next timer fires.",
+between, and while the winner delays, the other servers' election timers keep running.
+A common bug is to count the vote but not become the leader until the next timer fires.",
     example: include_str!("../examples/E5.jsonl"),
     wants: Wants::Only(&[
         Action::ProposalAccepted,
@@ -128,11 +128,10 @@ impl Rule for BecomesLeader {
         let Some((term, at)) = before else { return };
         let failure = Failure::new(
             format!(
-                "{server} won the election of term {term}, but did not become the leader; instead, it \
-                {then}."
+                "{server} won the election for term {term}, but did not become the leader; instead, it {then}."
             ),
             format!(
-                "{server} should have become the leader in the step in which it counted the deciding vote."
+                "{server} should have become the leader in the same step that counted the deciding vote."
             ),
         )
         .shown_by(at, "wins the election")
@@ -144,7 +143,7 @@ impl Rule for BecomesLeader {
 pub(crate) const E6: RuleInfo = RuleInfo {
     id: "E6",
     lab: "2A",
-    sentence: "Election Safety: a term has at most one leader, and no other server sends AppendEntries in it.",
+    sentence: "Election Safety: a term has at most one leader, and no other server sends AppendEntries in that term.",
     source: "Raft Figure 3 (Election Safety), §5.2",
     explanation: "\
 Two leaders in one term could append different entries at the same index, and other servers would accept both.
@@ -178,7 +177,7 @@ fn check_sender_is_leader(
         return;
     }
     let failure = Failure::new(
-        format!("{server} sent {to} an AppendEntries RPC in term {term}, although it was not the leader."),
+        format!("{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the leader."),
         format!(
             "{server} should have sent nothing: only the leader sends AppendEntries, heartbeats included."
         ),

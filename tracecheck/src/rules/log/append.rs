@@ -12,10 +12,10 @@ pub(crate) const L1: RuleInfo = RuleInfo {
     source: "Raft Figure 3 (Leader Append-Only), §5.3",
     explanation: "\
 A leader makes the other logs match its own. It may already have sent any of its entries to followers, so it
-only ever appends. A server that has just won an election also keeps its whole log: an entry of an earlier term
+only ever appends. A server that has just won an election also keeps its whole log: an entry from an earlier term
 may be committed without the server knowing it.
 Common bugs: removing the uncommitted entries when becoming the leader; writing a new entry at commitIndex + 1
-instead of after the last entry; handling AppendEntries while being the leader.",
+instead of after the last entry; handling AppendEntries while still the leader.",
     example: include_str!("../examples/L1.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
     make: || Box::new(AppendOnly),
@@ -70,15 +70,15 @@ impl Rule for AppendOnly {
 pub(crate) const L11: RuleInfo = RuleInfo {
     id: "L11",
     lab: "2B",
-    sentence: "A follower replaces entries only from the first index at which the term of its entry differs \
-        from the leader's.",
+    sentence: "A follower replaces entries only starting at the first index where its entry's term differs from the \
+        leader's.",
     source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, and what follows it)",
     explanation: "\
 AppendEntries can be delayed or duplicated. An old request may end before the follower's last entry; a follower
 that truncates its log there loses entries that it has acknowledged and that may be committed.
 So find the first entry in the request whose term differs from the entry in the log at that index, and truncate
 there. If no entry differs, truncate nothing, however short the request is.
-A common bug is to truncate the log after prevLogIndex and then append all entries of the request.",
+A common bug is to truncate the log after prevLogIndex and then append all the entries in the request.",
     example: include_str!("../examples/L11.jsonl"),
     wants: Wants::Only(&[Action::LogWrite]),
     make: || Box::new(ReplacesOnConflict),
@@ -124,7 +124,7 @@ impl Rule for ReplacesOnConflict {
         };
         let Some(replaced) = replaced_entries(cx, server, record) else { return };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
-        // L1 judges the writes of a leader, and L10 what a snapshot replaces.
+        // L1 judges a leader's writes, and L10 judges entries replaced by a snapshot.
         let installs = matches!(cx.step(server).trigger, Trigger::Message { kind: Kind::InstallRequest, .. });
         if state.role == Role::Leader || installs {
             return;
@@ -137,18 +137,18 @@ impl Rule for ReplacesOnConflict {
         let what = format_range(from, last);
         let (why, request) = match leader_entry(cx, server, from, entries, kept) {
             LeaderEntry::Term(term, _) if term != old.term => return tally.met(),
-            // The same term with a different operation is a conflict as well. L5 reports it.
+            // The same term with a different operation is also a conflict. L5 reports it.
             LeaderEntry::Term(term, _)
                 if entries.first().is_some_and(|new| new.1 == term && Slot::from(new) != *old) =>
             {
                 return tally.met();
             }
             LeaderEntry::Term(term, at) => (
-                format!("although there was no conflict: the leader's entry {from} has term {term} as well"),
+                format!("even though there was no conflict: the leader's entry {from} also has term {term}"),
                 at.map(|at| (at, format!("contains entry {from} of term {term}"))),
             ),
             LeaderEntry::NotCovered(at) => (
-                format!("although the request that it handled does not cover entry {from}"),
+                format!("even though the request it was handling does not cover entry {from}"),
                 Some((at, format!("does not cover entry {from}"))),
             ),
             LeaderEntry::Nothing => ("without a new entry from the leader at that index".to_owned(), None),

@@ -49,9 +49,9 @@ struct AppliesInOrder {
 struct Progress {
     committed: Option<(Index, Stamp)>,
     applied: Index,
-    /// The last record that applied something.
+    /// The last record that applied an entry or a snapshot.
     last: Option<Stamp>,
-    /// The number of heartbeats sent or received since then while a committed entry was waiting.
+    /// The number of heartbeats sent or received since `last` while a committed entry was waiting to be applied.
     heartbeats_waited: u32,
     /// No entry up to this index is waiting to be applied.
     drained_upto: Index,
@@ -110,7 +110,7 @@ impl Progress {
             format!("{server} should have applied all entries up to its commit index, {committed}."),
         );
         let failure = failure.shown_by(at, format!("commit index {committed}"));
-        let failure = failure.shown_by(record.at, format!("entry {index} is not applied yet"));
+        let failure = failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
         tally.fail_unless_missing(
             cx.missing_from(server),
             format_args!("an entry that {server} applied"),
@@ -135,8 +135,8 @@ impl Progress {
         let failure = if index <= applied {
             Failure::new(
                 format!(
-                    "{server} applied entry {index} again, although it had already applied all entries \
-                    up to {applied}."
+                    "{server} applied entry {index} again, even though it had already applied all entries up to \
+                     {applied}."
                 ),
                 format!("{server} should have continued with entry {next}."),
             )
@@ -162,7 +162,7 @@ impl Progress {
         } else if index > state.commit_index {
             let known = state.commit_index;
             Failure::new(
-                format!("{server} applied entry {index}, although its commit index was only {known}."),
+                format!("{server} applied entry {index}, even though its commit index was only {known}."),
                 format!("{server} should have waited until entry {index} was committed."),
             )
         } else {
@@ -189,7 +189,7 @@ fn first_skipped(
     silent: &BTreeSet<Index>,
 ) -> Option<(Index, EntryLookup)> {
     let log = cx.log(server)?;
-    // The search ends at the end of the log, so a huge index costs nothing.
+    // The search stops at the end of the log, so a huge index costs nothing.
     let between = (applied.saturating_add(1)..index).filter(|index| !silent.contains(index));
     between
         .map(|index| (index, log.at(index)))

@@ -9,16 +9,16 @@ use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
 pub(crate) const L3: RuleInfo = RuleInfo {
     id: "L3",
     lab: "2B",
-    sentence: "A leader commits an entry only when it knows that a quorum has an entry of the leader's own \
-        term, at that index or later. Earlier entries are committed with it.",
-    source: "Raft §5.3, §5.4.2 and Figure 8; thesis §10.2.1 (the leader's own copy counts once it is on its disk)",
+    sentence: "A leader commits an entry only when it knows that a quorum has an entry from the leader's current \
+        term at that index or later. Earlier entries are committed along with it.",
+    source: "Raft §5.3, §5.4.2 and Figure 8; thesis §10.2.1 (the leader's own replica counts once it is on disk)",
     explanation: "\
-A leader commits by counting the servers that have an entry of the leader's current term. It counts itself only
+A leader commits by counting the servers that have an entry from its current term. It counts itself only
 once the entry is on its own disk, and every other server once, however often it replies.
-Entries of earlier terms are never committed by counting copies: Figure 8 shows how a later leader can replace
-an entry that is on a majority. They are committed once a later entry, of the leader's own term, is committed.
+Entries from earlier terms are never committed by counting replicas: Figure 8 shows how a later leader can replace
+an entry that is on a majority. They are committed once a later entry from the leader's own term is committed.
 Common bugs: not checking the term of the entry; counting replies instead of servers; using the current end of
-the log instead of the index that a reply confirmed.",
+the log instead of the index that a reply acknowledged.",
     example: include_str!("../examples/L3.jsonl"),
     wants: Wants::Only(&[Action::CoordCommit]),
     make: || Box::new(LeaderCommits),
@@ -26,12 +26,12 @@ the log instead of the index that a reply confirmed.",
 
 struct LeaderCommits;
 
-/// The servers that had an entry of the leader's term, at the committed index or later, when the leader committed.
+/// The servers that had an entry from the leader's term, at the committed index or later, when the leader committed.
 struct Copies {
     servers: Vec<Server>,
-    /// The records that show the copies, including copies that the leader could not have known about.
+    /// The records that show the replicas, including replicas that the leader could not have known about.
     witnesses: Vec<(Stamp, String)>,
-    /// A voter that has no known copy, but whose disk contents the trace does not fully show.
+    /// A voter that has no known replica, but whose disk contents the trace does not fully show.
     unknown_voter: Option<Server>,
 }
 
@@ -46,7 +46,7 @@ fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index
             continue;
         };
         let note = if copy.since.position > cx.order.seen(at, voter.into()) {
-            format!("entry {}, which {server} could not know about", copy.index)
+            format!("entry {}, which {server} could not have known about", copy.index)
         } else {
             servers.push(voter);
             format!("copy {}: entry {} of term {term}", servers.len(), copy.index)
@@ -89,22 +89,22 @@ impl Rule for LeaderCommits {
                     "{server} committed entry {index} in term {term} when {holders} had it{whose}; a quorum \
                      is {need}."
                 ),
-                format!("{server} should have waited until {need} servers had the entry on their disks."),
+                format!("{server} should have waited until {need} servers had the entry on disk."),
             )
         } else {
             Failure::new(
                 format!(
-                    "{server} committed entry {index} of the earlier term {entry_term} when {holders} had a \
-                     later entry of its own term {term}{whose}; a quorum is {need}."
+                    "{server} committed entry {index} from the earlier term {entry_term} when {holders} had a later \
+                     entry from its current term {term}{whose}; a quorum is {need}."
                 ),
                 format!(
-                    "{server} should have waited until {need} servers had a later entry of its own term \
-                     {term}, which commits the earlier entries as well."
+                    "{server} should have waited until {need} servers had a later entry from its current term \
+                     {term}; committing that entry also commits the earlier ones."
                 ),
             )
         };
         let failure = failure.shown_by_all(witnesses).shown_by(record.at, "committed");
-        tally.fail_unless_missing(cx.missing(), format_args!("copies of entry {index}"), failure);
+        tally.fail_unless_missing(cx.missing(), format_args!("replicas of entry {index}"), failure);
     }
 }
 
@@ -118,7 +118,7 @@ pub(crate) const L4: RuleInfo = RuleInfo {
 A follower learns from the leader what is committed. leaderCommit may be far beyond the follower's log, or
 beyond the part of the log that this request has checked. Entries after the last new one may come from another
 leader.
-So commitIndex becomes the minimum of leaderCommit and the index of the last new entry. Up to there, the request
+So commitIndex becomes the minimum of leaderCommit and the index of the last new entry. Up to that index, the request
 has shown that the log matches the leader's.
 A common bug is to use leaderCommit alone, or the minimum of leaderCommit and the last index of the follower's
 own log.",
@@ -192,7 +192,7 @@ impl FollowerCommit {
         let wrong = if index > told.commit {
             format!("but the highest leaderCommit that it had received from {from} was {}", told.commit)
         } else if index > told.match_index {
-            format!("but had checked its log against {from}'s only up to entry {}", told.match_index)
+            format!("but had verified its log against {from}'s only up to entry {}", told.match_index)
         } else {
             return tally.met();
         };
@@ -221,7 +221,7 @@ impl FollowerCommit {
                      {} had committed it.",
                     commit.server
                 );
-                (sentence, format!("{server} could not know about this commit"))
+                (sentence, format!("{server} could not have known about this commit"))
             }
             (None, None) => {
                 let sentence = format!(

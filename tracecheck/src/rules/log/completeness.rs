@@ -8,15 +8,15 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Te
 pub(crate) const L6: RuleInfo = RuleInfo {
     id: "L6",
     lab: "2B",
-    sentence: "Leader Completeness: a new leader has every entry that a leader of an earlier term \
-        committed, even if that commit is recorded later.",
+    sentence: "Leader Completeness: a new leader has every entry committed by a leader of an earlier term, even if \
+        that commit is recorded later.",
     source: "Raft Figure 3 (Leader Completeness), §5.4.3",
     explanation: "\
-A new leader makes all logs match its own. If it does not have a committed entry, that entry is lost, although a
+A new leader makes all logs match its own. If it does not have a committed entry, that entry is lost, even though a
 client was told that it succeeded.
 Raft prevents this: the entry is on a majority, and the winner has votes from a majority. At least one server is
 in both, and it refuses to vote for a candidate whose log is less up to date (E7). This also covers an entry
-that an old leader commits after the election, because the copies existed before the votes.
+that an old leader commits after the election, because the replicas existed before the votes.
 If this rule is violated, first look for a violation of E7, L3, D1 or L9 in the same run.",
     example: include_str!("../examples/L6.jsonl"),
     wants: Wants::Only(&[
@@ -48,9 +48,9 @@ struct CheckedPrefix {
 struct ElectedLeader {
     server: Server,
     at: Stamp,
-    /// The last index of its log at that time.
+    /// Its last log index at the time of the election.
     last: Index,
-    /// Its log is unchanged up to this index since the election.
+    /// Its log has not changed up to this index since the election.
     kept: Index,
 }
 

@@ -1,4 +1,4 @@
-//! A follower confirms only entries that it has (L2).
+//! A follower acknowledges only entries that it has (L2).
 
 use crate::context::{Context, EntryLookup, RequestLookup};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -7,16 +7,16 @@ use tracecheck_schema::{Action, Event, Record};
 pub(crate) const L2: RuleInfo = RuleInfo {
     id: "L2",
     lab: "2B",
-    sentence: "A follower confirms entries only up to the last one that the request covers, and only if its \
-        log matches the leader's up to there.",
+    sentence: "A follower acknowledges entries only up to the last one that the request covers, and only if its log \
+        matches the leader's up to that index.",
     source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 2 to 4; Figure 3 (Log Matching)",
     explanation: "\
-A leader commits by counting confirmations of the form \"my log matches yours up to m\". This must hold for the
-request that is answered. Entries that the follower has beyond that request may come from another leader.
+A leader commits by counting acknowledgements of the form \"my log matches yours up to m\". This must hold for the
+request being answered. Entries that the follower has beyond that request may come from another leader.
 If two logs match at m, they match up to m: this is the Log Matching Property (L5), which the check of
 prevLogTerm preserves.
 Common bugs: replying with the follower's last index instead of prevLogIndex + the number of entries; skipping
-the check of prevLogTerm for heartbeats; confirming entries that were not appended.",
+the prevLogTerm check for heartbeats; acknowledging entries that were not appended.",
     example: include_str!("../examples/L2.jsonl"),
     wants: Wants::Only(&[Action::AppendConfirm]),
     make: || Box::new(ValidConfirms),
@@ -37,7 +37,7 @@ impl Rule for ValidConfirms {
             _ if !cx.is_judged(to) => return,
             Some((_, RequestLookup::Forgotten)) => {
                 return tally
-                    .unknown(|| format!("the request that {} answers is no longer remembered", record.at));
+                    .unknown(|| format!("the request that {} answers is too old to be retained", record.at));
             }
             _ => return tally.unknown(|| format!("the request that {} answers is missing", record.at)),
         };
@@ -47,7 +47,7 @@ impl Rule for ValidConfirms {
         if cx.real_disks
             && record.state.is_some_and(|state| state.last_index >= matched && state.last_index != end)
         {
-            // The server has the entries, but has not written them to its disk yet. D1 judges that.
+            // The server has the entries, but has not written them to disk yet. D1 covers that case.
             return;
         }
         let wrong = match (theirs, own) {
@@ -63,13 +63,14 @@ impl Rule for ValidConfirms {
             _ => return tally.met(),
         };
         let expected = if matched > last {
-            format!("{server} should have confirmed entries up to {last} at most.")
+            format!("{server} should have acknowledged entries only up to {last}.")
         } else {
-            format!("{server} should have confirmed only entries that match the log of {to}.")
+            format!("{server} should have acknowledged only entries that match {to}'s log.")
         };
-        let failure = Failure::new(format!("{server} confirmed entries up to {matched}, {wrong}."), expected)
-            .shown_by(request.at, format!("the request, with entries up to {last}"))
-            .shown_by(record.at, format!("confirms entries up to {matched}"));
+        let failure =
+            Failure::new(format!("{server} acknowledged entries up to {matched}, {wrong}."), expected)
+                .shown_by(request.at, format!("the request, with entries up to {last}"))
+                .shown_by(record.at, format!("acknowledges entries up to {matched}"));
         tally.fail_unless_missing(cx.missing_from(server), format_args!("a write by {server}"), failure);
     }
 }

@@ -10,8 +10,8 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Te
 pub(crate) const L5: RuleInfo = RuleInfo {
     id: "L5",
     lab: "2B",
-    sentence: "Log Matching: if two logs have an entry with the same index and term, they have the same \
-        operation there and are identical in all entries before it.",
+    sentence: "Log Matching: if two logs have an entry with the same index and term, that entry holds the same \
+        operation in both, and all preceding entries are identical.",
     source: "Raft Figure 3 (Log Matching), §5.3",
     explanation: "\
 A leader creates only one entry per index in its term and never moves it, so index and term identify an entry
@@ -19,7 +19,7 @@ permanently. A follower accepts an entry only if the preceding one matches the l
 an entry also share everything before it. Commits and elections compare only last entries, and rely on this
 property.
 Common bugs: appending without checking prevLogIndex and prevLogTerm; keeping a conflicting entry because there
-already is one at that index; changing the term of old entries to the current term.",
+is already one at that index; changing the term of old entries to the current term.",
     example: include_str!("../examples/L5.jsonl"),
     wants: Wants::Only(&[Action::LogWrite, Action::Restored, Action::AppendEntry]),
     make: || Box::new(LogMatching::default()),
@@ -92,7 +92,7 @@ impl LogMatching {
                 seen.node
             ),
             format!(
-                "{server} should have accepted entry {index} only directly after {first}, as on {}.",
+                "{server} should have accepted entry {index} only if it directly followed {first}, as it does on {}.",
                 seen.node
             ),
         );
@@ -164,9 +164,8 @@ impl Rule for LogMatching {
         for entry in entries {
             if let Some(failure) = self.compare(server, *entry, before, record.at) {
                 let EntryId(index, term, _) = *entry;
-                return tally.fail(
-                    failure.shown_by(record.at, format!("the different entry {index} of term {term}")),
-                );
+                return tally
+                    .fail(failure.shown_by(record.at, format!("a different entry {index} of term {term}")));
             }
             before = Some(entry.1);
         }
@@ -177,12 +176,12 @@ impl Rule for LogMatching {
 pub(crate) const L7: RuleInfo = RuleInfo {
     id: "L7",
     lab: "2B",
-    sentence: "State Machine Safety: all servers commit and apply the same operation at an index.",
+    sentence: "State Machine Safety: all servers commit and apply the same operation at any given index.",
     source: "Raft Figure 3 (State Machine Safety), §5.4.3",
     explanation: "\
 This is the purpose of Raft: all services execute the same operations in the same order, so they all reach the
 same state. If one server applies a different operation at an index than another server committed or applied
-there, clients have received results that are no longer true.
+there, clients have received results that are no longer valid.
 If this rule is violated, first look for the cause in the same run: a commit without a quorum (L3), a leader
 without a committed entry (L6), or a follower that commits entries that it has not checked (L4).",
     example: include_str!("../examples/L7.jsonl"),

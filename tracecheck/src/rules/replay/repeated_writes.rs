@@ -1,15 +1,15 @@
 //! Finds the write whose second execution explains a wrong result.
 //!
 //! The search works backwards from the result through the writes that produced it, undoing each write's contribution to
-//! the value. For a repeated write, it tries both cases: with and without an effect. Simply blaming the first repeated
-//! write on the key would not work, because a server with this bug re-executes many writes, and most of them do not
-//! affect the result.
+//! the value. For a duplicate write, it tries both cases: with and without an effect. Simply blaming the first
+//! duplicate write to the key would not work, because a server with this bug re-executes many writes, and most of them
+//! do not affect the result.
 
 use super::{Entry, ExpectedOutcome, Replay, perform};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Index, KvCall, KvOutcome};
 
-/// A write on one key, with its index.
+/// A write to one key, with its index.
 type Write<'a> = (Index, &'a Entry);
 
 /// The maximum number of search steps.
@@ -67,7 +67,7 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
             KvCall::Cas { from, to, .. } if repeated || swapped => {
                 open.extend((value == to).then_some((left, from.as_str(), executed)));
             }
-            // These set the key regardless of its previous value.
+            // These operations set the key regardless of its previous value.
             KvCall::Put { .. } | KvCall::Delete { .. } => {
                 let set = if let KvCall::Put { value, .. } = &write.1.call { value } else { "" };
                 open.extend((value == set && executed.is_some()).then_some((0, "", executed)));

@@ -6,13 +6,13 @@ const pen = diagram.getContext("2d");
 const sight = { top: 0, pitch: 22, width: 0, height: 0, cursor: 0 };
 /** The selected violation, and the records that happened before it. */
 let broken = null, past = null;
-/** By event: the new term with which its row is marked, because the server's term changed. */
+/** Maps each event at which a server's term changed to the new term, which is shown on its row. */
 let marks = new Map();
 
 /** In pixels: the width of the time axis, the height of the headers, and the distance of a line from its lane's left edge. */
 const AXIS = 68, HEAD = 44, LINE_OFFSET = 17;
 const FONT = "system-ui, sans-serif";
-/** The minimum row height for labels, in pixels, and the maximum number of visible messages that are drawn as arrows. */
+/** The minimum row height for labels, in pixels, and the maximum number of arrows drawn at once. */
 const LEGIBLE = 14, MAX_ARROWS = 1500;
 let colours = {};
 
@@ -31,7 +31,7 @@ const MAX_CLIENT_LANES = 4;
 
 /** Returns the position and width of each lane, and the number of clients that share it. */
 function lanesInSight() {
-  // A story shows only clients with events in it.
+  // A story shows only the clients that appear in it.
   const shown = lanes.map((_, of) => of)
     .filter((of) => !chosen.hidden.has(of) && (chosen.mode !== "story" || !isClient(of) || lanesWithRows.has(of)));
   const clients = shown.filter(isClient), servers = shown.filter((of) => !isClient(of));
@@ -161,7 +161,7 @@ function drawCursor() {
   pen.globalAlpha = 1;
 }
 
-/** By lane: the periods in which its server had the same term and role. */
+/** Per lane: the periods during which its server's term and role did not change. */
 const termParts = lanes.map((_, of) => {
   const parts = [];
   const add = (from, number) => {
@@ -205,7 +205,7 @@ function drawPart({ term, role }, x, top, bottom) {
   for (let y = from; y < bottom; y += 8) pen.fillRect(x - 1.5, Math.max(top, y), 3, Math.min(bottom, y + 5) - Math.max(top, y));
 }
 
-/** By client lane: the operations on the page, in invocation order. */
+/** Per client lane: the operations on the page, in invocation order. */
 const operationsOf = lanes.map((name) => data.clients.operations
   .filter((op) => `c${op.client}` === name && op.from !== null).sort((a, b) => a.from - b.from));
 
@@ -230,10 +230,10 @@ function drawClient(of, x, sharers) {
 
 function isFaded(i) { return chosen.fade && past !== null && !past[i]; }
 
-/** The messages in the last drawing. */
+/** The messages drawn in the last frame. */
 let drawn = [];
 
-/** Draws the messages, unless there are too many. Returns the drawn ones. */
+/** Draws the messages, unless there are too many. Returns the messages drawn. */
 function drawMessages(places) {
   const top = sight.top, bottom = toRow(sight.height);
   const shown = (message) => {
@@ -245,7 +245,7 @@ function drawMessages(places) {
   };
   const few = [];
   for (const message of messages) {
-    // Messages are sorted by their records. Positions are almost in the same order, so a margin is enough.
+    // Messages are sorted by send record. Positions are almost in the same order, so a margin is enough.
     if (at[message.sent] > bottom + 50) break;
     if (shown(message) && few.push(message) > MAX_ARROWS) return { drawn: false };
   }
@@ -255,7 +255,7 @@ function drawMessages(places) {
   return { drawn: true, few };
 }
 
-/** Returns the receives of the messages that led to an event, and of the messages that its step sent. */
+/** Returns the receive records for the messages that led to an event, and for those sent in its step. */
 function relatedReceives(i) {
   const near = new Set();
   for (let hops = 0, j = i; count && hops < 12 && cause[step[j]] >= 0; hops++, j = cause[step[j]]) near.add(step[j]);
@@ -265,7 +265,7 @@ function relatedReceives(i) {
   return near;
 }
 
-/** The crosses of lost messages, as position and opacity. They are drawn last so that nothing covers them. */
+/** The crosses that mark lost messages, as position and opacity. They are drawn last so that nothing covers them. */
 let crosses = [];
 
 function drawCross(x, y, alpha) {

@@ -1,8 +1,8 @@
-// Helpers for creating elements, shared by all pages of the course.
+// Helpers for creating elements, shared by all the course's pages.
 
 function byId(id) { return document.getElementById(id); }
 
-/** Creates an element with these properties and children. */
+/** Creates an element with the given properties and children. */
 function make(tag, properties = {}, ...inside) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {

@@ -52,7 +52,7 @@ function drawMark(i, x, y, witness) {
   pen.fill();
 }
 
-/** Writes an event's time, unless the row above has the same time. In a gap, also writes its length. */
+/** Writes an event's time, unless the row above has the same time. Also labels any preceding gap with its duration. */
 function drawTime(row, i, y) {
   const number = rowOf(i), above = number > 0 ? rows[number - 1] : null;
   pen.globalAlpha = 1;

@@ -1,4 +1,4 @@
-// Keyboard shortcuts, pointer input, filters, and the initialization of the page.
+// Keyboard shortcuts, pointer input, filters, and page initialization.
 
 const KEYS = [
   ["↑ ↓", "previous or next event", { ArrowUp: () => move(-1), ArrowDown: () => move(1), k: () => move(-1), j: () => move(1) }],
@@ -14,13 +14,13 @@ const KEYS = [
   ["Home End", "first or last event", { Home: () => toRowNumber(0), End: () => toRowNumber(rows.length - 1) }],
   ["Page ↑ ↓", "scroll", { PageUp: () => scrollRows(-0.8 * sight.height), PageDown: () => scrollRows(0.8 * sight.height) }],
   ["/", "search; Enter selects the next match, Shift+Enter the previous one", { "/": () => byId("words").focus() }],
-  ["l  t  ?", "event list, light or dark theme, or this help", {
+  ["l  t  ?", "toggle the event list, toggle the theme, or show this help", {
     l: () => byId("list").click(), t: () => byId("theme").click(), "?": () => byId("help").click(),
   }],
 ];
 
 const LEGEND = [
-  ["Row", "an event, below everything that led to it; + 30 ms means that nothing happened for 30 ms"],
+  ["Row", "an event, drawn below everything that led to it; + 30 ms means that nothing happened for 30 ms"],
   ["Line", "a server, in the colour of its term: thick for a leader, dashed for a candidate"],
   ["t3", "the server's term changed to 3"],
   ["❶", "an event that shows the violation"],
@@ -94,7 +94,7 @@ diagram.addEventListener("wheel", (event) => {
   event.preventDefault();
 }, { passive: false });
 
-/** The distance that the diagram was dragged since the pointer was pressed. */
+/** How far the diagram has been dragged since the pointer was pressed. */
 let dragged = 0;
 diagram.addEventListener("pointerdown", () => { dragged = 0; });
 diagram.addEventListener("pointermove", (event) => {
@@ -113,7 +113,7 @@ function scrollToMap(event) {
 map.addEventListener("pointerdown", (event) => { map.setPointerCapture(event.pointerId); scrollToMap(event); });
 map.addEventListener("pointermove", scrollToMap);
 
-/** Creates a list of checkboxes. Values in `left` are not checked. */
+/** Creates a list of checkboxes. Values in `left` are unchecked. */
 function checkboxes(legend, names, left) {
   const box = (name, value) => make("label", {}, make("input", { type: "checkbox", checked: !left.has(value),
     onchange: (event) => { event.target.checked ? left.delete(value) : left.add(value); updateRows(); } }), ` ${name}`);

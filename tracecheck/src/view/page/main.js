@@ -1,4 +1,4 @@
-// The actions of the user: selecting events, scrolling, zooming and searching. Every change ends with `refresh`.
+// User actions: selecting events, scrolling, zooming and searching. Every change ends with `refresh`.
 
 /** The maximum number of rows in the event list. */
 const MAX_LISTED = 200;
@@ -6,7 +6,7 @@ const MAX_LISTED = 200;
 let shownEvents = 0;
 let isRequested = false, matches = [], dark = matchMedia("(prefers-color-scheme: dark)").matches;
 
-/** Limits the first visible row so that the diagram is never empty. */
+/** Clamps the first visible row so that the diagram is never empty. */
 function limitTop(top) {
   return Math.min(Math.max(0, top), Math.max(0, height - (sight.height - HEAD) / sight.pitch + 1));
 }
@@ -32,7 +32,7 @@ function refresh() {
   });
 }
 
-/** Lists below the diagram what it does not show. */
+/** Summarizes what is hidden, in the note below the diagram. */
 function showHiddenCounts({ legible, arrows }) {
   const parts = [];
   if (data.leftOut[0]) parts.push(`${plural(data.leftOut[0], "earlier event")} not on this page`);
@@ -45,7 +45,7 @@ function showHiddenCounts({ legible, arrows }) {
   }
   if (!arrows.drawn) parts.push("too many messages to draw arrows; zoom in (+)");
   else if (!legible) parts.push("no labels at this zoom level; zoom in (+)");
-  byId("note").textContent = parts.join(" · ") || `All ${plural(count, "event")} of the run`;
+  byId("note").textContent = parts.join(" · ") || `Showing all ${plural(count, "event")}`;
 }
 
 /** Recomputes the rows. The event at the cursor keeps its position on the screen. */
@@ -93,12 +93,12 @@ function showViolation(violation) {
   measure();
   sight.cursor = shown.length ? shown[shown.length - 1] : 0;
   updateRows();
-  // Most of the diagram is for the events that led to the violation.
+  // Leave most of the diagram for the events that led to the violation.
   if (shown.length) sight.top = Math.max(0, at[sight.cursor] - (sight.height - HEAD) / sight.pitch * 0.85);
   choose(sight.cursor);
 }
 
-/** Shows the rows as a list of text. */
+/** Shows the rows as a text list. */
 function showList() {
   const list = byId("events");
   if (list.hidden) return;

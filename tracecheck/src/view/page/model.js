@@ -7,16 +7,16 @@ const count = records.time.length;
 const lanes = data.nodes.lanes;
 const nodes = lanes.concat(data.nodes.others);
 
-/** By record: its node, its lane (-1 for none), its time, and its cause (-1 for none). */
+/** Per record: its node, its lane (-1 for none), its time, and its cause (-1 for none). */
 const node = new Int32Array(count), lane = new Int32Array(count);
 const time = new Float64Array(count), cause = new Int32Array(count);
-/** By record: the first record of its step. A step consists of the records of one node at one time. */
+/** Per record: the first record of its step. A step consists of the records of one node at one time. */
 const step = new Int32Array(count);
-/** By Send of an AppendEntries: the AppendEntry record in the same step, or -1 if there is none. */
+/** Per AppendEntries Send record: the AppendEntry record in the same step, or -1 if there is none. */
 const recordOfSend = new Int32Array(count).fill(-1);
-/** By record: its first effect, and the next effect of its own cause, or -1 for none. */
+/** Per record: its first effect, and the next effect of its own cause, or -1 for none. */
 const firstEffect = new Int32Array(count).fill(-1), nextEffect = new Int32Array(count).fill(-1);
-/** By lane: all its records, and those that contain the state of its server. */
+/** Per lane: all its records, and those that contain the state of its server. */
 const inLane = lanes.map(() => []), recordsWithBelief = lanes.map(() => []);
 
 const RECEIVES = data.actions.map(([name]) => name === "Recv" || name === "KvRecv");
@@ -55,7 +55,7 @@ function phrase(i) { return records.phrases[records.phrase[i]]; }
 function isReceive(i) { return RECEIVES[records.action[i]]; }
 function isSend(i) { return SENDS[records.action[i]]; }
 
-/** Returns the fields of a record's body as pairs of name and value. */
+/** Returns the fields of a record's body as name-value pairs. */
 function fields(i) {
   const text = records.bodies[records.body[i]];
   return text ? text.split("\n").map((line) => line.split("\t")) : [];
@@ -175,5 +175,5 @@ messages.sort((a, b) => a.sent - b.sent);
 
 /** Formats a time in seconds. In a history, times are line numbers. */
 function seconds(ns) { return data.lines ? String(ns) : (ns / 1e9).toFixed(4); }
-function moment(i) { return data.lines ? `in line ${time[i]}` : `at ${seconds(time[i])} s`; }
+function moment(i) { return data.lines ? `at line ${time[i]}` : `at ${seconds(time[i])} s`; }
 function span(ns) { return ns >= 1e9 ? `${(ns / 1e9).toFixed(1)} s` : `${Math.max(1, Math.round(ns / 1e6))} ms`; }

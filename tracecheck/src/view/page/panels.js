@@ -30,7 +30,7 @@ function showStory() {
   const item = ([i, name, note], place) => make("li", {}, make("button", {
     className: "witness", disabled: i === null, onclick: () => choose(i), ariaCurrent: i === sight.cursor,
   }, make("b", { className: "badge" }, String(place + 1)), make("span", {},
-    make("span", { className: "when" }, i === null ? "not on page" : seconds(time[i])),
+    make("span", { className: "when" }, i === null ? "not shown" : seconds(time[i])),
     make("b", {}, i === null ? name : `${nodes[node[i]]} ${phrase(i)}`), make("span", { className: "why" }, note))));
   fill(byId("story"), make("h2", {}, "Events that show the violation"),
     make("ol", {}, ...broken.witnesses.map(item)));
@@ -128,7 +128,7 @@ function showOperations() {
   const item = (op) => make("li", { value: op.order, ariaCurrent: op === chosenOp }, operation(op));
   fill(byId("operations"), make("h2", {}, `${chosenOp.name}: ${chosenOp.call}`),
     place < 0 ? make("p", { className: "soft" }, chosenOp.outcome
-      ? "It is not part of an order, because it had no effect or no order was computed." : "It never returned.")
+      ? "This operation is not in any ordering: either it had no effect or no ordering was computed." : "This operation never returned.")
       : make("p", {}, `An order that explains all results for ${JSON.stringify(chosenOp.key)}:`),
     place < 0 ? null : make("ol", { className: "order" }, ...ordered.slice(from, from + 7).map(item)),
     note ? make("p", { className: "soft" }, note) : null);
@@ -158,6 +158,6 @@ function showContradiction(found, operations) {
     found.needed.includes(false) ? make("p", { className: "soft" }, "Grey operations may have taken effect at any time.") : null,
     order.length ? make("p", {}, left ? `The closest valid order does not include ${left}:` : "The closest valid order:") : null,
     order.length ? make("ol", { className: "order" }, ...order) : null,
-    could && found.leftOut.length === 1 ? make("p", {}, `To fit into this order, it would have had to find ${could}.`) : null,
+    could && found.leftOut.length === 1 ? make("p", {}, `To fit into this order, it would have had to observe ${could}.`) : null,
     found.minimal ? null : make("p", { className: "soft" }, "A smaller set of operations may be sufficient."));
 }

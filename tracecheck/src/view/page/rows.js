@@ -11,9 +11,9 @@ const chosen = {
 
 /** A row is an event or a fold, which hides the events from `from` (inclusive) to `to` (exclusive). */
 let rows = [];
-/** By record: its vertical position in the diagram, in rows. A record without a row uses another row of its step. */
+/** Per record: its vertical position in the diagram, in rows. A record without a row uses another row of its step. */
 const at = new Float64Array(count);
-/** By record: 1 if it, or another record in its step, has a row. */
+/** Per record: 1 if it, or another record in its step, has a row. */
 const hasRow = new Uint8Array(count);
 /** The lanes of the events that have rows. */
 let lanesWithRows = new Set();
@@ -46,7 +46,7 @@ function isArrow(i) { return isSend(i) || isReceive(i) || action(i) === "Lost"; 
 /** Returns the witnesses of a violation that are on the page. */
 function witnesses(broken) { return broken ? broken.witnesses.map(([i]) => i).filter((i) => i !== null) : []; }
 
-/** The minimum number of events in a story, if there are enough, and the maximum number of new leaders, crashes and restarts. */
+/** The minimum number of events in a story, if that many exist, and the maximum number of new leaders, crashes and restarts. */
 const MIN_IN_STORY = 24, MAX_LANDMARKS = 24;
 
 /** Events that change nothing and repeat until a candidate can win. A story prefers other events. */
@@ -85,7 +85,7 @@ function storyOf(broken) {
   return kept;
 }
 
-/** Fewer events than this are not folded, because a fold would take as much space. */
+/** Fewer events than this are not folded, because a fold would take up just as much space. */
 const MIN_FOLDED = 3;
 
 /** Returns 1 for each record with a row. In a story, these are its events, opened folds, and groups too small to fold. */
@@ -140,7 +140,7 @@ function layOut(broken) {
   }
 }
 
-/** Positions every record: at its own row, else at another row of its step, else between two rows. */
+/** Positions every record at its own row, falling back to another row of its step, and then to a spot between two rows. */
 function placeRecords(place) {
   const middle = (row) => rows[row].y + 0.5;
   let next = 0;

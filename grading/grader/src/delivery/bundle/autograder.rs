@@ -1,4 +1,4 @@
-//! Runs a bundle on its platform: builds what all submissions share, and grades one submission.
+//! Runs a bundle on its platform: builds the shared dependencies and grades one submission.
 //!
 //! The results file is always valid, and a separate thread exits the program before the deadline, because platforms
 //! award zero points when their time limit is exceeded. Checking the time between tests would not be enough: a build or
@@ -77,8 +77,7 @@ fn sandbox(plan: &BundleConfig) -> Result<Sandbox, CliError> {
     })
 }
 
-/// Builds everything that submissions share, and does one trial build of a submission, so that little remains to be
-/// built for each one.
+/// Builds the shared dependencies and does one trial build of a submission, so that later builds are fast.
 fn prepare(root: &Path, plan: &BundleConfig) -> Result<ExitCode, CliError> {
     let kit = Kit::load(root)?;
     let workshop = Workshop::acquire(root, &sandbox(plan)?)?;
@@ -185,7 +184,7 @@ fn grade(
         std::process::exit(0);
     });
     let seeds = SeedsByPart::reuse(plan.parts.clone());
-    // There are no reference times: the platform's time limit applies.
+    // There are no reference timings, so the platform's time limit applies.
     let grader = Grader { kit, prepared, seeds, solved: None, times: ReferenceTimes::new() };
     if let Err(why) = grader.grade(&workshop, &tests, &handed, |result| lock().record(result)) {
         say!("error: {why}");

@@ -38,7 +38,7 @@ const CONFIG_FILE: &str = "bundle.json";
 /// The grading configuration of a bundle.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BundleConfig {
-    /// The version of the kit from which the bundle was created.
+    /// The kit version that the bundle was built from.
     kit: String,
     /// The parts to grade, with their seeds.
     parts: BTreeMap<String, Seeds>,
@@ -81,7 +81,7 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         .map_err(|why| CliError::usage(format!("cannot write {}: {why}", place.display())))?;
     say!(
         "{} grades {}, running each test with seeds {} to {}.\n\nIn Gradescope, open Configure Autograder and \
-         choose Zip file upload.\nThen submit something yourself with Test Autograder, to find out before the \
+         choose Zip file upload.\nThen make a test submission with Test Autograder, so that you know before the \
          deadline whether the platform can isolate students' programs.",
         place.display(),
         format_parts(&plan),

@@ -15,7 +15,7 @@ if ! command -v cargo > /dev/null; then
   export PATH="$CARGO_HOME/bin:$PATH"
 fi
 
-# One compiler process at a time and no debug information, so that the build fits into 768 MB.
+# One compiler process at a time and no debug information, so that the build fits in 768 MB.
 export CARGO_BUILD_JOBS=1 CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
 # Both workspaces use the same crates, so they share a target directory.
 export CARGO_TARGET_DIR="$PWD/target/grade/1/target"

@@ -28,7 +28,7 @@ const RUN_SCRIPT: &str = include_str!("run_autograder");
 /// Returns all files of the bundle.
 ///
 /// # Errors
-/// Returns an error if a file of the course cannot be read.
+/// Returns an error if a course file cannot be read.
 pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
     let course = files::read_workspace(&kit.root).map_err(CliError::failed)?;
     let mut tree: Files = kit
@@ -80,7 +80,7 @@ fn dependencies(manifest: &DocumentMut) -> BTreeSet<String> {
     lists.flat_map(TableLike::iter).map(|(name, _)| name.to_owned()).collect()
 }
 
-/// Returns the manifest of the grader's workspace: the course's own, reduced to what these packages need.
+/// Returns the grader's workspace manifest: the course manifest, trimmed to what these packages need.
 fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<String>) -> String {
     let section = &mut manifest["workspace"];
     section["members"] = Item::Value(PACKAGES.into_iter().collect::<Array>().into());

@@ -1,4 +1,4 @@
-//! Selects the gradebook column for the points of each lab or part.
+//! Selects the gradebook column for each lab or part.
 
 use labs::error::CliError;
 use labs::suggest;
@@ -73,7 +73,7 @@ pub(super) fn choose(
             }
             _ => {
                 return Err(CliError::usage(format!(
-                    "several columns match `{title}`. Specify the full title, which is one of {}",
+                    "several columns match `{title}`. Specify one of these full titles: {}",
                     all()
                 )));
             }
@@ -82,7 +82,7 @@ pub(super) fn choose(
     Ok(chosen)
 }
 
-/// Returns whether a title contains this name in any spelling: `Lab 2: Raft (Real)` matches `lab2`.
+/// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)` matches `lab2`.
 fn mentions(title: &str, name: &str) -> bool {
     let title = title.to_lowercase();
     let is_blank = |letter: char| " -_.".contains(letter);

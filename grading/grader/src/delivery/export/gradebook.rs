@@ -1,7 +1,7 @@
-//! Fills in a gradebook that an instructor exported from Canvas or Moodle, so that it can be imported there again.
+//! Fills in a gradebook exported from Canvas or Moodle so that it can be reimported.
 //!
-//! The platforms' behaviour is taken from their documentation and sources, Canvas's `gradebook_importer.rb` and
-//! Moodle's `grade/import/csv`:
+//! The platform behaviour described here comes from the documentation and source code (Canvas's `gradebook_importer.rb`
+//! and Moodle's `grade/import/csv`):
 //!
 //! - Canvas creates a new assignment for every unknown column, and Moodle rejects files with unknown columns or people,
 //!   so the rows and columns of the exported file are preserved.
@@ -43,7 +43,7 @@ const CANVAS_IGNORED_TITLES: [&str; 9] = [
     "Override Grade",
     "Override Status",
 ];
-/// What Canvas writes into cells that must not be changed.
+/// Canvas cell values that must not be overwritten.
 const CANVAS_LOCKED_CELLS: [&str; 2] = ["EX", "N/A"];
 /// Headers that Canvas requires: the student ID, and the last column of personal data.
 const CANVAS_REQUIRED_TITLES: [&str; 2] = ["ID", "Section"];
@@ -196,7 +196,7 @@ fn title_row(table: &Table, platform: Platform) -> Option<usize> {
             Platform::Canvas => {
                 CANVAS_REQUIRED_TITLES.iter().all(|mark| cells.iter().any(|cell| cell == mark))
             }
-            // The titles depend on the site's language, but every row below them has an address in the same column.
+            // The titles are localized, but every row below them has an email address in the same column.
             Platform::Moodle => {
                 cells.len() > 2
                     && cells.iter().all(|cell| !cell.contains('@'))

@@ -1,11 +1,11 @@
-//! Matches the people in a gradebook with the grades.
+//! Matches gradebook entries to graded students.
 
 use crate::gradebook::Row;
 use crate::intake::{Identity, Platform};
 use crate::people::Index;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The result of matching a gradebook with the grades.
+/// The result of matching gradebook entries to graded students.
 #[derive(Default)]
 pub(super) struct Matches<'a> {
     pub(super) found: BTreeMap<usize, &'a Row>,

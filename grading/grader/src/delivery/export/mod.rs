@@ -41,7 +41,7 @@ fn load_gradebook(arguments: &ClassArguments) -> Result<Gradebook, CliError> {
     Gradebook::load(&Store::open(&arguments.grades.grades)?)
 }
 
-/// Exports one student's results for a platform, without information that is hidden from students.
+/// Exports one student's results for a platform, omitting anything hidden from students.
 fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.class.grades.grades)?;
     let book = Gradebook::load(&store)?;

@@ -48,7 +48,7 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
             students.push((hash(&files), student.id, files));
         }
     }
-    // In this order the numbers reveal nothing about the names.
+    // Sort so that the numbering reveals nothing about the names.
     students.sort();
     let (tree, names) = build_export(arguments.tool, &base, &students);
     std::fs::create_dir_all(place)

@@ -24,7 +24,7 @@ struct Line {
     cells: Vec<Range<usize>>,
 }
 
-/// A table.
+/// A parsed table.
 #[derive(Clone, Debug)]
 pub struct Table {
     encoding: Encoding,
@@ -45,7 +45,7 @@ impl Table {
         [',', ';', '\t', '|'].into_iter().map(table).find(is_right)
     }
 
-    /// Returns the text including the changes.
+    /// Returns the text with the edits applied.
     pub fn text(&self) -> String {
         let (mut text, mut at) = (String::with_capacity(self.text.len()), 0);
         for (place, new) in self.changes.values() {
@@ -104,7 +104,7 @@ impl Table {
         cells().any(|cell| is_number(&cell, ',')) && !cells().any(|cell| is_number(&cell, '.'))
     }
 
-    /// Returns the bytes of the file, including the changes.
+    /// Returns the encoded file with the edits applied.
     pub fn bytes(&self) -> Vec<u8> {
         let text = self.text();
         match self.encoding {
@@ -143,7 +143,7 @@ fn split(text: &str, delimiter: char) -> Vec<Line> {
         let ends_pair = letter == '\r' && letters.peek().is_some_and(|(_, next)| *next == '\n');
         number += u64::from(is_end && !ends_pair);
         if letter == '"' && (is_quoted || text[start..at].trim_matches('\u{feff}').is_empty()) {
-            // A doubled quote ends the quoted text and starts it again.
+            // A doubled quote closes the quoted section and immediately reopens it.
             is_quoted = !is_quoted;
         } else if letter == '"' && text[start..at].ends_with('"') {
             is_quoted = true;

@@ -1,4 +1,4 @@
-//! `cargo grade merge`: combines the grades of several machines in one folder.
+//! `cargo grade merge`: merges the grades from several machines into one folder.
 //!
 //! Invariant: nothing is written unless every submission is present exactly once and all were graded under the same
 //! conditions.
@@ -81,7 +81,7 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fails if a submission that any machine saw has no results.
+/// Fails if any machine saw a submission for which there are no results.
 fn check_complete(folders: &[Store], found: &ResultsById) -> Result<(), CliError> {
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
@@ -161,8 +161,8 @@ fn read_common_file(folders: &[Store], name: &str, what: &str) -> Result<Option<
     Ok(common.map(|(value, _)| value))
 }
 
-/// Returns all members of the class. If someone submitted between the starts of two machines, only the later machine
-/// knows about it.
+/// Returns all members of the class. A student who submitted after one machine started is known only to machines that
+/// started later.
 fn people(folders: &[Store]) -> Result<Vec<Member>, CliError> {
     let mut all: Vec<Member> = Vec::new();
     for member in

@@ -1,4 +1,4 @@
-//! Distributes the grading of a class over several machines.
+//! Distributes the grading of a class across several machines.
 //!
 //! Which machine grades a submission depends only on a hash of its ID. As a result, late submissions do not move others
 //! to a different machine, and each machine can be started independently, for example by a scheduler or CI system.
@@ -21,7 +21,7 @@ use std::process::ExitCode;
 /// The file that records which machine wrote a grades folder.
 const FILE: &str = "shard.json";
 
-/// What a machine records, so that no submission is lost in the merge.
+/// Each machine's record of the class, used to check that the merge loses no submission.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct ShardRecord {
     shard: Shard,
@@ -71,7 +71,7 @@ pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool)
     import_seeds(arguments, &to, is_final)
 }
 
-/// Returns the submissions that this machine grades: all of them without `--shard`.
+/// Returns the submissions that this machine grades. Without `--shard`, that is all of them.
 ///
 /// # Errors
 /// Returns an error if the grades folder cannot be written.

@@ -47,7 +47,7 @@ struct Case {
     visibility: Option<&'static str>,
 }
 
-/// Returns the results of this row. Students do not see the `hidden` tests. `seconds` is the grading time, if known.
+/// Returns the results for this row. Students do not see the `hidden` tests. `seconds` is the grading time, if known.
 pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>) -> Results {
     let mut tests: Vec<Case> = row.student.results().map(|result| case(result, hidden)).collect();
     let open = row.points("").open;
@@ -76,7 +76,7 @@ pub(crate) fn error_results(why: &str) -> Results {
     build_results(output, None, vec![incomplete_marker(why)])
 }
 
-/// Creates the test that only instructors see and that hides the total.
+/// Creates the instructor-only test that hides the total.
 fn incomplete_marker(why: &str) -> Case {
     Case {
         name: "Not fully graded".to_owned(),

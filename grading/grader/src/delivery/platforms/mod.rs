@@ -30,8 +30,7 @@ pub enum Format {
     Codegrade,
 }
 
-/// Returns the row without information that is still secret: reasons and seeds of a final run, unless the part is
-/// `published`.
+/// Returns the row with a final run's failure reasons and seeds redacted, unless the part is `published`.
 pub fn for_student(row: &Row, published: &[String]) -> Row {
     let mut row = row.clone();
     for (part, result) in &mut row.student.parts {

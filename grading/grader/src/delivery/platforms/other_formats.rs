@@ -100,7 +100,7 @@ pub(super) fn classroom50(
         "release": of("RELEASE_URL"),
         "review": of("REVIEW_URL"),
         "datetime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        // A ceiling may produce fractions that the course did not choose, for example half of 25 points.
+        // Capping can produce fractions that are not in the rubric, such as half of 25 points.
         "score": whole(if row.student.is_limited() { all.points.floor() } else { all.points })?,
         "max-score": whole(all.most)?,
         "tests": tests,

@@ -11,10 +11,10 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
-/// The exit code if the operation was denied. It differs from the exit code of a panic.
+/// The exit code for a denied operation. It differs from a panic's exit code.
 pub(super) const DENIED_EXIT_CODE: i32 = 7;
 
-/// Attempts the operation in the arguments: a keyword and its parameters.
+/// Attempts the operation named by the arguments: a keyword followed by its parameters.
 pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     let arguments: Vec<String> = arguments.map(|one| one.to_string_lossy().into_owned()).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -52,7 +52,7 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            // The output may have no reader.
+            // The other end of the pipe may be closed.
             let _ = writeln!(std::io::stderr(), "{why}");
             ExitCode::from(u8::try_from(DENIED_EXIT_CODE).unwrap_or(u8::MAX))
         }
@@ -64,7 +64,8 @@ fn parse_number<N: std::str::FromStr + Default>(text: &str) -> N {
     text.parse().unwrap_or_default()
 }
 
-/// Starts this program again without waiting for it. Its path comes from the caller, because `/proc` may be missing.
+/// Spawns another instance of this program without waiting for it. The caller supplies the path, because `/proc` may
+/// not be mounted.
 fn spawn_self(arguments: &[&str]) -> std::io::Result<()> {
     let mut command = Command::new(std::env::args_os().next().unwrap_or_default());
     command

@@ -1,4 +1,4 @@
-//! `cargo grade doctor`: tests the sandbox in practice and reports which protections work.
+//! `cargo grade doctor`: exercises the sandbox and reports which protections work.
 //!
 //! A test program attempts everything that a student's program must not do, against files, listeners and processes that
 //! the doctor itself has created. Without a sandbox every attempt succeeds. Tests check this, because otherwise a
@@ -24,7 +24,7 @@ pub struct Finding {
     pub description: &'static str,
     /// Whether the protection works.
     pub works: bool,
-    /// What happened in the attempt.
+    /// The observed outcome of the attempt.
     pub observed: String,
 }
 
@@ -101,7 +101,7 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
     let folder = tempfile::tempdir().map_err(told)?;
     let place = |name: &str| folder.path().join(name);
     let (outside, own) = (place("outside"), place("own"));
-    // File permissions must not be the reason why an attempt fails.
+    // Make sure that no attempt fails merely because of file permissions.
     for folder in [folder.path(), &outside, &own] {
         fs::create_dir_all(folder).map_err(told)?;
         fs::set_permissions(folder, fs::Permissions::from_mode(0o777)).map_err(told)?;
@@ -183,7 +183,7 @@ pub fn examine(sandbox: &Sandbox) -> Result<Vec<Finding>, String> {
     Ok(findings)
 }
 
-/// Runs the test program in the sandbox. Returns how it ended, and its error output.
+/// Runs the test program in the sandbox. Returns its outcome and standard error.
 fn run_in_sandbox(
     sandbox: &Sandbox,
     arguments: &[String],

@@ -1,8 +1,7 @@
 //! The process that isolates itself and then executes the program.
 //!
 //! The order matters: resource limits come first; then Landlock, which has to open the permitted folders; then seccomp,
-//! which forbids further changes to the isolation; and finally the change of user, in the call that executes the
-//! program.
+//! which forbids further changes to the isolation; and finally the user switch, in the call that executes the program.
 
 use super::super::plan::Plan;
 use super::super::{Level, Purpose};
@@ -64,8 +63,7 @@ fn set_rlimits(plan: &Plan) -> Result<(), String> {
     let limits = &plan.limits;
     let wanted = [
         (Resource::RLIMIT_CORE, 0),
-        // Limits the memory that a process can write to, not its address space: allocators reserve far more than they
-        // use.
+        // Limits writable memory rather than address space, because allocators reserve far more than they use.
         (Resource::RLIMIT_DATA, limits.memory),
         (Resource::RLIMIT_FSIZE, limits.disk),
         (Resource::RLIMIT_NOFILE, limits.open_files),
@@ -82,7 +80,7 @@ fn set_rlimits(plan: &Plan) -> Result<(), String> {
 
 /// Drops all capabilities. Root without capabilities is an ordinary user who owns root's files.
 fn drop_capabilities() -> Result<(), String> {
-    // Without any capabilities, the call to drop them may itself be forbidden.
+    // If the process has no capabilities, even the call to drop them may be forbidden.
     if caps::read(None, CapSet::Permitted).is_ok_and(|rights| rights.is_empty()) {
         return Ok(());
     }

@@ -1,7 +1,7 @@
 //! Builds the bubblewrap command line: namespaces, and a file system that contains only what the plan specifies.
 //!
-//! The root of this file system is in memory. It is made read-only after the setup, because otherwise a program could
-//! fill the memory.
+//! The root of this file system is a tmpfs. It is remounted read-only after setup, so that a program cannot use it to
+//! exhaust memory.
 
 use super::super::Purpose;
 use super::super::plan::Plan;
@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Finds the installed bubblewrap. `PATH` is not used, because it belongs to the program's environment.
+/// Finds the bubblewrap executable. `PATH` is not used, because it is part of the sandboxed program's environment.
 pub(super) fn find() -> Result<PathBuf, String> {
     let places = ["/usr/bin/bwrap", "/usr/local/bin/bwrap", "/bin/bwrap", "/run/current-system/sw/bin/bwrap"];
     places.iter().map(PathBuf::from).find(|path| path.is_file()).ok_or_else(|| {

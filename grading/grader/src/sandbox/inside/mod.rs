@@ -1,5 +1,5 @@
-//! `grade inside …`: the internal processes between the grader and a program that contains student code. This is not a
-//! command for users.
+//! `grade inside …`: the internal processes between the grader and a program that contains student code. This command
+//! is not meant to be run by users.
 //!
 //! ```text
 //! grader ─▶ watch ─┬▶ guard                      kills the process group when the watcher is gone
@@ -25,7 +25,7 @@ const APPLY: &str = "apply";
 /// The subcommand for the doctor's test program.
 pub(super) const TRY: &str = "try";
 
-/// `apply` prints this immediately before it executes the program. If it is missing, the program was never started.
+/// `apply` prints this marker immediately before executing the program. If it is missing, the program never started.
 const STARTED_MARKER: &[u8] = b"\0the walls stand\n";
 
 /// Handles `grade inside …`. Returns `None` for all other commands.

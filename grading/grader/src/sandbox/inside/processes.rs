@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// User IDs that no system assigns by default. Containers often support no IDs above 65535.
 const SPARE_UIDS: std::ops::Range<u32> = 20_000..60_000;
-/// Disk space that each file takes in addition to its contents.
+/// The disk overhead per file, in addition to its contents.
 const FILE_OVERHEAD_BYTES: u64 = 512;
 
 struct Process {
@@ -48,7 +48,7 @@ fn current_uid() -> Option<u32> {
     fs::metadata("/proc/self").ok().map(|itself| itself.uid())
 }
 
-/// Returns a user ID that has no processes. Watchers that start at the same time begin their search at different IDs.
+/// Returns a user ID with no running processes. Concurrent watchers start their search at different IDs.
 pub(super) fn unused_uid() -> u32 {
     let taken: BTreeSet<u32> = all().iter().map(|process| process.user).collect();
     let first = std::process::id() % (SPARE_UIDS.end - SPARE_UIDS.start);
@@ -56,14 +56,14 @@ pub(super) fn unused_uid() -> u32 {
     from_first.find(|user| !taken.contains(user)).unwrap_or(SPARE_UIDS.start)
 }
 
-/// Returns whether the kernel counts the processes of a user namespace separately, as Linux does since 5.14.
+/// Returns whether the kernel counts processes per user namespace, as Linux has done since 5.14.
 pub(super) fn counts_by_namespace() -> bool {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let mut numbers = release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
     (numbers.next(), numbers.next()) >= (Some(5), Some(14))
 }
 
-/// Returns the current number of processes and threads of this user.
+/// Returns the number of processes and threads owned by the current user.
 pub(super) fn current_user_thread_count() -> u64 {
     let user = current_uid();
     all().iter().filter(|process| Some(process.user) == user).map(|process| process.threads).sum()
@@ -73,7 +73,7 @@ pub(super) fn current_user_thread_count() -> u64 {
 pub(super) fn group_memory(group: i32) -> u64 {
     let all = all();
     let mut members: BTreeSet<i32> = all.iter().filter(|one| one.group == group).map(|one| one.id).collect();
-    // Bubblewrap's processes have their own groups.
+    // Bubblewrap's processes are in separate process groups.
     loop {
         let before = members.len();
         members.extend(
@@ -86,7 +86,7 @@ pub(super) fn group_memory(group: i32) -> u64 {
     members.iter().map(|process| process_memory(*process)).sum()
 }
 
-/// Returns the memory of a process. Shared pages count proportionally.
+/// Returns a process's memory usage. Shared pages are counted proportionally.
 fn process_memory(process: i32) -> u64 {
     let text = fs::read_to_string(format!("/proc/{process}/smaps_rollup")).unwrap_or_default();
     let kibibytes = text

@@ -1,7 +1,8 @@
 //! Blocks system calls that neither test programs nor compilers need, and that a program could use to escape the
 //! sandbox.
 //!
-//! This is a deny list. An allow list would break correct code whenever a new standard library uses other calls.
+//! This is a deny list. An allow list would break correct code whenever a new standard library version used different
+//! calls.
 
 use seccompiler::{
     SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Is, SeccompCondition, SeccompFilter,
@@ -24,7 +25,7 @@ const FORBIDDEN: &[libc::c_long] = &[
     libc::SYS_rt_tgsigqueueinfo,
     libc::SYS_setpriority,
     libc::SYS_ioprio_set,
-    // All processes of a program stay in one group, so that a single call can kill them.
+    // All of a program's processes stay in one process group, so that a single call can kill them.
     libc::SYS_setsid,
     libc::SYS_setpgid,
     // Connections to existing sockets. Landlock does not protect Unix sockets on the host.
@@ -80,7 +81,7 @@ const FORBIDDEN: &[libc::c_long] = &[
     libc::SYS_vhangup,
 ];
 
-/// Mask for a socket's type, which is combined with flags.
+/// Mask that extracts the socket type from an argument that also carries flags.
 const SOCKET_TYPE_MASK: u64 = 0xf;
 
 /// Calls that are forbidden for certain arguments: the call, the argument's index, and the condition.
@@ -91,16 +92,16 @@ fn conditional_rules() -> Vec<(libc::c_long, u8, Is, u64)> {
         (libc::SYS_socket, 0, Is::Ne, number(libc::AF_UNIX)),
         (libc::SYS_socket, 1, Is::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
         (libc::SYS_socketpair, 1, Is::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
-        // The watcher's guard process ignores all signals except the two that cannot be ignored.
+        // The watcher's guard process blocks every signal except the two that cannot be blocked.
         (libc::SYS_tgkill, 2, Is::Eq, number(libc::SIGKILL)),
         (libc::SYS_tgkill, 2, Is::Eq, number(libc::SIGSTOP)),
-        // Signals that the kernel sends on behalf of a file to a process chosen by the file's owner.
+        // Signal-driven I/O, which would let a program make the kernel signal an arbitrary process.
         (libc::SYS_fcntl, 1, Is::Eq, number(libc::F_SETOWN)),
         (libc::SYS_fcntl, 1, Is::Eq, F_SETOWN_EX),
-        // Simulated keyboard input to a terminal.
+        // Injecting keystrokes into a terminal.
         (libc::SYS_ioctl, 1, Is::Eq, TIOCSTI),
         (libc::SYS_ioctl, 1, Is::Eq, TIOCLINUX),
-        // Limits of other processes.
+        // Other processes' resource limits.
         (libc::SYS_prlimit64, 0, Is::Ne, 0),
     ];
     let spaces = [
@@ -130,12 +131,12 @@ pub(super) fn restrict() -> Result<(), String> {
     }
     block_x32_calls()?;
     install(refused, libc::EPERM)?;
-    // The arguments of `clone3` are in memory, which a filter cannot read. If the call is reported as missing,
-    // libraries fall back to `clone`.
+    // `clone3` takes its arguments in memory, which a filter cannot inspect. If the call fails with `ENOSYS`, libraries
+    // fall back to `clone`.
     install(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)
 }
 
-/// Blocks the x32 interface, in which some x86_64 kernels accept the same calls under other numbers. As seccomp(2)
+/// Blocks the x32 ABI, through which some x86_64 kernels accept the same calls under different numbers. As seccomp(2)
 /// warns, a filter sees the same architecture for both.
 fn block_x32_calls() -> Result<(), String> {
     /// This bit is set in all x32 call numbers.

@@ -1,9 +1,9 @@
 //! The process between the grader and the isolated program. It starts the program, forwards its output, and kills it
 //! when it exceeds a limit.
 //!
-//! All processes that the program starts stay in one process group, which seccomp enforces. The first process of the
-//! group is our guard, which only waits for the watcher to exit. So the group is killed even if the watcher itself is
-//! killed.
+//! Seccomp keeps all processes that the program starts in one process group. The group leader is our guard process,
+//! which does nothing but wait for the watcher to exit. This ensures that the group is killed even if the watcher
+//! itself is killed.
 
 use super::super::plan::Plan;
 use super::super::{Level, LimitKind, Outcome, Purpose};
@@ -23,9 +23,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-/// Interval between checks that the time limit has not been exceeded and that the grader is still running.
+/// How often to check the time limit and whether the grader is still running.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Measuring memory and disk usage is slow, so the time between measurements is this many times their duration.
+/// Measuring memory and disk usage is slow, so the interval between measurements is this multiple of the time a
+/// measurement takes.
 const MEASUREMENT_INTERVAL_FACTOR: u32 = 20;
 
 /// Why the program must be stopped.
@@ -47,7 +48,7 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> Result<ExitCode, St
     }
     let lent = ChownGuard::new(plan.user, &plan.writable)?;
 
-    // The write end stays open until this process exits for any reason.
+    // The write end stays open until this process exits, however that happens.
     let (end, _alive) = std::io::pipe().map_err(|why| format!("cannot create a pipe: {why}"))?;
     let mut guard = Command::new(&plan.helper);
     guard
@@ -100,9 +101,10 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, Str
     let most = plan.limits.output;
     let (output, errors) = (program.stdout.take(), program.stderr.take());
     let to = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
-    let to_output = to(std::io::stdout().as_fd()).map_err(|why| format!("cannot open its output: {why}"))?;
+    let to_output =
+        to(std::io::stdout().as_fd()).map_err(|why| format!("cannot open its standard output: {why}"))?;
     let to_errors =
-        to(std::io::stderr().as_fd()).map_err(|why| format!("cannot open its error output: {why}"))?;
+        to(std::io::stderr().as_fd()).map_err(|why| format!("cannot open its standard error: {why}"))?;
     let (counter, teller) = (Arc::clone(&printed), stop.clone());
     let errors = std::thread::spawn(move || forward_output(errors, to_errors, most, &counter, &teller));
     let teller = stop.clone();
@@ -124,7 +126,7 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> Result<Outcome, Str
         reason
     });
     let status = program.wait().map_err(|why| format!("cannot wait for the program: {why}"))?;
-    // Background processes would keep the output open.
+    // Background processes would keep the output pipes open.
     let _ = killpg(group, Signal::SIGKILL);
     let started = output.join().unwrap_or(false);
     let _ = errors.join();
@@ -165,7 +167,7 @@ fn forward_output(
         } else {
             continue;
         };
-        // Nobody receives this if the program is already being stopped.
+        // The receiver is gone if the program is already being stopped.
         let _ = stop.send(reason);
         return;
     }
@@ -222,7 +224,7 @@ fn check_access(plan: &Plan, program: &Path) -> Result<(), String> {
     })
 }
 
-/// Folders that belong to the program's user while it runs, and are returned to root afterwards.
+/// Folders that are chowned to the program's user while it runs, and back to root afterwards.
 struct ChownGuard<'a> {
     folders: &'a [PathBuf],
 }

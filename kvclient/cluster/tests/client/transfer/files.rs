@@ -1,4 +1,4 @@
-//! Reads files as people and programs write them, and checks the errors for invalid ones.
+//! Reads realistic handwritten and generated files, and checks the errors reported for invalid files.
 
 use kv_cluster::transfer::{AnyEntry, Entry, Export, Format, read, read_all};
 
@@ -148,7 +148,7 @@ fn flat_objects_contain_keys_and_values() {
         Ok(pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
     };
     assert_eq!(entries(r#"{"a":"1", "b":""}"#), pairs(&[("a", "1"), ("b", "")]));
-    // Other formats also use these names.
+    // These names also occur in other formats.
     assert_eq!(
         entries(r#"{"version":"1.2","lease":"x","name":"shop"}"#),
         pairs(&[("version", "1.2"), ("lease", "x"), ("name", "shop")])
@@ -187,7 +187,7 @@ fn lines_of_other_formats_are_not_csv() {
         ("a,1\nINSERT INTO kv VALUES (1,2);\n", None),
         ("let pair = (a\t1)\n", None),
         ("- a;b\n", None),
-        // Only the file name shows that these lines are from a crontab.
+        // Only the file name reveals that these lines come from a crontab.
         ("0,30 * * * * backup\n", Some(Format::JsonOrCsvWithHeader)),
     ] {
         let why = entries_in_format(file, format).expect_err(file);

@@ -1,5 +1,5 @@
-//! Explores every order of events in a small model: a server's disk is cloned, the clones and the original start, stop
-//! and pause, links to two other servers fail and recover, and entries are confirmed in between.
+//! Explores every interleaving of events in a small model: a server's disk is cloned; the clones and the original
+//! start, stop and pause; links to two other servers fail and recover; and entries are acknowledged in between.
 
 use super::*;
 use std::collections::{BTreeSet, HashSet};
@@ -23,7 +23,7 @@ struct Process {
     run: Phase,
     is_paused: bool,
     starts: Vec<(u32, u64)>,
-    /// The entries of its log; each value is written only once.
+    /// Its log entries; each value is written only once.
     log: Vec<u8>,
     /// The length of its log when it started.
     last: usize,
@@ -39,7 +39,7 @@ struct Observer {
     at: usize,
     /// The log entries acknowledged to this server.
     confirmed: Vec<u8>,
-    /// How much of it has been reported as durable.
+    /// How many of those entries have been reported as durable.
     known: usize,
 }
 
@@ -96,8 +96,8 @@ impl World {
         }
     }
 
-    /// Whether none of the servers that the process can reach could know that it must be refused. This is the case if
-    /// its running original, and every server that knows of later entries, are cut off from all of them.
+    /// Whether none of the servers reachable from the process could know that it must be refused. That is the case if
+    /// they are all partitioned from its running original and from every server that knows of later entries.
     fn is_undecidable(&self, process: usize) -> bool {
         let one = &self.processes[process];
         let reached: Vec<usize> = (0..2).filter(|by| one.links[*by]).collect();
@@ -192,7 +192,7 @@ impl World {
     /// Makes another server record a process's start.
     fn accept(&mut self, at: usize, by: usize) {
         let (one, known) = (&self.processes[at], &self.others[by]);
-        assert!(one.log.starts_with(&known.confirmed), "{at} has lost a confirmed entry: {self:?}");
+        assert!(one.log.starts_with(&known.confirmed), "{at} has lost an acknowledged entry: {self:?}");
         let displaced =
             known.start.is_some() && known.at != at && self.probe(known.at, by) != ProbeResult::NotRunning;
         assert!(!displaced, "{at} has replaced a running server: {self:?}");

@@ -1,4 +1,4 @@
-//! Calls with a single response.
+//! Tests unary calls.
 
 use super::client::{Client, json};
 use super::server::{Server, run_local};

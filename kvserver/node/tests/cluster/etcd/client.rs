@@ -89,7 +89,7 @@ impl Client {
         Stream { response: Some(response), questions, answers: None, read: BytesMut::new() }
     }
 
-    /// Sends a call with a single request and a single response.
+    /// Makes a unary call.
     pub(crate) async fn call<A: Message + Default + std::fmt::Debug>(
         &self,
         method: &str,

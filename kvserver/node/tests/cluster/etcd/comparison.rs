@@ -1,7 +1,7 @@
 //! Comparison with etcd itself: both servers receive the same random requests, over gRPC and as JSON, and must return
 //! the same responses, errors and events.
 //!
-//! On Debian, the package `etcd-server` contains etcd.
+//! On Debian, etcd is in the `etcd-server` package.
 
 use super::client::{CallError, Client, json};
 use super::random;
@@ -67,7 +67,7 @@ fn normalize(mut answer: Value) -> Value {
 }
 
 impl ServerPair {
-    /// Sends a gRPC request to both servers, whose responses must be equal.
+    /// Sends a gRPC request to both servers and checks that the responses are equal.
     async fn ask<A>(&mut self, method: &str, question: &(impl Message + Debug)) -> i64
     where
         A: Message + Default + Debug + Serialize,
@@ -177,7 +177,7 @@ impl ServerPair {
 #[ignore = "needs etcd: cargo test -p kv-node -- --ignored etcd"]
 fn responses_match_etcd() {
     const REQUESTS: usize = 100_000;
-    /// The number of final requests whose events are also compared. Their revisions are not compacted.
+    /// The number of requests at the end of the run whose events are also compared. Their revisions are not compacted.
     const COMPARED_REQUESTS: usize = 10_000;
     let (server, etcd, chance) = (Server::start(), Etcd::start(), &mut Rng::with_seed(1));
     let addresses = [server.address, etcd.address];
@@ -188,7 +188,7 @@ fn responses_match_etcd() {
             if step % 10_000 == 0 {
                 println!("{step} requests, revision {last}");
             }
-            // JSON is used less often, because each of its requests opens a connection.
+            // JSON is used less often, because each JSON request opens a new connection.
             let as_json = chance.u8(..4) == 0;
             let compacts = step < REQUESTS - COMPARED_REQUESTS;
             last = last.max(both.step(chance, last, as_json, compacts).await);

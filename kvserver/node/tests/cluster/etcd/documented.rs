@@ -161,7 +161,7 @@ fn a_lease_may_have_a_negative_id() {
             Value::Null
         );
     }
-    // As etcd's own clients encode it.
+    // Encoded the way etcd's own clients do it.
     json(address, "lease/grant", &value!({"ID": -31, "TTL": 60})).expect("the lease is granted");
     let held =
         json(address, "lock/lock", &value!({"name": "YQ==", "lease": -31})).expect("the lock is granted");

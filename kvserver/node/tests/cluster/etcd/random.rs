@@ -1,4 +1,4 @@
-//! Random requests over a few keys, so that they often affect the same key. Some are invalid.
+//! Random requests over a small set of keys, so that they often hit the same key. Some requests are invalid.
 
 use bytes::Bytes;
 use fastrand::Rng;
@@ -89,7 +89,7 @@ fn compare(chance: &mut Rng, last: i64) -> Compare {
         range_end: end(chance),
         ..Compare::default()
     };
-    // Only the field that belongs to the target may be set.
+    // Only the field that corresponds to the target may be set.
     match compare.target {
         0 => compare.version = chance.i64(0..4),
         1 => compare.create_revision = chance.i64(0..=last),

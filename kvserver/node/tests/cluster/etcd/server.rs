@@ -16,13 +16,13 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts a cluster of one server.
+    /// Starts a single-server cluster.
     pub(crate) fn start() -> Server {
         let [server] = Server::start_all(|_, _| {});
         server
     }
 
-    /// Starts a cluster of several servers, applying `change` to the settings of each.
+    /// Starts a multi-server cluster, applying `change` to each server's settings.
     pub(crate) fn start_all<const COUNT: usize>(change: impl Fn(usize, &mut Settings)) -> [Server; COUNT] {
         let addresses = free_addresses(2 * COUNT).expect("there are two free ports per server");
         let (peers, clients) = addresses.split_at(COUNT);

@@ -1,4 +1,5 @@
-//! Upgrades a cluster of released servers and migrates it to the store, under load and with one server being killed.
+//! Upgrades a cluster from the released version and migrates it to the store, under load and while one server is
+//! killed.
 
 use super::mixed_versions::Version::{New, Old};
 use super::mixed_versions::{MixedCluster, append};
@@ -33,7 +34,7 @@ fn migration_to_the_store_survives_a_killed_server() {
             changed.unwrap_or_else(|why| std::panic::resume_unwind(why));
         });
         assert_eq!(clients[1].run_ok("get before"), "kept");
-        // The cluster can no longer be downgraded, and the released binaries say so.
+        // The cluster can no longer be downgraded, and the released binaries report that.
         three.stop(victim);
         three.run(victim, Old);
         let mut refuses = three.servers[victim - 1].take().expect("the server was started");

@@ -1,5 +1,5 @@
-//! Servers of two versions form one cluster, and both versions of `kv` work with them. A cluster is upgraded one server
-//! at a time under load, and can be downgraded.
+//! Servers running two different versions form one cluster, and both versions of `kv` work with them. A cluster can be
+//! upgraded one server at a time under load, and downgraded again.
 
 use crate::cluster::Program;
 use labrpc::process::free_addresses;
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Longer than any step takes, even on a busy machine.
+/// Long enough for any step, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Version {
     }
 }
 
-/// Three servers of either version. They are stopped at the end of the test.
+/// Three servers, each running either version. They are stopped at the end of the test.
 pub(super) struct MixedCluster {
     addresses: Vec<SocketAddr>,
     pub(super) servers: [Option<Program>; 3],
@@ -67,7 +67,7 @@ impl MixedCluster {
         let mut command = labrpc::process::command(version.program("kvserver"));
         command.args(["run", "--id", &format!("s{server}"), "--cluster-nodes", &nodes.join(",")]);
         command.args(["--api-listen", "off", "--storage-data"]).arg(self.folder.path());
-        // This forces a server that was stopped to receive a snapshot from a server of the other version.
+        // This forces a stopped server to catch up by snapshot from a server running the other version.
         command.args(["--storage-snapshot-size", "4KiB", "--storage-trailing-entries", "5"]);
         self.servers[server - 1] = Some(Program::start(&mut command));
     }
@@ -83,7 +83,7 @@ impl MixedCluster {
         Kv { program: version.program("kv"), servers: servers.join(",") }
     }
 
-    /// Stops a server once that is safe, and restarts it with another version.
+    /// Stops a server once it is safe to do so, and restarts it with a different version.
     pub(super) fn switch_version(&mut self, server: usize, version: Version) {
         for asking in [Old, New] {
             self.kv(asking).run_ok(&format!("cluster may-stop s{server} --wait"));
@@ -103,7 +103,7 @@ impl MixedCluster {
     }
 }
 
-/// The `kv` command of one version.
+/// The `kv` command from a particular version.
 #[derive(Clone)]
 pub(super) struct Kv {
     program: PathBuf,
@@ -132,7 +132,7 @@ impl Kv {
         said
     }
 
-    /// Repeats a command until it succeeds.
+    /// Retries a command until it succeeds.
     pub(super) fn retry(&self, command: &str) -> String {
         let since = Instant::now();
         loop {
@@ -157,8 +157,8 @@ impl Kv {
         // A server that is receiving a snapshot cannot become the leader.
         self.retry(&format!("cluster transfer s{server}"));
         self.run_ok(&format!("cluster leave s{server}"));
-        // For a few seconds, a leader of the released version mistakes this for the request that it handled before the
-        // server was removed.
+        // For a few seconds, a leader running the released version mistakes this request for the one it handled before
+        // the server was removed.
         let since = Instant::now();
         while self.members() < 3 {
             assert!(since.elapsed() < TIMEOUT, "s{server} was not added");

@@ -1,4 +1,4 @@
-//! Servers and clients of two versions: commit 780dd1a and the current one.
+//! Compatibility of servers and clients across two versions: commit 780dd1a and the current one.
 
 #[cfg(unix)]
 mod migration;

@@ -1,5 +1,5 @@
-//! Compares the exact bytes on the wire with those of released binaries. The two versions talk to each other during a
-//! cluster upgrade.
+//! Compares the exact bytes on the wire with what the released binaries send. The two versions talk to each other
+//! during a cluster upgrade.
 
 use kv_cluster::handshake::{Hello, Purpose, ServerIdentity, Welcome};
 use kv_cluster::protocol::{
@@ -84,7 +84,7 @@ fn handshake(sent: &mut EncodedMessages) {
     );
 }
 
-/// Requests from clients, which servers also forward.
+/// Client requests, which servers can also forward.
 fn key_value(sent: &mut EncodedMessages) {
     let request = |call| Request { op: Op { client_id: 1, op_id: 2 }, call };
     sent.add_all(

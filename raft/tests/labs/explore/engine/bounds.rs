@@ -1,4 +1,4 @@
-//! The bounds of an exploration: the number of servers, and how often each kind of event may happen.
+//! The bounds of an exploration: the number of servers, and how many times each kind of event can occur.
 //!
 //! Users specify them as `servers=3 timeouts=2 …` or as the name of a preset. An exploration covers every interleaving
 //! of events within its bounds.
@@ -8,14 +8,14 @@ use raft::core::{Index, Saved, Server, UnsafeMode};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Limits on how often each kind of event can occur.
+/// Limits on how many times each kind of event can occur.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bounds {
     /// The name of the preset, or "own".
     pub(crate) name: String,
     /// The value of each bound in [`KEYS`].
     numbers: BTreeMap<&'static str, u64>,
-    /// The initial contents of the disks, as lines of a script.
+    /// The initial disk contents, as script lines.
     pub(crate) disks: Vec<String>,
 }
 
@@ -34,7 +34,7 @@ pub(crate) const KEYS: [(&str, u64, u64, &str); 22] = [
     ("changes", 0, 15, "total number of requested membership changes"),
     ("apart", 1, 5, "maximum number of servers that one change adds or removes"),
     ("transfers", 0, 15, "total number of requested leadership transfers"),
-    ("waits", 0, 15, "total number of timeouts of changes and transfers"),
+    ("waits", 0, 15, "total number of membership change and transfer timeouts"),
     (
         "mode",
         0,
@@ -80,7 +80,7 @@ pub(crate) const PRESETS: [Preset; 12] = [
     ),
     (
         "old-entries",
-        "lab 2B: entries of earlier terms with three servers and three elections",
+        "lab 2B: entries from earlier terms, with three servers and three elections",
         "servers=3 timeouts=3 log=1 entries=1",
         &[],
     ),
@@ -104,13 +104,13 @@ pub(crate) const PRESETS: [Preset; 12] = [
     ),
     (
         "figure8",
-        "Figure 8: entries of earlier terms, with four elections and two commands",
+        "Figure 8: entries from earlier terms, with four elections and two commands",
         "servers=3 timeouts=4 proposals=2 log=1 entries=1",
         &[],
     ),
     (
         "members",
-        "lab 4A: up to two of three voters are removed or added again while leaders fail",
+        "lab 4A: up to two of three voters are removed or re-added while leaders fail",
         "servers=3 timeouts=2 changes=1 apart=2 log=1",
         &[],
     ),

@@ -1,7 +1,7 @@
 //! The exploration engine. It calls the core directly and does not depend on the simulated world, so it can also run in
 //! the process that hosts the student's code and report its results to the judging program.
 //!
-//! - `bounds`: limits on how often each kind of event can occur
+//! - `bounds`: limits on how many times each kind of event can occur
 //! - `server`: one server, and the effect of an event on it
 //! - `states`: the states of the cluster, and the possible actions in each of them
 //! - `search`: a breadth-first search through the states
@@ -46,13 +46,13 @@ pub(crate) fn explore(bounds: &Bounds, samples: u32) -> ExplorationResult {
 /// exploration.
 const SAMPLES: u32 = 20;
 
-/// The prefix of a request to explore. Requests to a core never start with this byte.
+/// The prefix of an exploration request. Requests to a core never start with this byte.
 const EXPLORE_PREFIX: &[u8] = b"explore ";
 
 /// Asks the other process to explore within the bounds of a preset.
 pub(crate) fn explore_remotely(preset: &str, ask: &mut scenario::RequestHandler) -> ExplorationResult {
     let answer = ask(&[EXPLORE_PREFIX, preset.as_bytes()].concat());
-    decode(&answer).unwrap_or_else(|_| panic!("the response to an exploration cannot be decoded"))
+    decode(&answer).unwrap_or_else(|_| panic!("the exploration response cannot be decoded"))
 }
 
 /// The prefix of a request for the student's script for a mode.

@@ -10,11 +10,11 @@ use crate::properties::View;
 use crate::script::{Message, role_word, timer_word};
 use raft::core::Server;
 
-/// The error for a core that behaved differently when the same history was repeated, because it stores state outside
+/// The error for a core that behaved differently when the same history was replayed, because it stores state outside
 /// its fields.
 pub(crate) struct NotDeterministic;
 
-/// Returns the script of a history. The properties are checked while it plays.
+/// Returns the script for a history. The properties are checked while it plays.
 pub(crate) fn script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
     match States::new(bounds) {
         Ok(begun) => write(bounds, begun, path).map(|(script, ..)| script),
@@ -110,7 +110,7 @@ impl ScriptWriter {
             Action::Server(place, ServerAction::Crash(keep)) => {
                 self.lines.push(format!("crash {} keep={keep}", server(place)));
                 self.lines.push(format!("restart {}", server(place)));
-                // The crashed server no longer waits for replies, even to calls that had timed out.
+                // The crashed server is no longer waiting for replies, even to calls that had timed out.
                 let of_it = |packet: &&mut Packet| {
                     packet.from == server(place) && matches!(packet.message, Message::Request(_))
                 };

@@ -31,7 +31,7 @@ struct VisitedSet {
     ends: Vec<u64>,
     /// The state from which each state was first reached.
     parents: Vec<u32>,
-    /// The numbers of the states, indexed by the hashes of their rows.
+    /// The state numbers, indexed by row hash.
     table: HashTable<u32>,
     hasher: FxBuildHasher,
 }
@@ -76,7 +76,7 @@ fn row<'a>(rows: &'a [u32], ends: &[u64], number: u32) -> &'a [u32] {
     &rows[begin as usize..ends[number as usize] as usize]
 }
 
-/// The number of states between two calls of `progress`.
+/// The number of states between calls to `progress`.
 const PROGRESS_INTERVAL: u32 = 1 << 15;
 
 /// A search in progress.

@@ -1,4 +1,4 @@
-//! A server in an exploration: a core, its disk, and the effects that are waiting for writes.
+//! A server in an exploration: a core, its disk, and the effects that are waiting for writes to become durable.
 //!
 //! It drives a core the way the driver does: it passes inputs to the core, writes to the disk, and sends messages once
 //! [`Release`] permits it. Unlike the driver, it keeps its complete state in a single value that can be copied,
@@ -75,13 +75,13 @@ pub(super) enum Event<'a> {
     Snapshot,
     /// An administrator requests these voters.
     Change(Vec<Server>),
-    /// An administrator requests a leadership transfer to that server.
+    /// An administrator requests a leadership transfer to the given server.
     Transfer(Server),
     /// The given number of unsynced writes become durable, oldest first.
     Sync(usize),
     /// The server crashes and restarts. The given number of unsynced writes survive.
     Crash(usize),
-    /// That peer has crashed and is no longer waiting for replies.
+    /// The given peer has crashed and is no longer waiting for replies.
     PeerCrashed(Server),
 }
 
@@ -94,7 +94,7 @@ pub(super) struct Outcome {
     pub(super) broken: Option<PropertyViolation>,
 }
 
-/// Returns the service's state at that index.
+/// Returns the service's state at `index`.
 pub(super) fn snapshot_data(index: Index) -> String {
     format!("upto{index}")
 }
@@ -106,7 +106,7 @@ pub(super) struct Identity<'a> {
     pub(super) config: &'a Config,
 }
 
-/// A server while it handles an event.
+/// A server that is handling an event.
 struct EventContext<'a> {
     identity: Identity<'a>,
     out: Outcome,
@@ -226,7 +226,7 @@ impl EventContext<'_> {
         }
         if after.term < before.term || after.commit_index < before.commit_index {
             let sentence = format!(
-                "{me} went back from term {} and commit index {} to term {} and commit index {}",
+                "{me} regressed from term {} and commit index {} to term {} and commit index {}",
                 before.term, before.commit_index, after.term, after.commit_index
             );
             self.report_violation("State Machine Safety", "Figure 2", sentence);
@@ -342,29 +342,25 @@ fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
     match &packet.message {
         Message::Request(Req::Vote(args)) => (!knows_vote(args.term, me)).then(|| {
             format!(
-                "{me} requested a vote from {to} in term {}, but its disk does not contain that \
-                candidacy",
+                "{me} requested a vote from {to} in term {}, but has not persisted that candidacy",
                 args.term
             )
         }),
         Message::Reply(Req::Vote(args), Rep::Vote(rep)) if rep.granted => {
             (!knows_vote(args.term, args.candidate)).then(|| {
-                format!("{me} voted for {to} in term {}, but its disk does not contain that vote", args.term)
+                format!("{me} voted for {to} in term {}, but has not persisted that vote", args.term)
             })
         }
         Message::Reply(Req::Append(args), Rep::Append(rep)) if rep.success && disk.hard.term <= args.term => {
             let mut entries = args.entries.iter().zip(args.prev_index + 1..);
             let (_, index) = entries.find(|(entry, index)| !has(*index, entry.term))?;
-            Some(format!("{me} acknowledged entry {index} to {to}, but its disk does not contain it"))
+            Some(format!("{me} acknowledged entry {index} to {to}, but has not persisted it"))
         }
         Message::Reply(Req::Install(args), Rep::Install(rep))
             if rep.installed && disk.hard.term <= args.term && !has(args.last_index, args.last_term) =>
         {
             let upto = args.last_index;
-            Some(format!(
-                "{me} acknowledged the snapshot up to {upto} to {to}, but its disk does not \
-                contain it"
-            ))
+            Some(format!("{me} acknowledged the snapshot up to {upto} to {to}, but has not persisted it"))
         }
         _ => None,
     }

@@ -5,7 +5,7 @@
 //! state.
 //!
 //! Invariants
-//! - Numbers are assigned in the order of discovery, which depends only on the code and the bounds.
+//! - Numbers are assigned in discovery order, which depends only on the code and the bounds.
 //! - An action that changes nothing is omitted: delivering such a message is equivalent to losing it.
 //!
 //! Decision: a lost message is one that is never delivered, so losses need no action. A link carries a bounded number
@@ -37,7 +37,7 @@ pub(crate) enum Action {
     Fail(u8),
 }
 
-/// An action of a server, its disk or its service that involves no message.
+/// An action by a server, its disk or its service that involves no message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ServerAction {
     Timer(Timer),
@@ -65,7 +65,7 @@ struct Transition {
     server: u32,
     /// All messages that were sent.
     sent: Box<[u32]>,
-    /// The sent messages that can arrive at all.
+    /// The sent messages that can actually arrive.
     kept: Rc<[u32]>,
     broken: Option<Box<PropertyViolation>>,
 }
@@ -75,7 +75,7 @@ const BUDGET: usize = 0;
 const HISTORY: usize = 2;
 const SERVERS: usize = 3;
 
-/// The kinds of action that are limited in number. The budget has four bits for each, in this order.
+/// The kinds of action that have a limit. The budget has four bits for each, in this order.
 #[rustfmt::skip]
 const BUDGETS: [&str; 11] = [
     "timeouts", "heartbeats", "checks", "proposals", "snapshots", "crashes", "duplicates", "failures",
@@ -155,7 +155,7 @@ impl States {
         Identity { me, config: &self.config }
     }
 
-    /// Returns the numbers of distinct server states, messages and transitions so far.
+    /// Returns the counts of distinct server states, messages and transitions so far.
     pub(super) fn interned_counts(&self) -> (u64, u64, u64) {
         (self.server_states.len() as u64, self.packets.len() as u64, self.transitions.len() as u64)
     }
@@ -370,8 +370,8 @@ impl States {
         Transition { server: number as u32, sent, kept, broken: outcome.broken.map(Box::new) }
     }
 
-    /// Returns whether a message can ever arrive. A reply cannot if no caller is waiting, and a heartbeat cannot if the
-    /// bounds exclude heartbeats.
+    /// Returns whether a message can ever arrive. Replies are undeliverable if no caller is waiting, and heartbeats are
+    /// undeliverable if the bounds exclude them.
     fn can_arrive(&self, number: u32) -> bool {
         let packet = self.packet(number);
         match &packet.message {

@@ -22,7 +22,7 @@ impl Message {
     }
 }
 
-/// The kind of a message. Requests and their replies have the same topic.
+/// The message kind. A request and its reply have the same topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Topic {
     PreVote,

@@ -19,7 +19,7 @@ pub(crate) struct Selector {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LinkSet {
     Link(Server, Server),
-    /// All links from and to this server.
+    /// All links to and from this server.
     Around(Server),
     All,
 }
@@ -34,7 +34,7 @@ impl LinkSet {
     }
 }
 
-/// The expectations of an `expect` line about a server. `None` means any value.
+/// What an `expect` line requires of a server. `None` matches any value.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Expected {
     pub(crate) role: Option<Role>,
@@ -70,8 +70,8 @@ pub(crate) struct ScriptedRequest {
     pub(crate) done: bool,
 }
 
-/// A line that performs a step or checks an expectation. The documentation of the script language ([`super`]) describes
-/// each of them.
+/// A line that performs a step or checks an expectation. The script language documentation ([`super`]) describes each
+/// variant.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Timeout(Server, Timer),
@@ -86,7 +86,7 @@ pub(crate) enum Step {
     /// Drops all messages on these links until they are healed.
     Cut(LinkSet),
     Heal(LinkSet),
-    /// Delivers the messages between these servers, or between all if none are named.
+    /// Delivers the messages between these servers, or between all servers if none are named.
     Settle(Vec<Server>),
     /// Elects the first server with the votes of the others.
     Elect(Server, Vec<Server>),
@@ -208,7 +208,7 @@ pub(crate) struct Script {
     pub(crate) durable: bool,
     pub(crate) max_entries: usize,
     pub(crate) max_chunk: usize,
-    /// Whether the properties of Figure 3 are checked after each step.
+    /// Whether the Figure 3 properties are checked after each step.
     pub(crate) invariants: bool,
     /// The entries up to this index were committed before the script starts.
     pub(crate) committed: Index,

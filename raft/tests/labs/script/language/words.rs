@@ -1,4 +1,4 @@
-//! Parses the words of a script's lines. Each function returns `None` if a word is invalid.
+//! Parses the words in a script line. Each function returns `None` if a word is invalid.
 
 use super::message::Topic;
 use super::step::{Expected, LinkSet, ScriptedRequest, Selector};
@@ -70,7 +70,7 @@ pub(crate) fn selector(words: &[&str]) -> Option<Selector> {
     Some(Selector { from: from.parse().ok()?, to: to.parse().ok()?, topic, position: place })
 }
 
-/// Parses `s1->s2`, or `s1` for all links from and to it.
+/// Parses `s1->s2`, or `s1` for all links to and from that server.
 pub(crate) fn link_set(word: &str) -> Option<LinkSet> {
     match word.split_once("->") {
         Some((from, to)) => Some(LinkSet::Link(from.parse().ok()?, to.parse().ok()?)),
