@@ -244,7 +244,7 @@ impl Raft {
     /// Changes the cluster's membership. New servers catch up first; then they become voters through a joint
     /// configuration (§6). Completes when the new configuration is committed.
     ///
-    /// All servers must be able to reach the new ones beforehand; see [`set_peer`](Raft::meet).
+    /// All servers must be able to reach the new ones beforehand; see [`set_peer`](Raft::set_peer).
     ///
     /// # Errors
     /// Returns an error if the change failed. The membership is then unchanged, except that after

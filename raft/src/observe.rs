@@ -9,20 +9,23 @@
 //! Decision: `Recv` contains the state after the step and the timers that it set, so the rules E8 and E9 need only that
 //! record. Rejected: an event for every timer that is set, because every heartbeat would add one.
 
+mod effects;
 mod entries;
 mod messages;
+
 use crate::core::{
-    AppendArgs, Change, Durable, Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State,
-    Term, Timer, VoteArgs, Write, reserved,
+    Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer, VoteArgs,
+    Write, reserved,
 };
-pub use entries::operation;
+use effects::{append_entry, changed, delivered, taken, written};
 use entries::{configuration, configurations, ids, named};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
 use messages::reply_details;
 use std::collections::BTreeSet;
-use xxhash_rust::xxh3::xxh3_64;
 
+pub use effects::synced;
+pub use entries::operation;
 pub use messages::{request_details, sent};
 
 #[doc(hidden)]
@@ -387,69 +390,5 @@ impl Observer {
             self.joined = true;
             record(Event::ServerJoined { server_id: self.me });
         }
-    }
-}
-
-/// Returns the event for a completed sync.
-pub fn synced(durable: &Durable) -> Event {
-    Event::Durable {
-        term: durable.hard.term,
-        voted_for: durable.hard.vote,
-        last_index: durable.last.0,
-        last_term: durable.last.1,
-        snap_index: durable.snap,
-    }
-}
-
-/// Returns the event for a snapshot that the service provided, if the core accepted it.
-fn taken(step: &Step<'_>) -> Option<Event> {
-    let Input::Snapshot { index, data } = step.input else { return None };
-    step.effects.iter().any(|effect| matches!(effect, Effect::Write(Write::Snapshot(_)))).then(|| {
-        let term = step.log.term_at(*index).unwrap_or(0);
-        Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) }
-    })
-}
-
-/// Returns the event for a delivery to the service.
-fn delivered(effect: &Effect) -> Option<Event> {
-    match effect {
-        Effect::Apply { index, command, .. } => {
-            Some(Event::Apply { index: *index, operation: xxh3_64(command) })
-        }
-        Effect::Restore(snap) => {
-            Some(Event::SnapshotInstalled { index: snap.index, term: snap.term, digest: xxh3_64(&snap.data) })
-        }
-        _ => None,
-    }
-}
-
-fn written(after: &State, write: &Write) -> Event {
-    match write {
-        Write::Hard(hard) => {
-            Event::LogWrite { term: hard.term, voted_for: hard.vote, from: 0, entries: vec![] }
-        }
-        Write::Log(change) => changed(after, change),
-        Write::Snapshot(snap) => Event::SnapshotWrite {
-            index: snap.index,
-            term: snap.term,
-            digest: xxh3_64(reserved::split_snapshot(&snap.data).1),
-        },
-        Write::Compact { upto } => Event::LogCompact { upto: *upto },
-    }
-}
-
-fn changed(after: &State, change: &Change) -> Event {
-    let entries = ids(&change.entries, change.from).collect();
-    Event::LogWrite { term: after.term, voted_for: after.voted_for, from: change.from, entries }
-}
-
-fn append_entry(to: Server, args: &AppendArgs) -> Event {
-    Event::AppendEntry {
-        to,
-        term: args.term,
-        prev_index: args.prev_index,
-        prev_term: args.prev_term,
-        entries: ids(&args.entries, args.prev_index.saturating_add(1)).collect(),
-        leader_commit: args.commit,
     }
 }

@@ -248,7 +248,7 @@ fn violations_are_explained() {
         text,
         "
 E3 s2 voted twice in term 4: first for s1, then for s3.
-  rule:     A server votes for at most one candidate per term, also across
+  rule:     A server votes for at most one candidate per term, even across
             restarts. It may repeat its vote for the same candidate.
   source:   Raft §5.2 (each server votes for at most one candidate in a given
             term); §5.4.1; Figure 2, votedFor

@@ -1,7 +1,7 @@
 //! The command line: its commands, options and help.
 
-use crate::decisions::Verdict;
 use crate::delivery::cli::GradesArgument;
+use crate::grades::decisions::Verdict;
 use crate::sandbox::Level;
 use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroUsize;

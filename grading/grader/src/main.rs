@@ -3,8 +3,9 @@
 use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::{
-    adjust, archive, checkout, class, delivery, diff, exam, example, interview, locked, sandbox, selftest,
-    settle, show,
+    commands::adjust, commands::archive, commands::checkout, commands::class, commands::diff,
+    commands::example, commands::locked, commands::settle, commands::show, delivery, exam, interview,
+    sandbox, selftest,
 };
 use labs::error::CliError;
 use std::ffi::OsString;

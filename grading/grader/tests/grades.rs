@@ -2,15 +2,17 @@
 
 use clap::Parser;
 use grader::cli::{Cli, Command};
-use grader::gradebook::{Gradebook, Member, Row};
-use grader::kit::Kit;
-use grader::original_tests::OriginalTests;
+use grader::commands::regrade::Regrade;
+use grader::grades::gradebook::{Gradebook, Member, Row};
+use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab};
+use grader::grades::store::Store;
 use grader::people::{Adjustment, Adjustments, MatchedClass, MatchedStudent, Person, Rubric};
-use grader::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab};
-use grader::regrade::Regrade;
-use grader::session::Work;
-use grader::store::Store;
-use grader::{class, diff, example, seeds, show, summary};
+use grader::runner::kit::Kit;
+use grader::runner::original_tests::OriginalTests;
+use grader::runner::session::Work;
+use grader::{
+    commands::class, commands::diff, commands::example, commands::show, grades::summary, runner::seeds,
+};
 use labs::student_files::OWN_CORE;
 use scenario::line::Listed;
 use std::collections::BTreeMap;

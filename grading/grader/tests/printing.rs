@@ -1,9 +1,9 @@
 //! Tests that text written by students cannot control the instructor's terminal.
 
 use crate::delivery::row;
-use grader::gradebook::Member;
-use grader::record::Status;
-use grader::store::Store;
+use grader::grades::gradebook::Member;
+use grader::grades::record::Status;
+use grader::grades::store::Store;
 use std::path::Path;
 use std::process::Command;
 

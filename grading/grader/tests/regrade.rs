@@ -1,16 +1,16 @@
 //! Tests of regrading a class during a term: changes are reported, and students see only their own data.
 
 use crate::grades::{row, store, student, text};
-use grader::gradebook::{Gradebook, Member};
+use grader::grades::gradebook::{Gradebook, Member};
+use grader::grades::record::{Status, Student};
 use grader::people::{Adjustment, Adjustments, Rubric};
-use grader::record::{Status, Student};
-use grader::{diff, show, summary};
+use grader::{commands::diff, commands::show, grades::summary};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
 /// Creates a team of two whose submission ID is the first member's login.
-fn team() -> (tempfile::TempDir, grader::store::Store) {
+fn team() -> (tempfile::TempDir, grader::grades::store::Store) {
     let (folder, store) = store(&[student("zoe", [Status::Passed, Status::Failed], "x")]);
     let member = |id: &str, name: &str, email: &str| Member {
         id: id.to_owned(),
@@ -225,7 +225,7 @@ fn dry_run(class: &Path, more: &[&str]) -> (Option<i32>, String) {
 #[test]
 fn the_handouts_list_every_test() {
     let kit = crate::grades::kit();
-    let tests = grader::prepared::KitArtifacts::tests_in_handouts(&kit);
+    let tests = grader::runner::prepared::KitArtifacts::tests_in_handouts(&kit);
     let parts: Vec<&str> = kit.list.parts.iter().map(|part| part.lab.as_str()).collect();
     assert!(parts.iter().all(|part| tests.iter().any(|test| test.part == *part)), "{tests:?}");
     let lab1: u32 = tests.iter().filter(|test| test.part == "lab1").map(|test| test.points).sum();
@@ -270,7 +270,7 @@ fn dry_run_reports_the_errors_of_a_real_run() {
     );
     let mut zoe = student("zoe", [Status::Passed; 2], "");
     zoe.parts.get_mut("lab2a").expect("lab2a was graded").terms.seeds.secret = true;
-    let store = grader::store::Store::create(&out).expect("the folder is writable");
+    let store = grader::grades::store::Store::create(&out).expect("the folder is writable");
     store.save(&zoe).expect("the folder is writable");
     refused(&[], "final grades for lab2a");
     std::fs::write(out.join("Adjustments.TOML"), "[[adjustment]]\nid = 1\npionts = 2\n")

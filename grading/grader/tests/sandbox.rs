@@ -1,11 +1,11 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
 #![cfg(target_os = "linux")]
 
+use grader::runner::submission::start_judge;
+use grader::runner::toolchain::Toolchain;
+use grader::runner::workshop::{Product, Workshop};
 use grader::sandbox::doctor::examine;
 use grader::sandbox::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox};
-use grader::submission::start_judge;
-use grader::toolchain::Toolchain;
-use grader::workshop::{Product, Workshop};
 use labs::targets::Binary;
 use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

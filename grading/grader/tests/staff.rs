@@ -3,10 +3,10 @@
 use crate::grades::{kit, row, store, student, text};
 use clap::Parser;
 use grader::cli::{Cli, Command};
-use grader::decisions::{Decisions, Verdict};
-use grader::gradebook::{Gradebook, Member};
-use grader::record::Status;
-use grader::{show, summary};
+use grader::grades::decisions::{Decisions, Verdict};
+use grader::grades::gradebook::{Gradebook, Member};
+use grader::grades::record::Status;
+use grader::{commands::show, grades::summary};
 
 #[test]
 fn commands_find_students_by_name_and_whole_groups() {
@@ -58,7 +58,7 @@ fn commands_find_students_by_name_and_whole_groups() {
     else {
         panic!("expected the command `adjust`")
     };
-    grader::adjust::main(&arguments).expect("the folder is writable");
+    grader::commands::adjust::main(&arguments).expect("the folder is writable");
     let rows = Gradebook::load(&store).expect("the data is readable").rows;
     assert_eq!(rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [17.5, 17.5, 0.0, 0.0]);
 }
@@ -90,7 +90,7 @@ fn dry_run_lists_submissions_by_student() {
     let found = grader::intake::find(place).expect("a class");
     let list = grader::people::ClassList::load(&place.join("class.csv")).expect("a list");
     let linked = grader::people::link(Some(&list), &found.submissions);
-    let table = grader::dry_run::table(&found, &linked, &kit().list);
+    let table = grader::commands::dry_run::table(&found, &linked, &kit().list);
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(
         lines[0],
@@ -125,7 +125,7 @@ fn settle(folder: &tempfile::TempDir, words: &[&str]) -> Result<(), String> {
     let Command::Settle(arguments) = Cli::parse_from(words).command else {
         panic!("expected the command `settle`")
     };
-    grader::settle::main(&arguments).map(drop).map_err(|why| why.sentence)
+    grader::commands::settle::main(&arguments).map(drop).map_err(|why| why.sentence)
 }
 
 #[test]
@@ -144,8 +144,10 @@ fn held_submissions_are_not_zero_before_a_decision() {
     assert!(class.contains("lab2: median 12.5") && class.contains("1 not fully graded"), "{class}");
     let before = summary::load_previous(&store).expect("the data is readable");
     settle(&folder, &["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
-    let told =
-        grader::diff::changes_since(&before, &Gradebook::load(&store).expect("the data is readable").rows);
+    let told = grader::commands::diff::changes_since(
+        &before,
+        &Gradebook::load(&store).expect("the data is readable").rows,
+    );
     assert!(told.contains("  bob: ? → 0\n"), "{told}");
     let points = || Gradebook::load(&store).expect("the data is readable").rows[1].points("lab2");
     assert_eq!((points().points, points().open), (0.0, 0.0));
@@ -178,7 +180,8 @@ fn approved_submissions_are_graded() {
     };
     assert_eq!(arguments.verdict, Verdict::Grade);
     assert_eq!(
-        grader::settle::record_decision(&store, &alice, &arguments).expect("the folder is writable"),
+        grader::commands::settle::record_decision(&store, &alice, &arguments)
+            .expect("the folder is writable"),
         ["lab2a"]
     );
     let decisions = Decisions::load(&store).expect("the data is readable");
@@ -195,7 +198,7 @@ fn approved_submissions_are_graded() {
     // The wording of notes can change between versions, so if there are any files, only the files are compared.
     let mut reviewed = alice.clone();
     reviewed.parts.get_mut("lab2a").expect("lab2a was graded").files = "some".to_owned();
-    grader::settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
+    grader::commands::settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
     let reworded = ["`b.zip` cannot be read completely".to_owned()];
     assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded).contains("lab2a"));

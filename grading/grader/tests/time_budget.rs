@@ -1,7 +1,7 @@
 //! Tests of the time limit for a submission's tests.
 
-use grader::record::{Seeds, Test};
-use grader::time_budget::{ReferenceTimes, TimeBudget};
+use grader::grades::record::{Seeds, Test};
+use grader::runner::time_budget::{ReferenceTimes, TimeBudget};
 use std::time::{Duration, Instant};
 
 const SEEDS: Seeds = Seeds { first: 0, count: 10, secret: false };

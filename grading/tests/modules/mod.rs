@@ -70,17 +70,32 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     };
     let files = labs::files::paths_below(folder).expect("the folder is readable");
     let files = files.iter().filter(|path| path.ends_with(".rs") && !path.starts_with("bin/"));
+    // Modules re-export the former names of their own items from there. No code depends on them.
+    let files = files.filter(|path| *path != "deprecated.rs");
     let (roots, files): (Vec<_>, Vec<_>) =
         files.partition(|path| ["lib.rs", "main.rs"].contains(&path.as_str()));
     let offered: BTreeMap<String, String> = roots.iter().flat_map(|path| reexports(&read(path))).collect();
-    let module = |path: &str| path.split('/').next().unwrap_or(path).trim_end_matches(".rs").to_owned();
+    // A folder whose `mod.rs` only declares modules sorts files by topic. Each of them counts as a module of its own.
+    let is_topic = |path: &&&String| {
+        path.ends_with("/mod.rs") && read(path).items.iter().all(|item| matches!(item, Item::Mod(_)))
+    };
+    let topics: BTreeSet<&str> =
+        files.iter().filter(is_topic).filter_map(|path| path.strip_suffix("/mod.rs")).collect();
+    let qualified = |first: &str, second: &str| {
+        if topics.contains(first) { format!("{first}::{second}") } else { first.to_owned() }
+    };
+    let module = |path: &str| {
+        let mut names = path.trim_end_matches(".rs").split('/');
+        qualified(names.next().unwrap_or_default(), names.next().unwrap_or_default())
+    };
     let modules: BTreeSet<String> = files.iter().map(|path| module(path)).collect();
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for path in files {
+    for path in &files {
         let mut names = Imports::default();
         names.visit_file(&read(path));
         let own = module(path);
-        for (first, _) in names.0 {
+        for (first, second) in names.0 {
+            let first = qualified(&first, &second);
             let used = if modules.contains(&first) { Some(&first) } else { offered.get(&first) };
             uses.entry(own.clone()).or_default().extend(used.filter(|one| **one != own).cloned());
         }

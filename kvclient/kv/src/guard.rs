@@ -18,9 +18,10 @@ use nix::errno::Errno;
 use nix::sys::prctl::set_child_subreaper;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::{Pid, close, setsid};
+use nix::unistd::{Pid, close, getppid, getsid, setsid};
 use rustix::io::{FdFlags, fcntl_setfd};
 use serde::{Deserialize, Serialize};
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, PipeWriter, Write};
 use std::os::fd::{AsRawFd, RawFd};
@@ -34,6 +35,8 @@ use tokio::sync::watch;
 /// The name under which this program runs as a guard. Its command line contains neither `kv` nor the command, so
 /// killing those by name does not kill the guard.
 const GUARD_NAME: &str = "lock-guard";
+/// The name under which this program waits for the guard and then becomes the command.
+const LAUNCHER_NAME: &str = "lock-launcher";
 /// Grace period for processes to exit while the lock is still held.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// Interval between checks for exited processes.
@@ -139,11 +142,11 @@ impl Drop for Running {
 /// Runs as a guard if this process was started as one. Returns when all supervised processes have exited.
 pub(crate) fn main() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
-    if arguments.next()? != GUARD_NAME {
-        return None;
-    }
-    let orders = arguments.next()?.to_str()?.parse().ok()?;
-    Some(match guard(orders) {
+    let name = arguments.next().filter(|name| name == GUARD_NAME || name == LAUNCHER_NAME)?;
+    let number = arguments.next()?.to_str()?.parse().ok()?;
+    let result =
+        if name == GUARD_NAME { guard(number) } else { Err(launch(Pid::from_raw(number), arguments)) };
+    Some(match result {
         Ok(code) => ExitCode::from(code as u8),
         Err(why) => {
             eprintln!("error: {why}");
@@ -160,15 +163,30 @@ fn guard(orders: RawFd) -> Result<i32, String> {
     let orders = listen(orders.map_err(|why| format!("cannot read messages from `kv`: {why}"))?);
     set_child_subreaper(true).map_err(|why| format!("cannot adopt the command's processes: {why}"))?;
     let Ok(GuardMessage::Run { command, grace }) = orders.recv() else { return Ok(1) };
-    let (program, arguments) = command.split_first().ok_or("the command is empty")?;
-    let started = Command::new(program).args(arguments).spawn();
-    let main = started.map_err(|why| format!("cannot run `{}`: {why}", program.escape_debug()))?.id();
+    let mut launcher = Command::new("/proc/self/exe");
+    let started = launcher.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(command).spawn();
+    let main = started.map_err(|why| format!("cannot start a process for the command: {why}"))?.id();
     let mut children = Children { main: Some(Pid::from_raw(main as i32)), code: None };
-    // Called after the command has started, so that the command stays in the session of `kv`. This fails only for a
+    // Called after the launcher has started, so that the command stays in the session of `kv`. This fails only for a
     // process group leader, which the guard never is.
     let _ = setsid();
     supervise(&mut children, &orders, grace);
     Ok(children.code.unwrap_or(1))
+}
+
+/// Replaces this process with the command, once the guard has its own session. Until then, a signal to the process group
+/// of `kv` would kill the guard too, and a command that had already left the group would outlive its lock. Returns only
+/// on failure.
+fn launch(guard: Pid, mut command: impl Iterator<Item = OsString>) -> String {
+    while getsid(Some(guard)) != Ok(guard) {
+        if getppid() != guard {
+            return "the guard process was killed before the command started".to_owned();
+        }
+        sleep(Duration::from_millis(1));
+    }
+    let Some(program) = command.next() else { return "the command is empty".to_owned() };
+    let why = Command::new(&program).args(command).exec();
+    format!("cannot run `{}`: {why}", program.to_string_lossy().escape_debug())
 }
 
 /// Forwards messages from `kv` to a channel, which closes when `kv` exits.

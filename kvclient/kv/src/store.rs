@@ -114,7 +114,7 @@ pub(crate) async fn delete_all(asking: &Requester, which: &KeySelection) -> Resu
     let delete = Delete { keys: which.keys(), previous: false };
     let answer = asking.execute(&Command::Do(Operation::Delete(delete))).await?;
     let Done::Delete(count, _) = answer.done else { unreachable!("a deletion returns a count") };
-    print(&format!("deleted {count}\n"))
+    print(&format!("{count} deleted\n"))
 }
 
 /// Discards all revisions before the given revision, which defaults to the current one.

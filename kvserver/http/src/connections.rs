@@ -75,7 +75,7 @@ impl Connection {
     }
 
     /// Called when data has been received.
-    fn on_read(&self) {
+    fn record_activity(&self) {
         let mut state = lock(&self.state);
         (state.activity, state.since) = (state.activity.max(Activity::Receiving), Instant::now());
     }
@@ -306,7 +306,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedStream<S> {
         let before = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if into.filled().len() > before {
-            self.connection.on_read();
+            self.connection.record_activity();
         }
         read
     }

@@ -35,7 +35,7 @@ pub async fn run(api: Api) -> Result<(), StepError> {
                 }
             }
             Err(StepError::Kubernetes(why)) if has_status(&why, 403) || has_status(&why, 404) => {
-                return Err(StepError::Refused(format!("{why}. Apply all manifests of the operator")));
+                return Err(StepError::Refused(format!("{why}. Apply all of the operator's manifests")));
             }
             Err(why) => tracing::warn!("{why}"),
         }

@@ -33,7 +33,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab5_04_used_before", 10,
             "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", used_before),
         scenario("lab5_05_missing_segment", 10,
-            "A segment in the middle of the log is missing. Recovery must report damage instead of ending \
+            "A segment in the middle of the log is missing. Recovery must report corruption instead of truncating \
              the log there.", missing_segment),
         scenario("lab5_06_rot", 20,
             "A single bit on the disk has flipped. Either no data is affected, or recovery reports the \

@@ -238,7 +238,7 @@ fn process_exit() {
     for _ in 0..2 {
         let (why, at) = run_until_stuck(|| std::process::exit(0));
         assert_eq!(why, Stuck::Exit);
-        assert!(at.contains("an_exit"), "{at}");
+        assert!(at.contains("process_exit"), "{at}");
     }
     let (why, _) = run_until_stuck(|| std::process::abort());
     assert!(matches!(why, Stuck::Signal(_)), "{why:?}");
@@ -283,7 +283,7 @@ fn infinite_loop_and_recursion() {
         std::hint::black_box(recurse_forever(1));
     });
     assert_eq!(why, Stuck::Stack);
-    assert!(at.contains("deeper"));
+    assert!(at.contains("recurse_forever"));
 }
 
 /// Allocates at every recursion depth.

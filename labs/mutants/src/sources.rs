@@ -91,7 +91,10 @@ impl Sources {
         let text = |path: &str| all.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let mut names = Names::default();
         for path in all.keys().filter(|path| path.ends_with(".rs") && path.contains("/src/")) {
-            if ["raft/", "kvserver/src/", "kvclient/src/"].iter().any(|of| path.starts_with(of)) {
+            if ["raft/", "labrpc/types/src/raft.rs", "kvserver/src/", "kvclient/src/"]
+                .iter()
+                .any(|of| path.starts_with(of))
+            {
                 names.read(&text(path).unwrap_or_default());
             }
         }

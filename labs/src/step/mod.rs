@@ -114,7 +114,7 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let shared = Arc::new(Shared { code, built: Condvar::new(), session, workspace });
     if arguments.binary.is_none() {
         let watching = shared.clone();
-        std::thread::spawn(move || watching.rebuild_on_change());
+        std::thread::spawn(move || watching.rebuild_after_edits());
     }
     let news = match arguments.questions {
         None => "Whenever you save your code, the page replays the same steps with the new version.",
@@ -309,7 +309,7 @@ impl Shared {
     }
 
     /// Rebuilds the code whenever it changes.
-    fn rebuild_on_change(&self) {
+    fn rebuild_after_edits(&self) {
         let mut sources = Sources::scan(&self.workspace.root);
         let packages = [self.program().0.directory().to_owned()];
         loop {

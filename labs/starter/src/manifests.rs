@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use toml_edit::{DocumentMut, Item, Table, TableLike};
 
 const MANIFEST: &str = "Cargo.toml";
+const LOCK: &str = "Cargo.lock";
 const CONFIG: &str = ".cargo/config.toml";
 
 /// Removes references to unneeded files, crates and dependencies from the manifests and aliases in `files`. `course`
@@ -50,8 +51,29 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
         names.extend(removed["package"]["name"].as_str().map(str::to_owned));
     }
     remove_profiles(&mut manifest, &names);
+    remove_profiles(&mut manifest, &unused_crates(course, dependencies)?);
     files.insert(MANIFEST.to_owned(), manifest.to_string().into_bytes());
     remove_aliases(files, &names)
+}
+
+/// Returns the third-party crates in the course's lock file that these dependencies do not need.
+fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> Result<BTreeSet<String>, String> {
+    if !course.contains_key(LOCK) {
+        return Ok(BTreeSet::new());
+    }
+    let lock = parse_manifest(course, LOCK)?;
+    let packages = lock.get("package").and_then(Item::as_array_of_tables).into_iter().flatten();
+    let mut unused: Vec<&Table> = packages.filter(|package| package.contains_key("source")).collect();
+    let name = |package: &Table| package["name"].as_str().unwrap_or_default().to_owned();
+    let mut needed: Vec<String> = dependencies.into_iter().collect();
+    while let Some(next) = needed.pop() {
+        for package in unused.extract_if(.., |package| name(package) == next) {
+            let entries = package.get("dependencies").and_then(Item::as_array).into_iter().flatten();
+            // An entry is a name, followed by a version if there are several.
+            needed.extend(entries.filter_map(|entry| Some(entry.as_str()?.split(' ').next()?.to_owned())));
+        }
+    }
+    Ok(unused.into_iter().map(name).collect())
 }
 
 /// Removes the profile settings for these packages, because cargo would warn about them on every command.

@@ -77,7 +77,7 @@ fn other_systems_are_told_what_is_missing_and_how_to_get_linux() {
         let facts = Facts { os: Some(os), ..healthy() };
         let (health, text) = diagnosis_line(&facts, "system");
         assert_eq!((health, diagnose(&facts)[0].name), (Health::Warn, "system"));
-        assert!(text.contains(name) && text.contains("endless loops") && text.contains(way), "{text}");
+        assert!(text.contains(name) && text.contains("infinite loops") && text.contains(way), "{text}");
     }
 }
 

@@ -94,7 +94,7 @@ fn an_election_can_be_played_and_explained() {
     browser.press(&format!("{s1} h2 .fact"));
     let because = browser.text("#because");
     assert!(
-        because.contains("s1 is leader because of step") && because.contains("s2 sent Answer to RequestVote"),
+        because.contains("s1 is leader because of step") && because.contains("s2 sent Reply to RequestVote"),
         "{because}"
     );
     // Goes back a step, takes another branch, and returns to the first one.
@@ -125,7 +125,7 @@ fn an_impossible_step_is_explained_and_not_added() {
     browser.eval("act('deliver s1->s2 install')");
     assert_eq!(browser.text("#verdict"), "✗ stopped");
     assert!(
-        browser.text("#sentence").contains("has sent s2 no InstallSnapshot"),
+        browser.text("#sentence").contains("No InstallSnapshot message or reply from s1 to s2"),
         "{}",
         browser.text("#sentence")
     );

@@ -6,7 +6,7 @@
 //! - `snapshot`: snapshots and log compaction (lab 2D)
 //! - `read`: linearizable reads without log entries (lab 3A)
 //! - `membership`: membership changes and leadership transfer (lab 4A)
-//! - `settle`, `left_out`: the kit's part of labs 4A and 4B
+//! - `settle`, `omitted_steps`: the kit's part of labs 4A and 4B
 //!
 //! Invariant: only the `become_*` functions change the role; the one exception is `on_timeout_now`.
 //!

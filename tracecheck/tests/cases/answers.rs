@@ -90,8 +90,7 @@ fn violations() -> Cases {
             &["s1#28 the response"])
         .fail("a confirmation older than the get",
             put_answered().still_leads(2).asks(GET, &get_call(), 1).read_point(1, 2).answer_lost(1, "a"),
-            "s1 responded to c1/2 (`get x`) with \"a\", but since the get was invoked, only 1 of 3 servers (its \
-             own) had confirmed that s1 is the coordinator of term 1; a quorum is 2.",
+            "s1 responded to c1/2 (`get x`) with \"a\", but since the get was invoked, only 1 of 3 servers (s1) had confirmed that s1 is the coordinator of term 1; a quorum is 2.",
             &["s1#31 treats its leadership as confirmed", "s1#32 the response"])
         .fail("a confirmation of an older get",
             put_answered().still_leads(2).read_point(1, 2).asks(GET, &get_call(), 1).answer_lost(1, "a"),

@@ -53,16 +53,16 @@ fn leader_commits() -> Cases {
     };
     Cases::of("L3")
         .fail("only the leader has the entry", leader().commit(1, 1, &[FIRST]).end(),
-            "s1 committed entry 1 in term 1 when 1 of 3 servers had it (its own); a quorum is 2.",
+            "s1 committed entry 1 in term 1 when 1 of 3 servers had it (s1); a quorum is 2.",
             &["s1#10 copy 1: entry 1 of term 1", "s1#11 committed"])
         .fail("Figure 8: an entry of an earlier term is committed by counting",
             figure_8().commit(1, 4, &[(1, 1, 11)]).end(),
             "s1 committed entry 1 from the earlier term 1 when 1 of 5 servers had a later entry from its current \
-             term 4 (its own); a quorum is 3.",
+             term 4 (s1); a quorum is 3.",
             &["s1#13 copy 1: entry 3 of term 4", "s1#17 committed"])
         .fail("an acknowledgement that has not arrived",
             leader().copy(1, 2, 1, (0, 0), &[FIRST]).commit(1, 1, &[FIRST]).end(),
-            "s1 committed entry 1 in term 1 when 1 of 3 servers had it (its own); a quorum is 2.",
+            "s1 committed entry 1 in term 1 when 1 of 3 servers had it (s1); a quorum is 2.",
             &["s1#10 copy 1: entry 1 of term 1", "s2#6 entry 1, which s1 could not have known about", "s1#13 committed"])
         .fail("the leader's own copy is not on disk", commit_with_real_disks(false),
             "s1 committed entry 1 in term 1 when 1 of 3 servers had it (s2); a quorum is 2.",
@@ -75,7 +75,7 @@ fn leader_commits() -> Cases {
                 .commit(1, 4, &[(1, 1, 11), (2, 2, 22), (3, 4, 43)]).end(), 3)
         .fail("an entry of an earlier term, acknowledged by a server simulated by the test", old_entry_on_simulated_server(),
             "s1 committed entry 1 from the earlier term 1 when 1 of 3 servers had a later entry from its current \
-             term 2 (its own); a quorum is 2.",
+             term 2 (s1); a quorum is 2.",
             &["s1#11 copy 1: entry 2 of term 2", "s1#15 committed"])
         .pass("a copy on a server simulated by the test", played(), 1)
         .unknown("a write is missing", missing(), "may include replicas of entry 1")

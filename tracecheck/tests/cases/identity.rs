@@ -63,7 +63,7 @@ fn numbers() -> Cases {
             &["c1#2 c1/5 is invoked", "c1#4 the next Invoke"])
         .fail("another client's number", Script::clerk().invoke(OP, &call).tell(c(1), foreign).closed(),
             "c1 recorded the Invoke of c2/1, which belongs to another client.",
-            &["c1#3 another client's event"])
+            &["c1#3 another client's operation"])
         .fail("a return from another operation", Script::clerk().invoke(OP, &call).back(op(1, 2), done()).closed(),
             "c1 returned from c1/2 while its current operation was c1/1.",
             &["c1#2 c1/1 is invoked", "c1#3 the record for c1/2"])

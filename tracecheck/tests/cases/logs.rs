@@ -131,14 +131,14 @@ fn in_order() -> Cases {
     Cases::of("L8")
         .fail("an entry is skipped", applies(&[2, 4]).end(),
             "s1 applied entry 4, but skipped entry 3.",
-            &["s1#18 applied up to 2", "s1#19 applies 4"])
+            &["s1#18 applied up to 2", "s1#19 applies entry 4"])
         .fail("an entry is applied twice", applies(&[2, 3, 3]).end(),
             "s1 applied entry 3 again, even though it had already applied all entries up to 3.",
-            &["s1#19 applied up to 3", "s1#20 applies 3"])
+            &["s1#19 applied up to 3", "s1#20 applies entry 3"])
         .fail("an entry is applied before it is committed",
             Script::committed(&FOUR_ENTRIES[..2]).write(1, &FOUR_ENTRIES[2..]).apply(1, 2, 12).apply(1, 3, 13).end(),
             "s1 applied entry 3, even though its commit index was only 2.",
-            &["s1#17 applied up to 2", "s1#18 applies 3"])
+            &["s1#17 applied up to 2", "s1#18 applies entry 3"])
         .fail("the commit index decreases",
             Script::committed(&FOUR_ENTRIES).set(1, |state| state.commit_index = 3).timeout(1).end(),
             "s1 moved its commit index back from 4 to 3.",
@@ -150,7 +150,7 @@ fn in_order() -> Cases {
         .pass("in order, without the no-op", applies(&[2, 3, 4]).end(), 3)
         .pass("past a configuration that a snapshot compacts in the same step", compacted_with(0).end(), 1)
         .fail("past an operation that a snapshot compacts in the same step", compacted_with(12).end(),
-            "s1 applied entry 3, but had not passed the snapshot up to 3 to its service.", &["s1#19 applies 3"])
+            "s1 applied entry 3, but had not passed the snapshot up to 3 to its service.", &["s1#19 applies entry 3"])
         .pass("again after a restart", restarted(), 5)
         .pass("after a snapshot", applies(&[2]).installed(1, 3, 1, 7).apply(1, 4, 14).end(), 2)
         .unknown("no state", applies(&[2]).strip_state(Action::Apply).end(), "s1#18 (Apply) has no state")

@@ -70,7 +70,7 @@ fn long_runs_are_trimmed_to_the_events_before_the_violation() {
     let trace = cli.file("run.jsonl", violating_trace("E3").text());
     let ran = cli.run(&["view", &trace, "--limit", "8"]);
     assert!(ran.out.contains(": 8 events, E3 was violated\n"), "{}", ran.out);
-    assert!(ran.out.contains("before"), "{}", ran.out);
+    assert!(ran.out.contains("10 earlier and 2 later"), "{}", ran.out);
     let text = fs::read_to_string(page(&cli, &violating_trace("E3"), &["--limit", "8"]))
         .expect("the page was written");
     assert!(

@@ -7,11 +7,11 @@
 
 use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
-use crate::gradebook::{Gradebook, Row};
+use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::store::Store;
 use crate::intake::{self, Platform, Submission};
 use crate::people::{Adjustment, Index, Person};
-use crate::store::Store;
-use crate::{page, seeds, summary};
+use crate::{grades::summary, page, runner::seeds};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::collections::BTreeSet;

@@ -5,10 +5,10 @@
 mod returned;
 
 use crate::cli::ExamArguments;
+use crate::commands::show;
+use crate::grades::store::Store;
 use crate::intake::CRATES;
 use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, error_message, student_seed, submitted_rows};
-use crate::show;
-use crate::store::Store;
 use labs::error::CliError;
 use labs::targets;
 use std::collections::BTreeMap;

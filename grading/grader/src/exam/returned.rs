@@ -1,15 +1,15 @@
 //! Grades the returned exam folders and adds the points to the part's grades.
 
 use super::{ANSWER, solutions_folder};
-use crate::class;
 use crate::cli::{ExamArguments, RunArguments};
+use crate::commands::class;
 use crate::delivery::cli::MachinesArguments;
-use crate::gradebook::Gradebook;
+use crate::grades::gradebook::Gradebook;
+use crate::grades::record::{Status, format_points};
+use crate::grades::store::Store;
 use crate::naming;
 use crate::people::{self, Adjustment, Adjustments, AppendOutcome};
-use crate::record::{Status, format_points};
-use crate::store::Store;
-use crate::{show, summary};
+use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -1,7 +1,7 @@
 //! The examiner's interview sheet for one student. Each question comes with a collapsible answer.
 
 use super::{Question, Task};
-use crate::gradebook::Row;
+use crate::grades::gradebook::Row;
 use crate::page::{escape_html, page};
 use std::fmt::Write;
 

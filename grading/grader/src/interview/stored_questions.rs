@@ -1,8 +1,8 @@
 //! Stores generated questions, so that an interrupted command can resume.
 
 use super::{Question, QuestionKey};
-use crate::gradebook::Row;
-use crate::store::{Store, hash};
+use crate::grades::gradebook::Row;
+use crate::grades::store::{Store, hash};
 use labs::error::CliError;
 use labs::files::Files;
 use std::collections::BTreeSet;
@@ -105,8 +105,8 @@ fn file(out: &Path, id: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::{Question, QuestionCache, file, load, save};
-    use crate::gradebook::{Member, Row};
-    use crate::store::Store;
+    use crate::grades::gradebook::{Member, Row};
+    use crate::grades::store::Store;
     use labs::error::CliError;
     use std::path::Path;
 

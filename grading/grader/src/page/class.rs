@@ -2,8 +2,8 @@
 //! contains no names.
 
 use super::{escape_html, page};
-use crate::gradebook::Gradebook;
-use crate::record::{Status, Student, TestResult, format_points, labs};
+use crate::grades::gradebook::Gradebook;
+use crate::grades::record::{Status, Student, TestResult, format_points, labs};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 

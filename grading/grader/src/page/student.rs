@@ -1,8 +1,8 @@
 //! A student's page: their points and, for each test that did not pass, the report that their own kit would print.
 
 use super::{escape_html, page};
-use crate::gradebook::Row;
-use crate::record::{Status, TestResult, format_points, labs};
+use crate::grades::gradebook::Row;
+use crate::grades::record::{Status, TestResult, format_points, labs};
 use std::fmt::Write;
 
 /// Returns the page.

@@ -1,6 +1,6 @@
 //! The hostile submissions in `grading/grader/hostile`.
 
-use crate::kit::Kit;
+use crate::runner::kit::Kit;
 use labs::files::Files;
 use serde::Deserialize;
 use std::collections::BTreeMap;

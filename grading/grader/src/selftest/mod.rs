@@ -5,15 +5,15 @@
 
 pub mod hostile;
 
+use crate::grades::record::{Status, Test};
 use crate::intake::{self, Submission};
-use crate::kit::Kit;
-use crate::prepared::KitArtifacts;
-use crate::record::{Status, Test};
+use crate::runner::kit::Kit;
+use crate::runner::prepared::KitArtifacts;
+use crate::runner::seeds::SeedsByPart;
+use crate::runner::submission::{Grader, SubmittedFiles};
+use crate::runner::time_budget::ReferenceTimes;
+use crate::runner::workshop::Workshop;
 use crate::sandbox::{Level, Sandbox};
-use crate::seeds::SeedsByPart;
-use crate::submission::{Grader, SubmittedFiles};
-use crate::time_budget::ReferenceTimes;
-use crate::workshop::Workshop;
 use clap::Args;
 use hostile::{HostileSubmission, Targets};
 use labs::error::CliError;

@@ -1,7 +1,7 @@
 //! Tests for what a bundle must and must not contain.
 
 use grader::delivery::bundle::{BundleConfig, tree};
-use grader::kit::Kit;
+use grader::runner::kit::Kit;
 use labs::files;
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -2,8 +2,8 @@
 
 use super::{class, row};
 use grader::delivery::export::gradebook::{self, FilledGradebook, Platform, fill};
-use grader::gradebook::Gradebook;
-use grader::record::Status;
+use grader::grades::gradebook::Gradebook;
+use grader::grades::record::Status;
 use labs::error::CliError;
 
 const CANVAS: &str = "\

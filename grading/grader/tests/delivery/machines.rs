@@ -1,15 +1,15 @@
 //! Tests for grading a class on several machines and merging the results.
 
 use super::row;
-use grader::decisions::{Decision, Verdict};
 use grader::delivery::cli::{MachinesArguments, MergeArguments};
 use grader::delivery::machines;
 use grader::delivery::shard::Shard;
-use grader::gradebook::Gradebook;
+use grader::grades::decisions::{Decision, Verdict};
+use grader::grades::gradebook::Gradebook;
+use grader::grades::record::{Seeds, Status, Student};
+use grader::grades::store::Store;
 use grader::intake::Submission;
-use grader::record::{Seeds, Status, Student};
-use grader::seeds;
-use grader::store::Store;
+use grader::runner::seeds;
 use std::path::Path;
 
 const CLASS: [&str; 6] = ["alice", "bob", "carol", "dave", "erin", "frank"];

@@ -6,8 +6,8 @@ mod machines;
 mod pages;
 mod platforms;
 
-use grader::gradebook::{Gradebook, Member, Row};
-use grader::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
+use grader::grades::gradebook::{Gradebook, Member, Row};
+use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
 
 /// Creates a student with results: part, test, points and status.
 pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64, Status)]) -> Row {

@@ -1,8 +1,8 @@
 //! Tests of the feedback pages that are sent to students.
 
 use super::row;
-use grader::record::Status;
-use grader::store::Store;
+use grader::grades::record::Status;
+use grader::grades::store::Store;
 use std::io::Read;
 use std::path::Path;
 use std::process::Command;

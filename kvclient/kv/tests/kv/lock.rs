@@ -136,6 +136,17 @@ fn nothing_outlives_a_killed_process_group() {
 
 #[cfg(target_os = "linux")]
 #[test]
+fn a_command_starts_only_after_its_guard_has_left_the_process_group() {
+    let three = TestCluster::start();
+    // Uses only builtins, to read the guard's session ID as early as possible.
+    let script = "read -r pid _ _ _ _ session _ < /proc/$PPID/stat; echo $((session - pid))";
+    for _ in 0..20 {
+        assert_eq!(three.ok(&["lock", "early", "--", "sh", "-c", script]), "0\n");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
 fn terminal_is_restored_after_a_command_is_killed() {
     let three = TestCluster::start();
     let file = three.folder.path().join("file");

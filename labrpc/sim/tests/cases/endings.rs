@@ -50,7 +50,7 @@ fn virtual_time_is_limited() {
             sim.sleep(Duration::from_millis(100)).await;
         }
     });
-    let expected = "The test did not finish within the run's 3 s of virtual time.";
+    let expected = "The test did not finish within the run's limit of 3 s of virtual time.";
     assert_eq!(outcome, Outcome::Aborted(Abort::TimeUp(expected.to_owned())));
 }
 

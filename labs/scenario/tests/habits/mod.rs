@@ -188,7 +188,7 @@ fn external_waits_are_not_judged() -> Result<(), String> {
     assert_eq!(always.verdict, RunVerdict::NotJudged, "{report}");
     assert_eq!(always.cause.map(|cause| cause.kind), Some(CauseKind::NotJudged));
     assert!(
-        report.contains("no progress for 1 s of real time") && report.contains("tried twice"),
+        report.contains("no progress for 1 s of real time") && report.contains("attempted twice"),
         "{report}"
     );
     let once = run("outside_once");

@@ -124,7 +124,7 @@ fn passing_but_irreproducible_runs_fail() -> Result<(), String> {
 fn unmet_expectations_show_elections_not_heartbeats() -> Result<(), String> {
     let report = report("lab2b_04_nobody_leads", 0);
     let rows = |what: &str| report.lines().filter(|line| line.contains(what)).count();
-    assert_eq!((rows("election timeout"), rows("asks for pre-votes")), (5, 5), "the last ten: {report}");
+    assert_eq!((rows("election timeout"), rows("requests pre-votes")), (5, 5), "the last ten: {report}");
     // The witness itself is preserved.
     assert!(report.contains("^ follows in term 1, under s1"), "{report}");
     let end = "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";

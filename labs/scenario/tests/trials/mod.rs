@@ -64,7 +64,7 @@ fn virtual_time_can_be_limited() -> Result<(), String> {
     };
     let (enough, short) = (run("3"), run("1"));
     assert!(enough.contains("\"verdict\":\"pass\""), "{enough}");
-    assert!(short.contains("within the run's 1 s of virtual time"), "{short}");
+    assert!(short.contains("within the run's limit of 1 s of virtual time"), "{short}");
     Ok(())
 }
 

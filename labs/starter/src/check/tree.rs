@@ -12,6 +12,8 @@ use std::process::{Command, Stdio};
 /// A distinct debug level, so that cargo keeps separate build artifacts for packages that differ between the starter
 /// and the course.
 const DEBUG_LEVEL: &str = "'line-directives-only'";
+/// Each scenario runs only a few times here, so building takes longer than testing.
+const OPT_LEVEL: &str = "opt-level=1";
 
 /// The directory. Its path is always the same, so that only changes are rebuilt.
 #[derive(Debug)]
@@ -47,7 +49,9 @@ impl<'a> Tree<'a> {
         mirror(files, &self.workspace.root).map_err(CliError::failed)?;
         let differ = sharing::differing_files(files, &self.all);
         let differ = differ.into_iter().chain(self.list.files());
-        self.own = ModifiedPackages::containing(files, differ, DEBUG_LEVEL).map_err(CliError::failed)?;
+        self.own = ModifiedPackages::containing(files, differ, DEBUG_LEVEL)
+            .map_err(CliError::failed)?
+            .with_setting(OPT_LEVEL);
         self.own.copy_mtimes(files, &self.course.root, &self.workspace.root).map_err(CliError::failed)
     }
 

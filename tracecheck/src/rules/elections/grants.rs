@@ -7,7 +7,7 @@ use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp
 
 /// Whether the candidate's log is at least as up to date as the voter's (§5.4.1). The terms of the last entries are
 /// compared first, then the lengths.
-fn is_up_to_date(candidate: &State, voter: &State) -> bool {
+fn has_recent_enough_log(candidate: &State, voter: &State) -> bool {
     (candidate.last_term, candidate.last_index) >= (voter.last_term, voter.last_index)
 }
 
@@ -68,7 +68,7 @@ impl Rule for UpToDate {
             return;
         }
         let Some((theirs, asked)) = candidate_log(cx, voter, term, candidate, tally) else { return };
-        if is_up_to_date(&theirs, &own) {
+        if has_recent_enough_log(&theirs, &own) {
             return tally.met();
         }
         let sentence = format!(
@@ -175,7 +175,7 @@ impl Refusal<'_> {
     }
 
     fn check_log_behind(&self, (theirs, asked): (State, Stamp)) -> Option<Failure> {
-        if !is_up_to_date(&theirs, &self.own) {
+        if !has_recent_enough_log(&theirs, &self.own) {
             return None;
         }
         let (candidate, voter) = (self.candidate, self.voter);

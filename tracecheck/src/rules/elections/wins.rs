@@ -14,7 +14,7 @@ pub(crate) const E4: RuleInfo = RuleInfo {
         distinct voters.",
     source: "Raft §5.2 (a candidate wins with votes from a majority of the servers in the full cluster)",
     explanation: "\
-A candidate wins when a majority of all voters, not just of those that replied, has voted for it in this term. Every
+A candidate wins when a majority of all voters, not just those that replied, has voted for it in this term. Every
 server counts once, however often its reply arrives, and the candidate's own vote counts too. Only votes that
 have reached the candidate count, not those still in transit.
 Common bugs: counting replies instead of servers, so that a retry counts twice; counting late votes from an

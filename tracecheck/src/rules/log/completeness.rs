@@ -136,7 +136,7 @@ fn report_missing_entry(
             format!("its entry {index} has term {}", slot.term)
         }
         EntryLookup::Beyond => format!("its log has no entry {index}"),
-        _ => format!("it has a different operation there"),
+        _ => "it has a different operation there".to_owned(),
     };
     let failure = Failure::new(
         format!(

@@ -14,13 +14,13 @@ pub mod autograder;
 pub mod tree;
 
 use crate::delivery::cli::{BundleArguments, Host};
-use crate::kit::Kit;
+use crate::grades::record::Seeds;
+use crate::grades::store::Store;
 use crate::people::Rubric;
-use crate::record::Seeds;
+use crate::runner::kit::Kit;
+use crate::runner::seeds::SeedsByPart;
+use crate::runner::session::{Options, PreparedKit};
 use crate::sandbox::Level;
-use crate::seeds::SeedsByPart;
-use crate::session::{Options, PreparedKit};
-use crate::store::Store;
 use labs::error::CliError;
 use labs::files::Files;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //! starter's crates, so no crate is duplicated.
 
 use super::{BundleConfig, CONFIG_FILE};
-use crate::kit::{BUNDLED_STARTER_DIR, Kit};
+use crate::runner::kit::{BUNDLED_STARTER_DIR, Kit};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::collections::BTreeSet;
@@ -42,7 +42,7 @@ pub fn files(kit: &Kit, plan: &BundleConfig) -> Result<Files, CliError> {
             path.strip_prefix(*package)
                 .is_some_and(|rest| rest.starts_with('/') && !rest.starts_with("/tests/"))
         };
-        PACKAGES.iter().any(inside) || path == crate::kit::CORES || path == "Cargo.lock"
+        PACKAGES.iter().any(inside) || path == crate::runner::kit::CORES || path == "Cargo.lock"
     };
     let own = course.iter().filter(|(path, _)| is_of_grader(path));
     tree.extend(own.map(|(path, bytes)| (path.clone(), bytes.clone())));

@@ -16,9 +16,9 @@ use super::columns::{self, TOTAL};
 use super::matching::{Matches, match_people};
 use super::table::Table;
 use crate::delivery::text::sanitize;
-use crate::gradebook::Gradebook;
+use crate::grades::gradebook::Gradebook;
+use crate::grades::record::{format_points, lab};
 use crate::people::{ClassList, Index};
-use crate::record::{format_points, lab};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! Matches gradebook entries to graded students.
 
-use crate::gradebook::Row;
+use crate::grades::gradebook::Row;
 use crate::intake::{Identity, Platform};
 use crate::people::Index;
 use std::collections::{BTreeMap, BTreeSet};

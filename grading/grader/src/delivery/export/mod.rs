@@ -9,9 +9,9 @@ pub mod table;
 
 use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, SubmissionArguments};
 use crate::delivery::platforms::{self, Format};
-use crate::gradebook::Gradebook;
-use crate::seeds;
-use crate::store::Store;
+use crate::grades::gradebook::Gradebook;
+use crate::grades::store::Store;
+use crate::runner::seeds;
 use gradebook::{FilledGradebook, Platform};
 use labs::error::CliError;
 use labs::suggest;

@@ -7,9 +7,9 @@
 //! file. Moss is not offered because it does not support Rust.
 
 use crate::delivery::cli::{SimilarityArguments, Tool};
-use crate::kit::Kit;
-use crate::store::{Store, hash};
-use crate::summary::escape_formula;
+use crate::grades::store::{Store, hash};
+use crate::grades::summary::escape_formula;
+use crate::runner::kit::Kit;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::path::Path;

@@ -4,15 +4,15 @@
 //! conditions.
 
 use super::{FILE, Shard, ShardRecord};
-use crate::decisions::Decisions;
 use crate::delivery::cli::MergeArguments;
-use crate::gradebook::{Member, PEOPLE, RUBRIC};
+use crate::grades::decisions::Decisions;
+use crate::grades::gradebook::{Member, PEOPLE, RUBRIC};
+use crate::grades::record::{GradingConditions, Student};
+use crate::grades::store::Store;
+use crate::grades::summary;
+use crate::grades::summary::report;
 use crate::people::Adjustments;
-use crate::record::{GradingConditions, Student};
-use crate::seeds;
-use crate::store::Store;
-use crate::summary;
-use crate::summary::report;
+use crate::runner::seeds;
 use labs::error::CliError;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

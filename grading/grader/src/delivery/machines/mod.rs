@@ -9,10 +9,10 @@ pub use merge::merge;
 
 use crate::delivery::cli::{MachinesArguments, SeedsArguments};
 use crate::delivery::shard::Shard;
+use crate::grades::store::Store;
 use crate::intake::Submission;
-use crate::kit::Kit;
-use crate::seeds::{self, SeedsByPart};
-use crate::store::Store;
+use crate::runner::kit::Kit;
+use crate::runner::seeds::{self, SeedsByPart};
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::path::Path;

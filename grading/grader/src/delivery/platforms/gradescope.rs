@@ -11,8 +11,8 @@
 
 use super::MAX_OUTPUT_CHARS;
 use crate::delivery::text::{sanitize, truncate};
-use crate::gradebook::Row;
-use crate::record::{Status, TestResult, format_points};
+use crate::grades::gradebook::Row;
+use crate::grades::record::{Status, TestResult, format_points};
 
 use serde::Serialize;
 use std::collections::BTreeSet;

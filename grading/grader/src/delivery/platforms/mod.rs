@@ -6,7 +6,7 @@
 pub(super) mod gradescope;
 mod other_formats;
 
-use crate::gradebook::Row;
+use crate::grades::gradebook::Row;
 use labs::error::CliError;
 use std::collections::BTreeSet;
 

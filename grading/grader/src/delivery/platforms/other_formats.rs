@@ -2,8 +2,8 @@
 
 use super::MAX_OUTPUT_CHARS;
 use crate::delivery::text::{sanitize, truncate};
-use crate::gradebook::Row;
-use crate::record::{Points, Status, TestResult, format_points};
+use crate::grades::gradebook::Row;
+use crate::grades::record::{Points, Status, TestResult, format_points};
 use jiff::Timestamp;
 use labs::error::CliError;
 use serde_json::{Value, json};

@@ -7,6 +7,7 @@
 //! - `search`: a breadth-first search through the states
 //! - `script_writer`: converts a history to a script
 
+mod actions;
 pub(crate) mod bounds;
 pub(crate) mod script_writer;
 pub(crate) mod search;

@@ -3,9 +3,10 @@
 //! In a script, messages that the exploration considers lost stay in flight and are never delivered. A message is
 //! therefore identified by its link, its topic and its position among the matching messages.
 
+use super::actions::{Action, ServerAction};
 use super::bounds::Bounds;
 use super::server::{Caller, Packet, snapshot_data};
-use super::states::{Action, ServerAction, States};
+use super::states::States;
 use crate::properties::View;
 use crate::script::{Message, role_word, timer_word};
 use raft::core::Server;

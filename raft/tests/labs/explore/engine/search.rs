@@ -3,8 +3,9 @@
 //! The search stores every state, along with the state from which it was first reached. States are compared in full
 //! rather than by hash, so two different states are never confused.
 
+use super::actions::Action;
 use super::bounds::Bounds;
-use super::states::{Action, States};
+use super::states::States;
 use crate::properties::PropertyViolation;
 use hashbrown::HashTable;
 use rustc_hash::{FxBuildHasher, FxHashSet};

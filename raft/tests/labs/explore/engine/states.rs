@@ -12,6 +12,7 @@
 //! of messages, and a new one replaces the oldest. Rejected: an action that drops a message, which multiplies the
 //! number of states without adding behaviour.
 
+use super::actions::{Action, ServerAction};
 use super::bounds::Bounds;
 use super::server::{Caller, Event, Identity, Outcome, Packet, ServerState};
 use super::summary::Summary;
@@ -23,33 +24,6 @@ use rustc_hash::{FxBuildHasher, FxHasher};
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
-
-/// A possible next action.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Action {
-    /// An action that affects only the server at this position.
-    Server(u8, ServerAction),
-    /// Delivers the message at this position among those in flight.
-    Deliver(u8),
-    /// Delivers the message and keeps a copy in flight.
-    Duplicate(u8),
-    /// The call that the message belongs to times out.
-    Fail(u8),
-}
-
-/// An action by a server, its disk or its service that involves no message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum ServerAction {
-    Timer(Timer),
-    Propose,
-    Snapshot,
-    /// An administrator requests these voters, given as a bitmask of servers.
-    Change(u8),
-    /// An administrator requests a leadership transfer to the server at this position.
-    Transfer(u8),
-    Sync(u8),
-    Crash(u8),
-}
 
 /// An [`Event`] that identifies its message by number.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,14 +1,14 @@
 //! Regrades stored submissions under the original conditions: each part with the files that were submitted for it, the
 //! same seeds, and the same released solution.
 
-use crate::gradebook::{Gradebook, RUBRIC};
-use crate::kit::Kit;
-use crate::record::{Seeds, Student};
-use crate::seeds::SeedsByPart;
-use crate::session::{Options, PreparedKit, Work};
-use crate::store::Store;
-use crate::submission::SubmittedFiles;
-use crate::workshop::CourseLimits;
+use crate::grades::gradebook::{Gradebook, RUBRIC};
+use crate::grades::record::{Seeds, Student};
+use crate::grades::store::Store;
+use crate::runner::kit::Kit;
+use crate::runner::seeds::SeedsByPart;
+use crate::runner::session::{Options, PreparedKit, Work};
+use crate::runner::submission::SubmittedFiles;
+use crate::runner::workshop::CourseLimits;
 use labs::error::CliError;
 use std::collections::BTreeMap;
 

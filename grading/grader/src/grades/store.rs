@@ -8,7 +8,7 @@
 //!
 //! A student's file is written as soon as the submission is graded, so an interrupted run can resume.
 
-use crate::record::{FORMAT_VERSION, Student};
+use crate::grades::record::{FORMAT_VERSION, Student};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use serde::de::DeserializeOwned;

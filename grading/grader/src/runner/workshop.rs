@@ -8,10 +8,10 @@
 //! A file that does not compile is replaced by its stub and the build is retried, so a broken file affects only the
 //! labs that depend on it.
 
-use crate::kit::Kit;
 use crate::people::Rubric;
+use crate::runner::kit::Kit;
+use crate::runner::toolchain::Toolchain;
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
-use crate::toolchain::Toolchain;
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::{Binary, cargo_spawn_error};

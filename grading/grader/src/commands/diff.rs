@@ -2,13 +2,13 @@
 //!
 //! Invariant: every grade that dropped is marked at the start of its line and results in exit code 1.
 
-use crate::ceiling;
 use crate::cli::DiffArguments;
 use crate::delivery::text;
-use crate::gradebook::{Gradebook, Row};
-use crate::record::{PartResult, Status, TestResult, format_points};
-use crate::store::Store;
-use crate::summary;
+use crate::grades::ceiling;
+use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::record::{PartResult, Status, TestResult, format_points};
+use crate::grades::store::Store;
+use crate::grades::summary;
 use labs::error::CliError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -1,11 +1,11 @@
 //! `cargo grade adjust`: adds or deducts points, with a reason that the student can read.
 
 use crate::cli::AdjustArguments;
-use crate::kit::Kit;
+use crate::grades::record::{Points, format_points, lab};
+use crate::grades::store::Store;
 use crate::people::{self, Adjustment, Adjustments, AppendOutcome};
-use crate::record::{Points, format_points, lab};
-use crate::store::Store;
-use crate::{show, summary};
+use crate::runner::kit::Kit;
+use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::process::ExitCode;

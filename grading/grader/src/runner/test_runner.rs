@@ -3,8 +3,8 @@
 //! Each test runs with successive seeds until one fails. If a program crashes or hangs, the runner knows which test was
 //! in progress and continues with the remaining tests in a new process.
 
-use crate::record::{Seeds, Status, Test, TestResult};
-use crate::time_budget::TimeBudget;
+use crate::grades::record::{Seeds, Status, Test, TestResult};
+use crate::runner::time_budget::TimeBudget;
 use labs::error::CliError;
 use labs::targets::{self, Binary, Request, Termination, Traces};
 use scenario::line::{CauseKind, RunLine, RunVerdict};

@@ -1,19 +1,19 @@
 //! Grades the reference solution, then many submissions in parallel.
 
-use crate::decisions::Decisions;
-use crate::gradebook::Gradebook;
+use crate::grades::decisions::Decisions;
+use crate::grades::gradebook::Gradebook;
+use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
+use crate::grades::store::{Store, hash};
+use crate::grades::summary;
 use crate::intake::Submission;
-use crate::kit::{Kit, OPTIONAL_PARTS};
-use crate::original_tests::OriginalTests;
-use crate::prepared::{KitArtifacts, PartConditions};
-use crate::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
+use crate::runner::kit::{Kit, OPTIONAL_PARTS};
+use crate::runner::original_tests::OriginalTests;
+use crate::runner::prepared::{KitArtifacts, PartConditions};
+use crate::runner::seeds::SeedsByPart;
+use crate::runner::submission::{Grader, SubmittedFiles};
+use crate::runner::time_budget::ReferenceTimes;
+use crate::runner::workshop::{CourseLimits, Workshop};
 use crate::sandbox::{Level, Sandbox};
-use crate::seeds::SeedsByPart;
-use crate::store::{Store, hash};
-use crate::submission::{Grader, SubmittedFiles};
-use crate::summary;
-use crate::time_budget::ReferenceTimes;
-use crate::workshop::{CourseLimits, Workshop};
 use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
 use labs::run::default_jobs;

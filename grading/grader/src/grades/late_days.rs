@@ -4,8 +4,8 @@
 //!   lab never changes an earlier grade.
 //! - Parts with the same deadline are submitted together as one lab, so they share the late days they use.
 
+use crate::grades::record::{Points, Student, lab};
 use crate::people::{Lateness, Rubric};
-use crate::record::{Points, Student, lab};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@
 //! a fragment that occurs exactly once; a test checks this.
 
 use crate::cli::ExampleArguments;
-use crate::kit::Kit;
 use crate::planted_bugs::PLANTED_BUGS;
+use crate::runner::kit::Kit;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use std::process::ExitCode;

@@ -5,7 +5,7 @@
 //! - Each cause counts only in the first part that reveals it. Later parts build on the same code, and no student
 //!   should be penalized twice for one bug.
 
-use crate::record::{Ceiling, PartResult, Status, Student, format_points};
+use crate::grades::record::{Ceiling, PartResult, Status, Student, format_points};
 use std::collections::BTreeSet;
 
 /// The default cap, as a fraction of a part's points.

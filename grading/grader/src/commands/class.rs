@@ -1,23 +1,23 @@
 //! `cargo grade run`, `rerun` and `publish`.
 
 use crate::cli::{PublishArguments, RerunArguments, RunArguments};
+use crate::commands::diff;
+use crate::commands::dry_run;
+use crate::commands::regrade::Regrade;
 use crate::delivery::machines;
-use crate::diff;
-use crate::dry_run;
-use crate::gradebook::{self, Gradebook};
+use crate::grades::gradebook::{self, Gradebook};
+use crate::grades::record::Student;
+use crate::grades::store::Store;
 use crate::intake::{self, ClassContents};
-use crate::kit::Kit;
 use crate::naming;
-use crate::original_tests::OriginalTests;
 use crate::people::{self, ClassList, MatchedClass, Rubric};
-use crate::prepared::KitArtifacts;
-use crate::record::Student;
-use crate::regrade::Regrade;
-use crate::seeds::{self, SeedsByPart};
-use crate::session::{Options, PreparedKit, Work};
-use crate::store::Store;
-use crate::workshop::CourseLimits;
-use crate::{show, summary};
+use crate::runner::kit::Kit;
+use crate::runner::original_tests::OriginalTests;
+use crate::runner::prepared::KitArtifacts;
+use crate::runner::seeds::{self, SeedsByPart};
+use crate::runner::session::{Options, PreparedKit, Work};
+use crate::runner::workshop::CourseLimits;
+use crate::{commands::show, grades::summary};
 use labs::error::CliError;
 use scenario::last_result::SEEDS;
 use scenario::line::Listed;

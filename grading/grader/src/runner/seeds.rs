@@ -4,9 +4,9 @@
 //! regrades use the same ones, and the seeds of one part reveal nothing about those of the next. `cargo grade publish`
 //! publishes them part by part.
 
-use crate::kit::Kit;
-use crate::record::Seeds;
-use crate::store::Store;
+use crate::grades::record::Seeds;
+use crate::grades::store::Store;
+use crate::runner::kit::Kit;
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 //! A slow program never fails a test. Tests that are stopped are *not graded*, and an instructor decides: `cargo grade
 //! settle NAME grade` runs them without a time limit.
 
-use crate::record::{Seeds, Test};
+use crate::grades::record::{Seeds, Test};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

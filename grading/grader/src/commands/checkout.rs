@@ -2,13 +2,13 @@
 //! machine.
 
 use crate::cli::CheckoutArguments;
-use crate::kit::Kit;
-use crate::prepared::KitArtifacts;
-use crate::record::{Student, TestResult};
+use crate::grades::record::{Student, TestResult};
+use crate::grades::store::Store;
+use crate::runner::kit::Kit;
+use crate::runner::prepared::KitArtifacts;
+use crate::runner::workshop::Workshop;
 use crate::sandbox::Sandbox;
-use crate::store::Store;
-use crate::workshop::Workshop;
-use crate::{locked, show};
+use crate::{commands::locked, commands::show};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::targets;

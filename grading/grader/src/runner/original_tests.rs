@@ -1,7 +1,7 @@
 //! Pins a class to the tests and point values that were in effect when each part was first graded. A newer kit may test
 //! more than the students' starter promised.
 
-use crate::record::Student;
+use crate::grades::record::Student;
 use scenario::line::Listed;
 use std::collections::BTreeMap;
 

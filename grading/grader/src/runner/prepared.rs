@@ -1,11 +1,11 @@
 //! Artifacts that are built once per kit version and used for every submission: the lab 2 judge, which contains no
 //! student code, and the list of tests.
 
-use crate::kit::Kit;
-use crate::record::{GradingConditions, Test};
-use crate::store::hash;
-use crate::time_budget::ReferenceTimes;
-use crate::workshop::{CourseLimits, SERVICE, Workshop};
+use crate::grades::record::{GradingConditions, Test};
+use crate::grades::store::hash;
+use crate::runner::kit::Kit;
+use crate::runner::time_budget::ReferenceTimes;
+use crate::runner::workshop::{CourseLimits, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Binary;
@@ -65,14 +65,14 @@ impl KitArtifacts {
         std::fs::create_dir_all(&place).map_err(unwritable)?;
         let mut listed = Vec::new();
         // Building the service tests here saves time for the first submission.
-        for product in [crate::workshop::JUDGE, SERVICE] {
+        for product in [crate::runner::workshop::JUDGE, SERVICE] {
             let built = workshop.build(kit, &Files::new(), product)?;
             if let Some(why) = built.stopped {
                 return Err(CliError::failed(format!("cannot build the kit: {why}")));
             }
             for program in built.programs {
                 listed.extend(program.list()?);
-                if product == crate::workshop::JUDGE {
+                if product == crate::runner::workshop::JUDGE {
                     program.copy_to(judge.path())?;
                 }
             }

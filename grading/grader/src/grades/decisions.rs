@@ -3,8 +3,8 @@
 //! A decision applies only to the files that were reviewed. If a student submits different files, a new review is
 //! required.
 
-use crate::record::{PartResult, Status, Student};
-use crate::store::{Store, hash};
+use crate::grades::record::{PartResult, Status, Student};
+use crate::grades::store::{Store, hash};
 use clap::ValueEnum;
 use labs::error::CliError;
 use labs::files::Files;

@@ -3,12 +3,12 @@
 //! Each row represents a student, not a submission. A group's submission counts for all its members, and students
 //! without a submission also get a row. All grade files and tables are generated from these rows.
 
-use crate::decisions::Decisions;
+use crate::grades::decisions::Decisions;
+use crate::grades::late_days::{self, LateDays, LateParts};
+use crate::grades::record::{Points, Status, Student, format_points, lab};
+use crate::grades::store::Store;
 use crate::intake::Submission;
-use crate::late_days::{self, LateDays, LateParts};
 use crate::people::{Adjustment, Adjustments, Index, Lateness, MatchedClass, Person, Rubric, lateness_in};
-use crate::record::{Points, Status, Student, format_points, lab};
-use crate::store::Store;
 use jiff::Timestamp;
 use labs::error::CliError;
 use labs::student_files::StudentFiles;

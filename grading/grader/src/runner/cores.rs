@@ -1,7 +1,7 @@
 //! The helper program that runs each of a student's Raft cores in a separate process during grading.
 
+use crate::runner::workshop::Workshop;
 use crate::sandbox::{Job, Purpose};
-use crate::workshop::Workshop;
 use labs::error::CliError;
 use labs::targets::Binary;
 use std::path::{Path, PathBuf};

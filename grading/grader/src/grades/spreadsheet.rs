@@ -6,8 +6,8 @@
 //! - Excel turns `00417` into 417, a long number into 2.02E+16, and the group `1-12` into a date. Cells written as
 //!   `="00417"` stay unchanged. `class.csv` may contain the same form.
 
-use crate::gradebook::{Gradebook, Member, Row};
-use crate::record::{Points, format_points, labs};
+use crate::grades::gradebook::{Gradebook, Member, Row};
+use crate::grades::record::{Points, format_points, labs};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 

@@ -2,12 +2,12 @@
 
 use crate::cli::ShowArguments;
 use crate::delivery::text::single_line;
-use crate::gradebook::{Gradebook, Row};
+use crate::grades::gradebook::{Gradebook, Row};
+use crate::grades::record::{Status, Student, TestResult, format_points, labs};
+use crate::grades::store::Store;
+use crate::grades::summary;
 use crate::naming::normalize;
 use crate::people::{Index, Person};
-use crate::record::{Status, Student, TestResult, format_points, labs};
-use crate::store::Store;
-use crate::summary;
 use labs::error::CliError;
 use labs::run::wrap_report;
 use labs::suggest;

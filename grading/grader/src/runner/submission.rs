@@ -4,15 +4,15 @@
 //! runs in its own process. Labs 1 and 3 are judged inside the program that contains the student's service, so code
 //! that could interfere with the judge is rejected before the build.
 
-use crate::cores::CoresProcess;
+use crate::grades::record::{Seeds, Status, Test, TestResult};
 use crate::intake::{self, ExtractedFiles, Submission};
-use crate::kit::Kit;
-use crate::prepared::KitArtifacts;
-use crate::record::{Seeds, Status, Test, TestResult};
-use crate::seeds::SeedsByPart;
-use crate::test_runner;
-use crate::time_budget::{ReferenceTimes, TimeBudget};
-use crate::workshop::{BuildResult, CompileError, Product, SERVICE, Workshop};
+use crate::runner::cores::CoresProcess;
+use crate::runner::kit::Kit;
+use crate::runner::prepared::KitArtifacts;
+use crate::runner::seeds::SeedsByPart;
+use crate::runner::test_runner;
+use crate::runner::time_budget::{ReferenceTimes, TimeBudget};
+use crate::runner::workshop::{BuildResult, CompileError, Product, SERVICE, Workshop};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::targets::Binary;

@@ -1,12 +1,12 @@
 //! `cargo grade settle`: records the decision about a submission that was held for review.
 
 use crate::cli::SettleArguments;
-use crate::decisions::{Decision, Decisions, Verdict};
-use crate::record::{PartResult, Status, Student};
-use crate::regrade::Regrade;
-use crate::session::Options;
-use crate::store::Store;
-use crate::{diff, show, summary};
+use crate::commands::regrade::Regrade;
+use crate::grades::decisions::{Decision, Decisions, Verdict};
+use crate::grades::record::{PartResult, Status, Student};
+use crate::grades::store::Store;
+use crate::runner::session::Options;
+use crate::{commands::diff, commands::show, grades::summary};
 use labs::error::CliError;
 use std::collections::BTreeSet;
 use std::process::ExitCode;

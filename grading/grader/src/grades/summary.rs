@@ -1,11 +1,13 @@
 //! Writes the grades of a class as a terminal table, as JSON, and as pages. `spreadsheet` writes them as CSV.
 
-use crate::gradebook::{Gradebook, Member, Row};
-use crate::late_days::{self, LateDays};
+use crate::grades::gradebook::{Gradebook, Member, Row};
+use crate::grades::late_days::{self, LateDays};
+use crate::grades::record::{
+    FORMAT_VERSION, PartResult, Points, Student, TestResult, format_points, lab, labs,
+};
+use crate::grades::store::Store;
 use crate::people::{ADJUSTMENTS, Adjustment};
-use crate::record::{FORMAT_VERSION, PartResult, Points, Student, TestResult, format_points, lab, labs};
-use crate::store::Store;
-use crate::{page, seeds, spreadsheet};
+use crate::{grades::spreadsheet, page, runner::seeds};
 use labs::error::CliError;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

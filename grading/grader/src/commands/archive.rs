@@ -4,15 +4,15 @@
 //! was used for grading. The tree includes the solution, so the archive is for instructors only.
 
 use crate::cli::{ArchiveArguments, RehearseArguments};
-use crate::decisions;
-use crate::diff;
-use crate::gradebook::{Gradebook, PEOPLE, RUBRIC};
+use crate::commands::diff;
+use crate::commands::regrade::Regrade;
+use crate::grades::decisions;
+use crate::grades::gradebook::{Gradebook, PEOPLE, RUBRIC};
+use crate::grades::store::Store;
+use crate::grades::summary;
 use crate::naming;
 use crate::people;
-use crate::regrade::Regrade;
-use crate::session::Options;
-use crate::store::Store;
-use crate::summary;
+use crate::runner::session::Options;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;

@@ -1,0 +1,14 @@
+//! One file for each command of `cargo grade`. Larger commands have their own folders: `delivery`, `exam`, `interview`
+//! and `selftest`.
+
+pub mod adjust;
+pub mod archive;
+pub mod checkout;
+pub mod class;
+pub mod diff;
+pub mod dry_run;
+pub mod example;
+pub mod locked;
+pub mod regrade;
+pub mod settle;
+pub mod show;

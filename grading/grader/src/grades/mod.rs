@@ -1,0 +1,13 @@
+//! Turns test results into grades, and stores them.
+//!
+//! `record` defines the results and `store` their files. `gradebook` combines them with caps, late days and adjustments,
+//! and `summary` and `spreadsheet` write the outcome.
+
+pub(crate) mod ceiling;
+pub mod decisions;
+pub mod gradebook;
+pub mod late_days;
+pub mod record;
+pub(crate) mod spreadsheet;
+pub mod store;
+pub mod summary;

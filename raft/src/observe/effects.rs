@@ -1,0 +1,71 @@
+//! The events that follow from a single effect or sync, regardless of the server's history.
+
+use super::Step;
+use super::entries::ids;
+use crate::core::{AppendArgs, Change, Durable, Effect, Input, Server, State, Write, reserved};
+use labrpc::schema::Event;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Returns the event for a completed sync.
+pub fn synced(durable: &Durable) -> Event {
+    Event::Durable {
+        term: durable.hard.term,
+        voted_for: durable.hard.vote,
+        last_index: durable.last.0,
+        last_term: durable.last.1,
+        snap_index: durable.snap,
+    }
+}
+
+/// Returns the event for a snapshot that the service provided, if the core accepted it.
+pub(super) fn taken(step: &Step<'_>) -> Option<Event> {
+    let Input::Snapshot { index, data } = step.input else { return None };
+    step.effects.iter().any(|effect| matches!(effect, Effect::Write(Write::Snapshot(_)))).then(|| {
+        let term = step.log.term_at(*index).unwrap_or(0);
+        Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) }
+    })
+}
+
+/// Returns the event for a delivery to the service.
+pub(super) fn delivered(effect: &Effect) -> Option<Event> {
+    match effect {
+        Effect::Apply { index, command, .. } => {
+            Some(Event::Apply { index: *index, operation: xxh3_64(command) })
+        }
+        Effect::Restore(snap) => {
+            Some(Event::SnapshotInstalled { index: snap.index, term: snap.term, digest: xxh3_64(&snap.data) })
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn written(after: &State, write: &Write) -> Event {
+    match write {
+        Write::Hard(hard) => {
+            Event::LogWrite { term: hard.term, voted_for: hard.vote, from: 0, entries: vec![] }
+        }
+        Write::Log(change) => changed(after, change),
+        Write::Snapshot(snap) => Event::SnapshotWrite {
+            index: snap.index,
+            term: snap.term,
+            digest: xxh3_64(reserved::split_snapshot(&snap.data).1),
+        },
+        Write::Compact { upto } => Event::LogCompact { upto: *upto },
+    }
+}
+
+pub(super) fn changed(after: &State, change: &Change) -> Event {
+    let entries = ids(&change.entries, change.from).collect();
+    Event::LogWrite { term: after.term, voted_for: after.voted_for, from: change.from, entries }
+}
+
+pub(super) fn append_entry(to: Server, args: &AppendArgs) -> Event {
+    Event::AppendEntry {
+        to,
+        term: args.term,
+        prev_index: args.prev_index,
+        prev_term: args.prev_term,
+        entries: ids(&args.entries, args.prev_index.saturating_add(1)).collect(),
+        leader_commit: args.commit,
+    }
+}
