@@ -41,7 +41,7 @@ pub struct Header {
     /// The command that ran them.
     #[serde(default)]
     pub command: String,
-    /// The workspace's commit ([`labs::git::Git::commit`]), if git could determine it.
+    /// The workspace's commit ([`labs::git::Git::head_commit`]), if git could determine it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// Maximum number of seeds for each seeded scenario.

@@ -17,8 +17,8 @@ pub(crate) const K5: RuleInfo = RuleInfo {
 A retry may put an operation into the log twice. The second time, the service returns the first result again and
 changes nothing. To do this, it remembers each client's last operation and its result. This table is
 part of the service's state, and of its snapshots.
-The judge replays the log with a table of its own and compares every result, and every state that was restored from a
-snapshot.
+The judge replays the log with a table of its own and compares every result, and every state that was restored
+from a snapshot.
 Common bugs: no table of executed operations, or a single entry for all clients; snapshots without the table;
 recomputing the result for a duplicate; a state machine that uses the clock or random numbers.",
     example: include_str!("examples/K5.jsonl"),

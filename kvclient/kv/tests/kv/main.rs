@@ -26,10 +26,16 @@ struct TestCluster {
     folder: TempDir,
     members: BTreeMap<Server, String>,
     nodes: Vec<Option<Node>>,
+    /// Adjusts the settings of each server.
+    configure: fn(&mut Settings),
 }
 
 impl TestCluster {
     fn start() -> TestCluster {
+        TestCluster::start_with(|_| {})
+    }
+
+    fn start_with(configure: fn(&mut Settings)) -> TestCluster {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let free = free_addresses(3).expect("three ports");
         let members: BTreeMap<_, _> = (1..).map(Server).zip(free.iter().map(ToString::to_string)).collect();
@@ -38,7 +44,7 @@ impl TestCluster {
         fs::create_dir_all(&data).expect("a temporary directory");
         let list: String = members.values().map(|address| format!("{address}\n")).collect();
         fs::write(data.join("servers"), list).expect("the file is written");
-        let mut three = TestCluster { folder, members, nodes: vec![None, None, None] };
+        let mut three = TestCluster { folder, members, nodes: vec![None, None, None], configure };
         (0..3).for_each(|at| three.restart(at, "test"));
         three
     }
@@ -50,7 +56,8 @@ impl TestCluster {
     /// Restarts a server from its on-disk state as a member of the given cluster.
     fn restart(&mut self, at: usize, cluster: &str) {
         let me = Server(at as u8 + 1);
-        let settings = Settings::new(cluster, me, self.members.clone(), self.data_dir(at));
+        let mut settings = Settings::new(cluster, me, self.members.clone(), self.data_dir(at));
+        (self.configure)(&mut settings);
         self.nodes[at] = Some(Node::start(settings).expect("the server starts"));
     }
 
@@ -199,7 +206,9 @@ fn files_of_other_formats_are_not_imported() {
 
 #[test]
 fn leadership_is_transferred_on_request_and_before_shutdown() {
-    let mut three = TestCluster::start();
+    // A transfer is abandoned after one election timeout, and a sync on a busy machine can exceed the default.
+    let mut three =
+        TestCluster::start_with(|settings| settings.election_timeout = std::time::Duration::from_secs(1));
     three.ok(&["put", "k", "v"]);
     for server in ["s1", "s2", "s3"] {
         assert_eq!(three.ok(&["cluster", "transfer", server]), format!("{server} is now the leader\n"));

@@ -118,8 +118,8 @@ pub(crate) const L4: RuleInfo = RuleInfo {
 A follower learns from the leader what is committed. leaderCommit may be far beyond the follower's log, or
 beyond the part of the log that this request has checked. Entries after the last new one may come from another
 leader.
-So commitIndex becomes the minimum of leaderCommit and the index of the last new entry. Up to that index, the request
-has shown that the log matches the leader's.
+So commitIndex becomes the minimum of leaderCommit and the index of the last new entry. Up to that index, the
+request has shown that the log matches the leader's.
 A common bug is to use leaderCommit alone, or the minimum of leaderCommit and the last index of the follower's
 own log.",
     example: include_str!("../examples/L4.jsonl"),
