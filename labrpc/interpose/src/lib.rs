@@ -26,6 +26,10 @@ mod platform;
 #[path = "unsupported.rs"]
 mod platform;
 mod protect;
+#[cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu")),
+    allow(dead_code, reason = "only linux.rs uses some of it")
+)]
 mod state;
 
 /// Marker that a test searches for to determine which programs link this crate.

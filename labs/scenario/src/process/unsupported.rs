@@ -1,13 +1,13 @@
 //! Fallback for platforms that cannot run servers in separate processes, where requesting them is an error.
 
-use super::Answer;
+use super::RequestHandler;
 use crate::scenario::Ending;
 
-const SENTENCE: &str = "running servers in separate processes requires Linux with glibc; omit --cores to run them \
+const UNSUPPORTED_MESSAGE: &str = "running servers in separate processes requires Linux with glibc; omit --cores to run them \
     in one process";
 
 /// Returns `None`, because servers always run in this process.
-pub fn connect(_seed: u64) -> Option<Answer> {
+pub fn connect(_seed: u64) -> Option<RequestHandler> {
     None
 }
 
@@ -16,9 +16,9 @@ pub(crate) fn take_ending() -> Option<Ending> {
 }
 
 pub(crate) fn use_cores(_socket: &str) -> Result<(), String> {
-    Err(SENTENCE.to_owned())
+    Err(UNSUPPORTED_MESSAGE.to_owned())
 }
 
-pub(crate) fn serve(_socket: &str, _answer: fn() -> Answer) -> Result<(), String> {
-    Err(SENTENCE.to_owned())
+pub(crate) fn serve(_socket: &str, _answer: fn() -> RequestHandler) -> Result<(), String> {
+    Err(UNSUPPORTED_MESSAGE.to_owned())
 }
