@@ -49,6 +49,10 @@ pub use shared::PeerInfo;
 #[allow(deprecated, reason = "former names")]
 pub use deprecated::{Heard, MOST_COMMAND_BYTES, apart};
 
+/// The version of the student's functions that runs. Only the code that the quiz generates reads it.
+#[cfg(feature = "quiz-steps")]
+pub static SELECTED_VERSION: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
+
 /// The library's own test program, which contains no tests.
 #[cfg(test)]
 fn main() {}

@@ -21,12 +21,11 @@ use effects::{append_entry, changed, delivered, taken, written};
 use entries::{configuration, configurations, ids, named};
 use labrpc::Recorder;
 use labrpc::schema::{Event, Kind, RejectReason, Says, Stamp};
-use messages::reply_details;
 use std::collections::BTreeSet;
 
 pub use effects::synced;
 pub use entries::operation;
-pub use messages::{request_details, sent};
+pub use messages::{reply_details, request_details, sent};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]

@@ -52,6 +52,8 @@ pub struct Settings {
     pub trailing_entries: u64,
     /// Whether writes are synced to disk. If not, a power failure can lose acknowledged writes.
     pub fsync: bool,
+    /// The size of the log's files. Each is filled with zeros before it is used.
+    pub segment_bytes: u64,
     /// The free disk space below which writes are refused. The default is enough for two log segments and a snapshot.
     pub reserve_bytes: Option<u64>,
     /// The server's certificate and key, and the cluster's CA. If set, all connections are encrypted, and only clients
@@ -82,6 +84,7 @@ impl Settings {
             snapshot_bytes: 64 << 20,
             trailing_entries: 10_240,
             fsync: true,
+            segment_bytes: raft_wal::Options::default().segment_bytes,
             reserve_bytes: None,
             tls: None,
             trace: None,
@@ -137,9 +140,9 @@ impl Settings {
 
     pub(crate) fn wal_options(&self) -> raft_wal::Options {
         raft_wal::Options {
+            segment_bytes: self.segment_bytes,
             fsync: self.fsync,
             reserve_bytes: self.reserve_bytes,
-            ..raft_wal::Options::default()
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::program::{self, Program, Version};
 use crate::sources::{GeneratedMutant, Sources};
-use crate::tree::{BuildOutcome, Tree, spinner};
+use crate::tree::{BuildOutcome, Diagnostic, Tree, spinner};
 use labs::error::CliError;
 use labs::run::Suite;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,26 +18,44 @@ pub fn build(
     sources: &Sources,
     package: &str,
     name: &str,
-    mut mutants: Vec<GeneratedMutant>,
+    mutants: Vec<GeneratedMutant>,
 ) -> Result<(Vec<GeneratedMutant>, Vec<Suite>), CliError> {
     let spinner = spinner(String::new());
     let changed: BTreeSet<String> = mutants.iter().map(|one| sources.package(&one.path)).collect();
-    for round in 1..=MAX_ROUNDS {
-        spinner.set_message(format!("{package}: checking {} changes, round {round}", mutants.len()));
-        let programs = combine_mutants(sources, &mutants)?;
-        let texts = texts(&programs);
-        let errors = tree.errors(&texts, &changed)?;
+    let combine_all = |mutants: &[GeneratedMutant]| {
+        combine(sources, mutants, |text, versions, path| program::with_versions(text, versions, Some(path)))
+    };
+    let mut valid = BTreeMap::new();
+    let mutants = keep_valid(mutants, |mutants| {
+        spinner.set_message(format!("{package}: checking {} changes", mutants.len()));
+        let programs = combine_all(mutants)?;
+        valid = texts(&programs);
+        Ok((programs, tree.errors(&valid, &changed)?))
+    })?;
+    spinner.set_message(format!("{package}: building {} mutants", mutants.len()));
+    let built = tree.build_with(&valid, package, name)?;
+    spinner.finish_and_clear();
+    match built {
+        BuildOutcome::Suites(suites) => Ok((mutants, suites)),
+        BuildOutcome::CompileError(said) => Err(CliError::failed(format!(
+            "the mutants fail to compile when combined into one program:\n{said}"
+        ))),
+    }
+}
+
+/// Removes the mutants that the compiler rejects, until it accepts the rest. `compile` returns the combined source
+/// files, and the errors in them.
+///
+/// # Errors
+/// Returns an error if the code does not compile even without the mutants.
+pub fn keep_valid<T>(
+    mut mutants: Vec<T>,
+    mut compile: impl FnMut(&[T]) -> Result<(BTreeMap<String, Program>, Vec<Diagnostic>), CliError>,
+) -> Result<Vec<T>, CliError> {
+    for _ in 0..MAX_ROUNDS {
+        let (programs, errors) = compile(&mutants)?;
         if errors.is_empty() {
-            spinner.set_message(format!("{package}: building {} mutants", mutants.len()));
-            let built = tree.build_with(&texts, package, name)?;
-            spinner.finish_and_clear();
-            return match built {
-                BuildOutcome::Suites(suites) => Ok((mutants, suites)),
-                BuildOutcome::CompileError(said) => Err(CliError::failed(format!(
-                    "the mutants fail to compile when combined into one \
-                        program:\n{said}"
-                ))),
-            };
+            return Ok(mutants);
         }
         let mut refused = BTreeSet::new();
         for error in &errors {
@@ -57,17 +75,23 @@ pub fn build(
             !refused.contains(&number)
         });
     }
-    Err(CliError::failed(format!("the mutants of {package} still do not compile after {MAX_ROUNDS} rounds")))
+    Err(CliError::failed(format!("the mutants still do not compile after {MAX_ROUNDS} rounds")))
 }
 
-fn texts(programs: &BTreeMap<String, Program>) -> BTreeMap<String, String> {
+/// Returns the text of each file.
+pub fn texts(programs: &BTreeMap<String, Program>) -> BTreeMap<String, String> {
     programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect()
 }
 
-/// Returns the source files with all the given mutants combined, numbered from 1.
-fn combine_mutants(
+/// Returns the source files with all the given mutants combined, numbered from 1. `generate` receives a file's text,
+/// its versions and its path.
+///
+/// # Errors
+/// Returns an error if a file is not valid Rust.
+pub fn combine<'a>(
     sources: &Sources,
-    mutants: &[GeneratedMutant],
+    mutants: impl IntoIterator<Item = &'a GeneratedMutant>,
+    generate: impl Fn(&str, &[Version], &str) -> syn::Result<Program>,
 ) -> Result<BTreeMap<String, Program>, CliError> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
     for (number, one) in (1..).zip(mutants) {
@@ -76,7 +100,7 @@ fn combine_mutants(
         versions.entry(&one.path).or_default().push(Version { body, mutant: number, text });
     }
     let program = |(path, versions): (&str, Vec<Version>)| {
-        let program = program::with_versions(sources.text(path), &versions, Some(path))
+        let program = generate(sources.text(path), &versions, path)
             .map_err(|why| CliError::usage(format!("{path}: {why}")))?;
         Ok((path.to_owned(), program))
     };

@@ -26,6 +26,8 @@ pub const FORMAT_VERSION: u32 = 2;
 /// The maximum number of loop iterations. A correct solution never reaches it. A mutant with an infinite loop panics at
 /// this limit, always at the same point.
 const MAX_ITERATIONS: u32 = 200_000;
+/// The same limit for programs with switchable versions, which only run on small states.
+const MAX_SWITCHABLE_ITERATIONS: u32 = 500;
 
 /// An alternative body of a function.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +69,40 @@ impl Program {
 /// # Errors
 /// Returns an error if the file is not valid Rust.
 pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -> syn::Result<Program> {
-    let ending = |body: &str| if path.is_some() { with_loop_limits(body) } else { body.to_owned() };
+    // The variable is read only once, because some functions run a million times per second.
+    let selector = format!(
+        "static MUTANT: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {{
+        std::env::var({MUTANT_VAR:?}).ok().and_then(|number| number.parse().ok()).unwrap_or(0)
+    }});
+    match *MUTANT"
+    );
+    generate(original, versions, &selector, path.map(|_| MAX_ITERATIONS), path)
+}
+
+/// Like [`with_versions`], but the program can switch versions while it runs: each call of a function reads the
+/// `AtomicUsize` named `variable`. The number of loop iterations is limited.
+///
+/// # Errors
+/// Returns an error if the file is not valid Rust.
+pub fn with_switchable_versions(
+    original: &str,
+    versions: &[Version],
+    variable: &str,
+) -> syn::Result<Program> {
+    let selector = format!("match {variable}.load(std::sync::atomic::Ordering::Relaxed)");
+    generate(original, versions, &selector, Some(MAX_SWITCHABLE_ITERATIONS), None)
+}
+
+/// Generates the program. `selector` is the start of a `match` on the number of the selected version.
+fn generate(
+    original: &str,
+    versions: &[Version],
+    selector: &str,
+    max_iterations: Option<u32>,
+    path: Option<&str>,
+) -> syn::Result<Program> {
+    let ending =
+        |body: &str| max_iterations.map_or_else(|| body.to_owned(), |max| with_loop_limits(body, max));
     let mut program = Program::default();
     let mut done = 0;
     for (number, body) in bodies(original)?.into_iter().enumerate() {
@@ -83,23 +118,15 @@ pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -
         if let Some(path) = path {
             arms.push((PROBE, with_coverage(path, original, &body.bytes)?));
         }
-        write_dispatch(&arms, &ending(&original[body.bytes]), &mut program);
+        write_dispatch(selector, &arms, &ending(&original[body.bytes]), &mut program);
     }
     program.text.push_str(&original[done..]);
     Ok(program)
 }
 
-/// Writes a function body that runs the selected version. It reads the environment variable only once, because some
-/// functions run a million times per second.
-fn write_dispatch(arms: &[(usize, String)], original: &str, program: &mut Program) {
-    let _ = write!(
-        program.text,
-        "{{
-    static MUTANT: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {{
-        std::env::var({MUTANT_VAR:?}).ok().and_then(|number| number.parse().ok()).unwrap_or(0)
-    }});
-    match *MUTANT {{"
-    );
+/// Writes a function body that runs the selected version.
+fn write_dispatch(selector: &str, arms: &[(usize, String)], original: &str, program: &mut Program) {
+    let _ = write!(program.text, "{{\n    {selector} {{");
     for (mutant, body) in arms {
         let _ = write!(program.text, "\n        {mutant} => ");
         let start = program.text.len();
@@ -161,9 +188,13 @@ impl<'ast> Visit<'ast> for Blocks {
 }
 
 /// Adds an iteration counter to each loop in a function body that might not terminate.
-fn with_loop_limits(body: &str) -> String {
+fn with_loop_limits(body: &str, max_iterations: u32) -> String {
+    // Parsing is slow, and most functions have no such loop.
+    if !body.contains("loop") && !body.contains("while") {
+        return body.to_owned();
+    }
     let Ok(block) = syn::parse_str::<syn::Block>(body) else { return body.to_owned() };
-    let mut loops = Loops(Vec::new());
+    let mut loops = Loops(Vec::new(), max_iterations);
     loops.visit_block(&block);
     // If two insertions have the same position, the one for the outer loop comes first.
     loops.0.sort_by_key(|(at, _)| *at);
@@ -177,8 +208,8 @@ fn with_loop_limits(body: &str) -> String {
     out
 }
 
-/// The text to insert at each position.
-struct Loops(Vec<(usize, String)>);
+/// The text to insert at each position, and the maximum number of iterations.
+struct Loops(Vec<(usize, String)>, u32);
 
 impl Loops {
     fn add(&mut self, whole: &impl syn::spanned::Spanned, block: &syn::Block) {
@@ -187,7 +218,7 @@ impl Loops {
         self.0.push((whole.start, "{ let mut __turns = 0_u32; ".to_owned()));
         self.0.push((
             inside,
-            format!(" __turns += 1; if __turns > {MAX_ITERATIONS} {{ panic!(\"a loop never ends\") }} "),
+            format!(" __turns += 1; if __turns > {} {{ panic!(\"a loop never ends\") }} ", self.1),
         ));
         self.0.push((whole.end, " }".to_owned()));
     }

@@ -80,6 +80,12 @@ impl ModifiedPackages {
         self
     }
 
+    /// Returns the same packages with the settings for checking them many times in a row.
+    #[must_use]
+    pub fn for_repeated_checks(self) -> ModifiedPackages {
+        self.with_setting("incremental=true")
+    }
+
     /// Whether the file belongs to one of these packages.
     pub fn contains(&self, files: &Files, path: &str) -> bool {
         package_of(files, path).is_some_and(|folder| self.folders.contains(&folder))
@@ -95,7 +101,9 @@ impl ModifiedPackages {
     /// # Errors
     /// Returns an error message if a modification time cannot be read or set.
     pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> Result<(), String> {
-        for path in files.keys().filter(|path| path.ends_with(".rs") || path.contains("/src/")) {
+        // Clippy checks every package again if the workspace's manifest is newer than its last run.
+        let is_input = |path: &&String| path.ends_with(".rs") || path.contains("/src/") || *path == MANIFEST;
+        for path in files.keys().filter(is_input) {
             if self.contains(files, path) {
                 continue;
             }

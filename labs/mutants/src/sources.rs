@@ -11,7 +11,7 @@ use std::path::Path;
 /// In this part, students write scripts instead of code.
 const SCRIPT_PART: &str = "lab4b";
 /// The parts whose scenarios are in the `raft` package. All other parts have their scenarios in `kvserver`.
-const RAFT_PARTS: [&str; 5] = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
+pub const RAFT_PARTS: [&str; 5] = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
 
 /// A generated mutant and its location.
 #[derive(Clone, Debug)]
@@ -142,8 +142,13 @@ impl Sources {
         &self,
         wanted: impl Fn(&GeneratedMutant) -> bool,
     ) -> Result<Vec<GeneratedMutant>, CliError> {
+        Ok(self.generate_in(|_| true)?.into_iter().filter(wanted).collect())
+    }
+
+    /// Returns all mutants in the files whose paths `wanted` accepts, ordered by file and line.
+    pub fn generate_in(&self, wanted: impl Fn(&str) -> bool) -> Result<Vec<GeneratedMutant>, CliError> {
         let mut all = Vec::new();
-        for (path, source) in &self.files {
+        for (path, source) in self.files.iter().filter(|(path, _)| wanted(path)) {
             let found = crate::find(&source.text, &self.names)
                 .map_err(|why| CliError::usage(format!("{path}: {why}")))?;
             let blocks = crate::program::blocks(&source.text)
@@ -163,7 +168,7 @@ impl Sources {
                     mutant,
                 }
             });
-            all.extend(generated.filter(&wanted));
+            all.extend(generated);
         }
         Ok(all)
     }

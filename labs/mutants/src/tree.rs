@@ -194,7 +194,7 @@ impl<'a> Tree<'a> {
         packages: &BTreeSet<String>,
         level: &str,
     ) -> Result<Vec<Diagnostic>, CliError> {
-        let own = self.modified_packages(texts)?;
+        let own = self.modified_packages(texts)?.for_repeated_checks();
         self.with_texts(texts, |tree| {
             let mut command = tree.workspace.cargo();
             command.args(["check", "--lib", "--message-format=json"]).stdin(Stdio::null());
@@ -208,6 +208,38 @@ impl<'a> Tree<'a> {
                 return Err(CliError::failed(String::from_utf8_lossy(&output.stderr).into_owned()));
             }
             Ok(told)
+        })
+    }
+
+    /// Builds one of a package's programs, with `texts` replacing the contents of the corresponding files, and returns it
+    /// or the compiler errors. The program requires a feature of the same name.
+    pub fn build_program(
+        &mut self,
+        texts: &BTreeMap<String, String>,
+        package: &str,
+        program: &str,
+    ) -> Result<Result<Binary, Vec<Diagnostic>>, CliError> {
+        let own = self.modified_packages(texts)?.for_repeated_checks();
+        self.with_texts(texts, |tree| {
+            let mut command = tree.workspace.cargo();
+            command.args(["build", "--package", package, "--bin", program, "--features", program]);
+            command.arg("--message-format=json").args(own.arguments()).stdin(Stdio::null());
+            let output = command.output().map_err(targets::cargo_spawn_error)?;
+            let said = String::from_utf8_lossy(&output.stdout);
+            let executable = |line: &str| {
+                Some(PathBuf::from(
+                    serde_json::from_str::<serde_json::Value>(line).ok()?["executable"].as_str()?,
+                ))
+            };
+            if let Some(path) = said.lines().rev().find_map(executable) {
+                return Ok(Ok(Binary::at(path, tree.workspace.root.clone())));
+            }
+            let errors: Vec<Diagnostic> =
+                said.lines().filter_map(|line| Diagnostic::parse(line, "error")).collect();
+            if errors.is_empty() {
+                return Err(CliError::failed(String::from_utf8_lossy(&output.stderr).into_owned()));
+            }
+            Ok(Err(errors))
         })
     }
 

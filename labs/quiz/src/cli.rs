@@ -34,13 +34,13 @@ pub struct HuntArguments {
     pub reveal: bool,
 }
 
-/// Answer questions about your own code: it runs up to a certain event, and you predict what it does next.
+/// Answer questions about your own code: predict what it does, and what a small change would do.
 #[derive(Debug, Parser)]
 #[command(
     name = "cargo labs quiz",
     bin_name = "cargo labs quiz",
-    after_help = "The first run takes a minute or two because it builds many slightly modified versions of your \
-        code. Your answers are not stored or sent anywhere.\n\nExamples:\n  cargo labs quiz lab2b\n  cargo labs \
+    after_help = "The quiz first builds many slightly modified versions of your code, which can take a minute or \
+        two. Your answers are not stored or sent anywhere.\n\nExamples:\n  cargo labs quiz lab2b\n  cargo labs \
         quiz lab2a --count 10\n  cargo labs quiz lab2b --script\n  cargo labs quiz lab2b --script my.script"
 )]
 pub struct Arguments {
@@ -76,6 +76,9 @@ pub struct Arguments {
     /// Start at this question number, which determines the kind of question.
     #[arg(long, value_name = "N", hide = true, default_value = "1")]
     pub first: usize,
+    /// Prefer questions about behaviour that differs from the solution in this workspace.
+    #[arg(long, value_name = "DIR", hide = true)]
+    pub reference: Option<PathBuf>,
     /// Print each question and its answer as a line of JSON instead of asking.
     #[arg(long, hide = true, conflicts_with = "page")]
     pub json: bool,

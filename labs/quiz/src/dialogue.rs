@@ -5,9 +5,11 @@ use crate::cli::Arguments;
 use crate::maker::QuestionMaker;
 use crate::question::Question;
 use crate::script_question;
+use crate::steps::StepQuiz;
 use labs::cli::StepArguments;
 use labs::error::CliError;
 use labs::targets::Workspace;
+use mutants::sources::RAFT_PARTS;
 use std::io::{BufRead, Write};
 use std::process::ExitCode;
 
@@ -33,16 +35,23 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     }
     let workspace = Workspace::current()?;
     let seed = arguments.seed();
-    let changed = MutatedProgram::open(&workspace, &arguments.part, arguments.changes)?;
-    let mut maker = QuestionMaker::new(changed, &arguments.part, seed)?;
-    if arguments.page {
-        return run_in_browser(maker, arguments);
-    }
+    let (part, count) = (arguments.part.as_str(), arguments.count.get());
+    let mut ask: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
+        if RAFT_PARTS.contains(&part) && !arguments.page {
+            let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
+            Box::new(move |number| quiz.question(number))
+        } else {
+            let mut maker =
+                QuestionMaker::new(MutatedProgram::open(&workspace, part, arguments.changes)?, part, seed)?;
+            if arguments.page {
+                return run_in_browser(maker, arguments);
+            }
+            maker.set_expected_count(count);
+            Box::new(move |number| maker.question(number))
+        };
     let mut score = Score::default();
-    let count = arguments.count.get();
-    maker.set_expected_count(count);
     for number in 1..=count {
-        let Some(question) = maker.question(number - 1 + arguments.first)? else {
+        let Some(question) = ask(number - 1 + arguments.first)? else {
             println!("There are no more questions for {}.", arguments.part);
             break;
         };
@@ -50,7 +59,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
             println!("{}", serde_json::to_string(&question).unwrap_or_default());
             continue;
         }
-        println!("\nQuestion {number} of {count} (test {}, seed {})\n", question.test, question.seed);
+        println!("\nQuestion {number} of {count}\n");
         print!("{}", format_question(&question));
         let Some(answer) = read_answer(question.choices.len())? else { break };
         print!("\n{}", format_explanation(&question, answer));
@@ -140,10 +149,12 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
     }
     out.push_str(&wrap(&format!("  Lines that determine the answer: {}", question.lines.join(", ")), "    "));
     let Question { source, test, seed, .. } = question;
-    out.push_str(&wrap(
-        &format!("  Reference: {source}. To see the run: cargo labs replay {test} {seed}"),
-        "    ",
-    ));
+    if !source.is_empty() {
+        out.push_str(&wrap(&format!("  Further reading: {source}"), "    "));
+    }
+    if !test.is_empty() {
+        out.push_str(&wrap(&format!("  To see the run: cargo labs replay {test} {seed}"), "    "));
+    }
     out
 }
 

@@ -25,7 +25,7 @@ impl QuestionMaker {
         for (fork, outcomes) in &mut forks {
             outcomes.remove(&fork.outcome(&records[fork.position..]));
         }
-        Ok(ReplayedRun { run, records, forks, numbers, effects: changed })
+        Ok(ReplayedRun { run, records, forks, effects: changed })
     }
 
     /// Returns this run's forks that no question has used yet. Forks in functions that have not been asked about come
@@ -46,14 +46,10 @@ impl QuestionMaker {
     ) -> Result<BTreeMap<usize, ChangeEffect>, CliError> {
         self.replay_each(run, numbers, |other: Trace| {
             let [rule, consequence] = [true, false].map(|rules| consequence(&other.line, rules));
-            let (place, fork) = match run.trace.diverges_from(&other) {
-                None => (records.len(), None),
-                Some((place, other)) => {
-                    let fork = Fork::at(records, place, &other);
-                    (place, fork.map(|fork| (fork, fork.outcome(&other))))
-                }
-            };
-            Some(ChangeEffect { position: place, fork, rule, consequence })
+            let fork = run.trace.diverges_from(&other).and_then(|(place, other)| {
+                Fork::at(records, place, &other).map(|fork| (fork, fork.outcome(&other)))
+            });
+            Some(ChangeEffect { fork, rule, consequence })
         })
     }
 

@@ -1,7 +1,7 @@
 //! Runs the student's code and its changes, and creates the questions.
 
 use crate::changed::MutatedProgram;
-use crate::played::{Moment, ReplayedRun, Run};
+use crate::played::{Moment, ReplayedRun, Run, consequence, without_details};
 use crate::question::Question;
 use crate::run::{RUN_TIMEOUT, Trace, with_folder};
 use fastrand::Rng;
@@ -9,6 +9,7 @@ use labs::error::CliError;
 use labs::run::{Suite, default_jobs};
 use labs::step::{convert_run, script_path};
 use labs::targets::{Binary, Request, Seeds, Traces};
+use mutants::Kind;
 use mutants::coverage::covered_blocks;
 use mutants::sources::GeneratedMutant;
 use scenario::line::{Listed, RunLine, RunVerdict};
@@ -31,22 +32,10 @@ const MAX_SCRIPT_STEPS: usize = 1_500;
 const TIME_LIMIT_VAR: &str = "RAFTLAB_LONGEST";
 /// A change counts as correct if it passes all tests with this many seeds.
 const SEEDS: u64 = 3;
-
-/// A kind of question.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
-    /// What the server does next.
-    Next,
-    /// Like `Next`, but prefers behaviour that differs between correct programs.
-    OwnCode,
-    /// Which line is responsible for a behaviour.
-    Line,
-    /// What happens as a result of a change.
-    WhatIf,
-}
-
-/// The order in which question kinds rotate.
-const KINDS: [Kind; 5] = [Kind::OwnCode, Kind::Next, Kind::Line, Kind::WhatIf, Kind::Line];
+/// The number of seeds with which the answer to a question must be the same.
+const CHECKED_SEEDS: u64 = 8;
+/// The number of changes per run that are checked with those seeds before another run is tried.
+const MAX_CHECKED_CHANGES: usize = 4;
 
 /// Creates the questions for a part.
 pub struct QuestionMaker {
@@ -60,14 +49,11 @@ pub struct QuestionMaker {
     pub(crate) moments: BTreeSet<Moment>,
     /// For each change tried so far, whether it passes all of the part's tests.
     accepted: BTreeMap<usize, bool>,
-    /// The kinds that have run out of questions. For example, traces do not show what a disk does next.
-    pub(crate) exhausted: BTreeSet<Kind>,
-    /// The topics already asked about: source lines, and sets of choices with their numbers removed.
+    /// The sets of choices that have already been offered, with their numbers removed.
     pub(crate) used_topics: BTreeSet<String>,
-    again: bool,
     /// Whether runs are converted to scripts, which the debugger can show step by step.
     pub(crate) with_scripts: bool,
-    /// The changes already used in "what if" questions.
+    /// The changes that have already been asked about.
     pub(crate) used_changes: BTreeSet<usize>,
     /// Tests that produced a run that was too long.
     long_tests: BTreeSet<String>,
@@ -93,9 +79,7 @@ impl QuestionMaker {
             used_functions: asked,
             moments,
             accepted,
-            exhausted: BTreeSet::new(),
             used_topics: BTreeSet::new(),
-            again: false,
             with_scripts: false,
             used_changes: BTreeSet::new(),
             long_tests: BTreeSet::new(),
@@ -114,34 +98,11 @@ impl QuestionMaker {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
-        loop {
-            for kind in [KINDS[number % KINDS.len()], Kind::Next, Kind::WhatIf, Kind::Line] {
-                if self.exhausted.contains(&kind) {
-                    continue;
-                }
-                let question = match kind {
-                    Kind::Next => self.what_next(false)?,
-                    Kind::OwnCode => self.what_next(true)?,
-                    Kind::Line => self.which_line()?,
-                    Kind::WhatIf => self.what_if()?,
-                };
-                if question.is_some() {
-                    return Ok(question);
-                }
-                self.exhausted.insert(kind);
-            }
-            if self.again {
-                return Ok(None);
-            }
-            self.again = true;
-            self.exhausted.clear();
+        let kinds = [QuestionMaker::which_line, QuestionMaker::what_if];
+        match kinds[number % 2](self)? {
+            None => kinds[(number + 1) % 2](self),
+            question => Ok(question),
         }
-    }
-
-    /// Whether this topic (a line or a server behaviour) has not been asked about yet. Once all other questions are
-    /// used up, a topic can be repeated at another point in a run.
-    pub(crate) fn is_new(&self, what: &str) -> bool {
-        self.again || !self.used_topics.contains(what)
     }
 
     /// Returns the code that the questions are about.
@@ -267,19 +228,12 @@ impl QuestionMaker {
     /// Returns a random selection of the changes that can affect this run.
     pub(crate) fn reachable_changes(&mut self, run: &Run) -> Result<Vec<usize>, CliError> {
         let marks = covered_blocks(&run.binary, &run.test.name, Seeds::Only(run.seed))?;
-        let mut lines: BTreeMap<(&str, usize), Vec<usize>> = BTreeMap::new();
-        for (number, one) in (1..).zip(&self.changed.changes).filter(|(_, one)| marks.contains(&one.block)) {
-            lines.entry((&one.path, one.mutant.line)).or_default().push(number);
-        }
-        // Include either all changes to a line or none, so that a question can be about the whole line.
-        let mut lines: Vec<Vec<usize>> = lines.into_values().collect();
-        self.rng.shuffle(&mut lines);
-        let mut numbers = Vec::new();
-        for line in lines {
-            if numbers.len() < MAX_CHANGES {
-                numbers.extend(line);
-            }
-        }
+        let is_reached = |number: &usize| marks.contains(&self.changed.changes[number - 1].block);
+        let mut numbers: Vec<usize> = (1..=self.changed.changes.len()).filter(is_reached).collect();
+        self.rng.shuffle(&mut numbers);
+        // A question about lines needs four deletions.
+        numbers.sort_by_key(|number| self.change(*number).mutant.kind != Kind::Removed);
+        numbers.truncate(MAX_CHANGES);
         Ok(numbers)
     }
 
@@ -342,6 +296,39 @@ impl QuestionMaker {
             })?;
         }
         Ok(lines)
+    }
+
+    /// Returns what the test reports with this change, for each of several seeds. A run that does not finish has no report.
+    pub(crate) fn reports(&self, run: &Run, number: usize) -> Result<Vec<Option<String>>, CliError> {
+        let seeds = if run.test.seeded { CHECKED_SEEDS } else { 1 };
+        let names = vec![run.test.name.clone()];
+        let request =
+            Request { names, seeds: Seeds::UpTo(seeds), jobs: default_jobs(), traces: Traces::Never };
+        let (_folder, program) = with_folder(&self.changed.program(&run.binary, number))?;
+        let mut reports = Vec::new();
+        program.run_within(&request, Some(RUN_TIMEOUT), |line| {
+            reports.push(consequence(&line, false).map(|report| without_details(&report)));
+        })?;
+        reports.resize(seeds as usize, None);
+        Ok(reports)
+    }
+
+    /// Whether the test reports this with the change, whatever the seed. Questions do not show the seed.
+    pub(crate) fn always_reports(&self, run: &Run, number: usize, report: &str) -> Result<bool, CliError> {
+        let report = Some(without_details(report));
+        Ok(self.reports(run, number)?.iter().all(|one| *one == report))
+    }
+
+    /// Returns these changes in random order, without those that were already asked about. Changes to this part, and to
+    /// functions that have not been asked about, come first.
+    pub(crate) fn unused_changes(&mut self, numbers: impl Iterator<Item = usize>) -> Vec<usize> {
+        let mut numbers: Vec<usize> = numbers.filter(|number| !self.used_changes.contains(number)).collect();
+        self.rng.shuffle(&mut numbers);
+        numbers.sort_by_key(|number| {
+            (!self.belongs_to_part(*number), self.used_functions.contains(&self.change(*number).function))
+        });
+        numbers.truncate(MAX_CHECKED_CHANGES);
+        numbers
     }
 
     /// Returns the number of tests in the part.

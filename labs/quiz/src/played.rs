@@ -31,8 +31,6 @@ pub(crate) struct ReplayedRun {
     pub(crate) records: Vec<Record>,
     /// The forks at which some change makes a server behave differently, with the outcomes of these changes.
     pub(crate) forks: Vec<(Fork, Outcomes)>,
-    /// The changes that were replayed. For each line, either all changes are included or none.
-    pub(crate) numbers: Vec<usize>,
     /// The changes whose runs finished, with their effects.
     pub(crate) effects: BTreeMap<usize, ChangeEffect>,
 }
@@ -40,8 +38,6 @@ pub(crate) struct ReplayedRun {
 /// The effect of a change on a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangeEffect {
-    /// The index of the first record that differs.
-    pub(crate) position: usize,
     /// The step in which a server behaves differently, and what it does there, if the difference belongs to one step.
     pub(crate) fork: Option<(Fork, Outcome)>,
     /// A one-sentence description of the first rule violation. `None` if the run fails for another reason.
@@ -51,11 +47,6 @@ pub(crate) struct ChangeEffect {
 }
 
 impl ReplayedRun {
-    /// Whether the run with this change finished, and was identical up to and including this position.
-    pub(crate) fn makes_no_difference_until(&self, change: usize, place: usize) -> bool {
-        self.effects.get(&change).is_some_and(|changed| changed.position > place)
-    }
-
     /// Returns the consequence of each change. With `rules`, failures of test-specific expectations are omitted.
     pub(crate) fn consequences(&self, rules: bool) -> BTreeMap<usize, &str> {
         let told = self.effects.iter().filter_map(|(number, changed)| {
@@ -81,6 +72,14 @@ const PASS: &str = "Nothing: the test passes.";
 /// Whether this consequence means that the test passes.
 pub(crate) fn is_pass(consequence: &str) -> bool {
     consequence == PASS
+}
+
+/// Returns a report without the numbers that depend on the seed. Reports of rule violations contain none.
+pub(crate) fn without_details(report: &str) -> String {
+    if report.contains(" is broken: ") {
+        return report.to_owned();
+    }
+    report.replace(|letter: char| letter.is_ascii_digit(), "")
 }
 
 /// Describes the result of a run in one sentence. Returns `None` if the result says little about the code.

@@ -1,8 +1,8 @@
 //! A question and its choices.
 
 use labs::step::Script;
-use mutants::Mutant;
 use mutants::sources::{GeneratedMutant, Sources};
+use mutants::{Kind, Mutant};
 use serde::Serialize;
 use serde_json::json;
 
@@ -10,13 +10,13 @@ use serde_json::json;
 const CONTEXT_LINES: usize = 3;
 
 /// A question about one point in a run.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Question {
-    /// The test that the run belongs to.
+    /// The test that the run belongs to. Empty for a question about a single step.
     pub test: String,
     /// The seed of the run.
     pub seed: u64,
-    /// What is shown before the question: a table of events, or a piece of code.
+    /// What is shown before the question: a table of events, a state, or a piece of code.
     pub before: String,
     /// The question itself.
     pub text: String,
@@ -31,7 +31,7 @@ pub struct Question {
     pub is_about_own_code: bool,
     /// The lines of code that determine the answer.
     pub lines: Vec<String>,
-    /// The section of the paper or the thesis to read.
+    /// The section of the paper or the thesis to read, if there is one.
     pub source: String,
     /// The same point in the debugger.
     #[serde(skip)]
@@ -81,6 +81,39 @@ pub struct Choice {
 /// Returns the file name and line of a change.
 pub fn change_location(change: &GeneratedMutant) -> String {
     format!("{}:{}", change.path.rsplit('/').next().unwrap_or_default(), change.mutant.line)
+}
+
+/// Returns the positions of the changes that delete a statement which its line alone identifies: it is the first thing
+/// on that line, and no other statement starts there.
+pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
+    let is_deletion = |one: &GeneratedMutant| {
+        let (text, at) = (sources.text(&one.path), &one.mutant.at);
+        let indent = text[..at.start].rsplit('\n').next().unwrap_or_default();
+        let first_line = text[at.start..].lines().next().unwrap_or_default();
+        let is_alone = !first_line.trim_end().trim_end_matches(';').contains(';');
+        one.mutant.kind == Kind::Removed
+            && indent.trim().is_empty()
+            && is_alone
+            && !first_line.trim().starts_with("else")
+    };
+    (0..changes.len()).filter(|place| is_deletion(&changes[*place])).collect()
+}
+
+/// Returns choices that name the lines of these deletions, and the index of the correct one. `otherwise` says what the
+/// wrong deletions do.
+///
+/// Decision: the choices do not show the code. Otherwise readers could pick the right one from its wording.
+pub fn line_choices<'a>(
+    right: &'a GeneratedMutant,
+    wrong: impl Iterator<Item = &'a GeneratedMutant>,
+    otherwise: &str,
+) -> (Vec<Choice>, usize) {
+    let why = format!("is wrong: deleting that statement {otherwise}.");
+    let mut all: Vec<_> = wrong.map(|change| (change, why.clone())).chain([(right, String::new())]).collect();
+    // The position of a choice must reveal nothing.
+    all.sort_by_key(|(change, _)| (&change.path, change.mutant.line));
+    let place = all.iter().position(|(_, why)| why.is_empty()).unwrap_or_default();
+    (all.into_iter().map(|(change, why)| Choice { text: change_location(change), why }).collect(), place)
 }
 
 /// Describes a change to the code, as a phrase that can follow a colon.

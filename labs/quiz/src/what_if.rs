@@ -2,7 +2,7 @@
 //! running the changed code.
 
 use crate::maker::QuestionMaker;
-use crate::played::ReplayedRun;
+use crate::played::{ReplayedRun, without_details};
 use crate::question::{Choice, Question, change_location, describe_change, format_diff};
 use labs::error::CliError;
 use std::collections::BTreeMap;
@@ -30,34 +30,38 @@ impl QuestionMaker {
         rules: bool,
     ) -> Result<Option<Question>, CliError> {
         let run = &played.run;
-        let mut consequences: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-        for (number, consequence) in played.consequences(rules) {
-            consequences.entry(consequence.to_owned()).or_default().push(number);
-        }
-        if consequences.len() < 3 {
+        let consequences = played.consequences(rules);
+        // Reports that differ only in their numbers would be the same choice.
+        let examples: BTreeMap<String, usize> =
+            consequences.iter().map(|(number, report)| (without_details(report), *number)).collect();
+        if examples.len() < 3 {
             return Ok(None);
         }
-        let mut all: Vec<(String, Vec<usize>)> = consequences.into_iter().collect();
+        // Most changes do not affect a given test, so "nothing" must not be the answer more often than the others.
+        let wanted = self.rng.choice(examples.keys()).cloned().unwrap_or_default();
+        let matching = consequences.iter().filter(|(_, report)| without_details(report) == wanted);
+        let mut chosen = None;
+        for number in self.unused_changes(matching.map(|(number, _)| *number)) {
+            if self.always_reports(run, number, consequences[&number])? {
+                chosen = Some(number);
+                break;
+            }
+        }
+        let Some(number) = chosen else { return Ok(None) };
+        let mut all: Vec<usize> =
+            examples.iter().filter(|(report, _)| **report != wanted).map(|(_, one)| *one).collect();
         self.rng.shuffle(&mut all);
-        all.truncate(MAX_CHOICES);
-        // Show each change only once.
-        let new = |numbers: &Vec<usize>| -> Vec<usize> {
-            numbers.iter().copied().filter(|number| !self.used_changes.contains(number)).collect()
-        };
-        let new: Vec<(usize, Vec<usize>)> = all
-            .iter()
-            .map(|(_, numbers)| new(numbers))
-            .enumerate()
-            .filter(|(_, new)| !new.is_empty())
-            .collect();
-        let Some((right, new)) = self.rng.choice(new) else { return Ok(None) };
-        let Some(number) = self.rng.choice(new) else { return Ok(None) };
-        if !self.is_repeatable(played, &[number])? {
-            return Ok(None);
-        }
-        let choice = |(text, numbers): &(String, Vec<usize>)| {
-            let other = describe_change(self.change(numbers[0]), &self.changed.sources);
-            Choice { text: text.clone(), why: format!("is the result of a different change: {other}.") }
+        all.truncate(MAX_CHOICES - 1);
+        let right = self.rng.usize(..=all.len());
+        all.insert(right, number);
+        let choice = |one: &usize| {
+            let other = describe_change(self.change(*one), &self.changed.sources);
+            let why = if *one == number {
+                String::new()
+            } else {
+                format!("is the result of a different change: {other}.")
+            };
+            Choice { text: consequences[one].to_owned(), why }
         };
         let choices = all.iter().map(choice).collect();
         let change = self.change(number).clone();
@@ -68,14 +72,13 @@ impl QuestionMaker {
             seed: run.seed,
             before: format_diff(&change, &self.changed.sources),
             text: format!(
-                "What if your code had this change? Consider the following test: {} What is the first thing \
-                 that goes wrong, if anything?",
-                run.test.sentence
+                "Suppose that your code has this change, and you run {}: {} What does the test report?",
+                run.test.name, run.test.sentence
             ),
             choices,
             right,
             after: String::new(),
-            is_about_own_code: false,
+            is_about_own_code: true,
             lines: vec![change_location(&change)],
             source: run.test.source.clone(),
             moment: None,

@@ -1,4 +1,5 @@
-//! "What does s1 do next?": asks about the point at which the code and its changes diverge.
+//! "What does s1 do next?": asks about the point at which the code and its changes diverge. These questions are only
+//! asked in the debugger, which shows all servers and messages at that point.
 
 use crate::fork::{Fork, Outcome, choices, describe_state, is_action};
 use crate::maker::QuestionMaker;
@@ -58,7 +59,7 @@ impl QuestionMaker {
             }
             let Some((question, numbers)) = self.build_question(played, *fork, wrong) else { continue };
             let form = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
-            if self.is_new(&form) && self.is_repeatable(played, &numbers)? {
+            if !self.used_topics.contains(&form) && self.is_repeatable(played, &numbers)? {
                 self.remember(played, *fork, outcomes);
                 self.used_topics.insert(form);
                 return Ok(Some(question));
@@ -126,7 +127,11 @@ impl QuestionMaker {
             test: run.test.name.clone(),
             seed: run.seed,
             before: table(before.iter(), true),
-            text: format!("{}What does {} do next?", situation(fork, before, rest), fork.step.node),
+            text: format!(
+                "{} What does {} do? Each choice lists everything that it does, except for what all choices share.",
+                situation(fork, before, rest)?,
+                fork.step.node
+            ),
             choices,
             right: all.iter().position(|answer| answer.changes.is_empty()).unwrap_or_default(),
             after: table(fork.step.rest(rest), false),
@@ -148,32 +153,23 @@ impl QuestionMaker {
     }
 }
 
-/// Describes the state of the server and the event that it handles.
-pub(crate) fn situation(fork: Fork, before: &[Record], rest: &[Record]) -> String {
+/// Describes the state of the server before the step, and the event that starts it. Returns `None` if the trace does not
+/// record that event.
+pub fn situation(fork: Fork, before: &[Record], rest: &[Record]) -> Option<String> {
     let node = fork.step.node;
-    let state = before.iter().rev().filter(|record| record.at.node == node).find_map(|record| record.state);
-    let state = state.map_or_else(String::new, |state| format!("{node} {}. ", describe_state(&state)));
-    let begun =
-        before.iter().rposition(|record| Step::from_record(record) != fork.step).map_or(0, |last| last + 1);
-    let mut step = before[begun..].iter().chain(rest.first());
-    let trigger = step.find(|record| record.at.node == node && is_trigger(&record.event)).map(phrase);
+    let is_earlier = |record: &&Record| record.at.node == node && Step::from_record(record) != fork.step;
+    // Each record of a step, even the first, carries the state after that step.
+    let state = before.iter().rev().filter(is_earlier).find_map(|record| record.state)?;
+    let mut step = before.iter().chain(rest.first()).filter(|record| Step::from_record(record) == fork.step);
+    let trigger = phrase(step.next().filter(|record| is_trigger(&record.event))?);
     // The timers that the server sets would give away part of the answer.
-    let trigger = trigger.as_deref().and_then(|phrase| phrase.split(", arms ").next());
-    let now = trigger.map_or_else(String::new, |trigger| format!("Now: {trigger}. "));
-    format!("{state}{now}")
+    let trigger = trigger.split(", arms ").next()?;
+    Some(format!("{node} {}. Now: {trigger}.", describe_state(&state)))
 }
 
 /// Whether this event can be the first of a step.
 fn is_trigger(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::Recv { .. }
-            | Event::KvRecv { .. }
-            | Event::TimerFired { .. }
-            | Event::CoordFail { .. }
-            | Event::ServerStart { .. }
-            | Event::Invoke { .. }
-    )
+    matches!(event, Event::Recv { .. } | Event::TimerFired { .. } | Event::CoordFail { .. })
 }
 
 /// Returns the choices without their numbers, to detect a similar question about other servers or entries.

@@ -1,11 +1,13 @@
 //! Tests question generation, using synthetic runs and changes.
 
+mod steps;
+
 use mutants::sources::GeneratedMutant;
 use mutants::{Kind, Mutant};
 use quiz::changed::select_changes;
 use quiz::fork::{Fork, choices};
-use quiz::what_next::are_distinct;
-use tracecheck::schema::{Event, Node, Record, Server, Stamp};
+use quiz::what_next::{are_distinct, situation};
+use tracecheck::schema::{Event, Kind as MessageKind, Node, Record, Role, Server, Stamp, State};
 
 fn vote(server: u8, seq: u64, t_ns: u64, term: u64) -> Record {
     let event = Event::VoteConfirm { server_id: Server(server), candidate_server_id: Server(3), term };
@@ -27,6 +29,32 @@ fn runs_diverge_in_a_step_of_one_server() {
     assert_eq!([first.end(&own), fork.end(&own)], [1, 1], "both records belong to the same step");
     // A difference in timing alone does not belong to any step.
     assert_eq!(Fork::at(&own, 2, &[vote(2, 1, 25, 3)]), None);
+}
+
+#[test]
+fn a_question_shows_the_state_before_its_step_and_the_event_that_starts_it() {
+    let in_term = |term, record: Record| {
+        let (role, voted_for, leader_id) = (Role::Follower, None, None);
+        let state = State { term, role, voted_for, leader_id, commit_index: 0, last_index: 0, last_term: 0 };
+        Record { state: Some(state), ..record }
+    };
+    let event = Event::Recv {
+        kind: MessageKind::VoteRequest,
+        from: Server(3),
+        term: 2,
+        armed: Vec::new(),
+        says: None,
+    };
+    let request = in_term(2, Record { event, ..vote(1, 2, 20, 2) });
+    let records = [in_term(1, vote(1, 1, 10, 1)), request, in_term(2, vote(1, 3, 20, 2))];
+    let fork = Fork::at(&records, 2, &[vote(2, 1, 30, 2)]).expect("the runs diverge in one step");
+    let shown = situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
+    assert!(
+        shown.starts_with("s1 is a follower in term 1 ") && shown.ends_with("Now: ← s3 VoteRequest t2."),
+        "{shown}"
+    );
+    // Proposals and failed calls are not recorded, so nothing would explain why the server acts.
+    assert_eq!(situation(fork, &records[..1], &records[2..]), None);
 }
 
 #[test]

@@ -23,8 +23,6 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> Result<(), String> {
         let mut manifest = parse_manifest(files, &path)?;
         remove_missing_targets(&mut manifest, package, files);
         remove_unused_dev_dependencies(&mut manifest, package, files);
-        // No crate has a build script. These dependencies only request features for the instructors' crates.
-        manifest.remove("build-dependencies");
         dependencies.extend(dependencies_of(&manifest));
         files.insert(path, manifest.to_string().into_bytes());
     }
@@ -135,7 +133,8 @@ fn dependencies_of(manifest: &DocumentMut) -> BTreeSet<String> {
     let platforms =
         platforms.into_iter().flat_map(|platforms| platforms.iter().map(|(_, platform)| platform));
     let tables = std::iter::once(manifest.as_item()).chain(platforms);
-    let lists = tables.flat_map(|table| ["dependencies", "dev-dependencies"].map(|kind| table.get(kind)));
+    let kinds = ["dependencies", "dev-dependencies", "build-dependencies"];
+    let lists = tables.flat_map(|table| kinds.map(|kind| table.get(kind)));
     let lists = lists.flatten().filter_map(Item::as_table_like);
     lists.flat_map(|list| list.iter().map(|(name, _)| name.to_owned())).collect()
 }

@@ -92,7 +92,7 @@ pub fn request_details(req: &Req) -> Option<Says> {
 }
 
 /// Returns the details that `Send` and `Recv` record about the reply to a request.
-pub(super) fn reply_details(req: &Req, rep: &Rep) -> Option<Says> {
+pub fn reply_details(req: &Req, rep: &Rep) -> Option<Says> {
     Some(match (req, rep) {
         (_, Rep::TimeoutNow(_)) => return None,
         (_, Rep::PreVote(rep) | Rep::Vote(rep)) => Says::Granted(rep.granted),

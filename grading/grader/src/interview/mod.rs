@@ -12,13 +12,13 @@ use crate::grades::gradebook::{Gradebook, Row};
 use crate::grades::store::Store;
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
-use crate::runner::workshop::Workshop;
-use crate::sandbox::Sandbox;
 use crate::{commands::checkout, commands::locked, commands::show};
 use labs::error::CliError;
 use labs::files::{self, Files};
+use labs::student_files::{CORE_DIR, OWN_CORE};
 use labs::targets;
 use mutants::regions;
+use mutants::sources::RAFT_PARTS;
 use serde::{Deserialize, Serialize};
 use sheet::Sheet;
 use starter::Handout;
@@ -70,12 +70,12 @@ struct Choice {
     why: String,
 }
 
-/// What identifies a question: its test, seed and text.
-type QuestionKey = (String, u64, String);
+/// What identifies a question: what it shows, and its text.
+type QuestionKey = (String, String);
 
 impl Question {
     fn key(&self) -> QuestionKey {
-        (self.test.clone(), self.seed, self.text.clone())
+        (self.before.clone(), self.text.clone())
     }
 }
 
@@ -122,8 +122,9 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
         without += usize::from(questions.is_err());
         let of_part: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
         let task = of_part.get(chance as usize % of_part.len().max(1)).copied();
-        let took_solution = uses_released_solution(&kit, &store, row, &part)?;
-        let sheet = Sheet { row, part: &part, questions, task, uses_released_solution: took_solution };
+        let uses_released_solution = uses_released_solution(&kit, &store, row, &part)?;
+        let code = code_up_to(&kit, &store, row, &part)?;
+        let sheet = Sheet { row, part: &part, questions, task, uses_released_solution, code };
         let file = arguments.out.join(format!("{id}.html"));
         std::fs::write(&file, sheet.html())
             .map_err(|why| CliError::failed(format!("cannot write {}: {why}", file.display())))?;
@@ -157,6 +158,24 @@ pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> 
         )));
     }
     Ok(rows)
+}
+
+/// Returns the code that questions about this part can depend on: the student's files up to that part, and the kit's
+/// file that calls the functions of a Raft core.
+fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, CliError> {
+    let mut code = Files::new();
+    for result in row.student.parts.values() {
+        code.extend(store.load_files(&result.files)?);
+    }
+    let parts = &kit.list.parts[..=kit.list.position(part).map_err(CliError::usage)?];
+    code.retain(|path, _| parts.iter().any(|part| part.files.contains(path)));
+    if RAFT_PARTS.contains(&part) {
+        code.retain(|path, _| path.starts_with(CORE_DIR));
+        let path = format!("{CORE_DIR}guided.rs");
+        let dispatcher = kit.starter.get(&path).filter(|_| !code.contains_key(OWN_CORE)).cloned();
+        code.extend(dispatcher.map(|bytes| (path, bytes)));
+    }
+    Ok(code)
 }
 
 /// Returns whether every function in the part is identical to the released solution.
@@ -196,11 +215,6 @@ impl QuizGenerator {
     /// Returns an error if the build fails.
     pub(crate) fn new() -> Result<QuizGenerator, CliError> {
         let kit = Kit::discover()?;
-        if !KitArtifacts::judge_path(&kit).is_file() {
-            note!("the kit has changed since the last grading run; rebuilding it first");
-            let sandbox = Sandbox::best().map_err(CliError::usage)?;
-            KitArtifacts::load_or_build(&kit, &Workshop::acquire(&kit.root, &sandbox)?)?;
-        }
         let own = std::env::current_exe().map_err(|why| CliError::failed(why.to_string()))?;
         let programs = own.parent().unwrap_or(&kit.root).to_owned();
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -285,7 +299,9 @@ impl QuizGenerator {
     ) -> Result<Result<Vec<Question>, String>, CliError> {
         let [first, count, seed] = [first as u64, count as u64, seed].map(|number| number.to_string());
         let numbers = ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
-        let output = self.run("quiz", &[&[part, "--json"][..], &numbers].concat(), place)?;
+        let words = [part, "--json", "--reference", &self.kit.root.to_string_lossy()].map(str::to_owned);
+        let words: Vec<&str> = words.iter().map(String::as_str).chain(numbers).collect();
+        let output = self.run("quiz", &words, place)?;
         let said = String::from_utf8_lossy(&output.stdout);
         let questions: Vec<Question> =
             said.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();

@@ -3,15 +3,17 @@
 use super::{Question, Task};
 use crate::grades::gradebook::Row;
 use crate::page::{escape_html, page};
+use labs::files::Files;
 use std::fmt::Write;
 
 /// Additional styles for the sheet.
 const STYLE: &str = "<style>
 section { break-inside: avoid; margin-top: 22px; }
 details { margin-top: 8px; }
-pre { overflow: auto; font-size: 12px; }
+pre { white-space: pre-wrap; font-size: 12px; }
+.code { break-before: page; }
 .room { height: 60px; }
-@media print { details > * { display: block; } }
+@media print { details > * { display: block; } .screen { display: none; } }
 </style>";
 
 pub(super) struct Sheet<'a> {
@@ -21,6 +23,8 @@ pub(super) struct Sheet<'a> {
     pub(super) task: Option<&'a Task>,
     /// Whether the code of this part is the released solution.
     pub(super) uses_released_solution: bool,
+    /// The code that the questions can depend on.
+    pub(super) code: Files,
 }
 
 impl Sheet<'_> {
@@ -29,9 +33,9 @@ impl Sheet<'_> {
         let who = if member.name.is_empty() { &member.id } else { &member.name };
         let title = format!("{who}: questions about {}", self.part);
         let mut body = format!(
-            "{STYLE}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the diagrams and the \
-             questions, but not the answers. What counts is whether they can explain their code, not \
-             whether they guess right, so let them look at it.</p>\n",
+            "{STYLE}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and what \
+             precedes them, but not the answers. What counts is whether they can explain their code, not \
+             whether they guess right, so let them look at it. It is listed at the end.</p>\n",
             escape_html(&title)
         );
         if self.uses_released_solution {
@@ -75,7 +79,28 @@ impl Sheet<'_> {
             escape_html(&member.id),
             escape_html(self.part)
         );
+        body.push_str(&self.listings());
         page(&title, &body)
+    }
+
+    /// Returns the code with line numbers, because the student's own copy may have changed since. Only the files that the
+    /// questions name are printed on paper.
+    fn listings(&self) -> String {
+        let Ok(questions) = &self.questions else { return String::new() };
+        let choices = questions.iter().flat_map(|one| &one.choices).map(|choice| &choice.text);
+        let places = questions.iter().flat_map(|one| &one.lines).chain(choices);
+        let names: Vec<&str> = places.filter_map(|place| Some(place.rsplit_once(':')?.0)).collect();
+        let mut out = String::new();
+        for (path, bytes) in &self.code {
+            let class =
+                if names.contains(&path.rsplit('/').next().unwrap_or(path)) { "code" } else { "screen" };
+            let _ = writeln!(out, "<div class=\"{class}\"><h2>{}</h2>\n<pre>", escape_html(path));
+            for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
+                let _ = writeln!(out, "{number:4}  {}", escape_html(line));
+            }
+            out.push_str("</pre></div>\n");
+        }
+        out
     }
 
     fn question(&self, number: usize, question: &Question) -> String {
@@ -98,15 +123,16 @@ impl Sheet<'_> {
         for (place, choice) in (1..).zip(choices).filter(|(place, _)| *place != right + 1) {
             let _ = writeln!(out, "<p>{place} {}</p>", escape_html(&choice.why));
         }
-        let _ = writeln!(
-            out,
-            "<p>Relevant lines: {}. Reference: {}. To reproduce it, run <code>cargo labs replay {} \
-             {seed}</code> in a checkout of the submission.</p>\n</details>\n<div \
-             class=\"room\"></div>\n</section>",
-            escape_html(&lines.join(", ")),
-            escape_html(source),
-            escape_html(test)
-        );
+        let _ = write!(out, "<p>Relevant lines: {}.", escape_html(&lines.join(", ")));
+        if !source.is_empty() {
+            let _ = write!(out, " Further reading: {}.", escape_html(source));
+        }
+        if !test.is_empty() {
+            let replay = format!("cargo labs replay {} {seed}", escape_html(test));
+            let _ =
+                write!(out, " To see the run, use <code>{replay}</code> in a checkout of the submission.");
+        }
+        out.push_str("</p>\n</details>\n<div class=\"room\"></div>\n</section>\n");
         out
     }
 }

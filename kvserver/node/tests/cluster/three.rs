@@ -48,7 +48,11 @@ impl Three {
 
     pub(crate) fn settings(&self, server: u8) -> Settings {
         let folder = self.folder.path().join(server.to_string());
-        Settings::new("test", Server(server), self.members.clone(), folder)
+        // Filling segments of the default size would take most of the tests' time.
+        Settings {
+            segment_bytes: 4 << 20,
+            ..Settings::new("test", Server(server), self.members.clone(), folder)
+        }
     }
 
     pub(crate) fn restart(&mut self, server: u8, change: impl FnOnce(&mut Settings)) {

@@ -2,8 +2,8 @@
 //!
 //! - It contains no solution code, and its files provide the same functions and types as the reference.
 //! - It compiles without compiler or clippy warnings, regardless of which parts are solved or included.
-//! - With the parts solved up to any given point, all their scenarios pass, and every scored scenario of the next part
-//!   fails. That part's stubs fail with the line `not implemented: …`; functions that do nothing fail as well.
+//! - With the parts solved up to any given point, the last one's scenarios pass, and every scored scenario of the next
+//!   part fails. That part's stubs fail with the line `not implemented: …`; functions that do nothing fail as well.
 
 pub mod leaks;
 mod open;
@@ -164,17 +164,11 @@ fn check_compiles(tree: &Tree<'_>, unaffected: &[String]) -> Result<(), CliError
         let said = String::from_utf8_lossy(&output.stdout);
         return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{said}")));
     }
-    // Includes unchanged packages, because with a smaller selection cargo would resolve different features for
-    // dependencies and rebuild them.
-    let mut clippy = tree.workspace().cargo();
-    clippy.args(["clippy", "--workspace", "--all-targets"]);
-    clippy.args(unaffected.iter().flat_map(|package| ["--exclude", package]));
-    run_without_warnings(tree, tree.build_command(clippy))
+    run_without_warnings(tree, tree.clippy_command(unaffected))
 }
 
 /// Runs a cargo command, and fails if it reports a warning or an error.
 fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), CliError> {
-    command.arg("--message-format=json-diagnostic-short");
     let output = command.output().map_err(targets::cargo_spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
     let mut said: Vec<String> = messages.lines().filter_map(warning_or_error).collect();
@@ -188,9 +182,8 @@ fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), Cli
     if said.is_empty() {
         said.push(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    let what = if output.status.success() { "compiles with warnings" } else { "does not compile" };
     Err(CliError::failed(format!(
-        "the starter in {} {what}:\n{}",
+        "the starter in {} has warnings or errors:\n{}",
         tree.workspace().root.display(),
         said.join("")
     )))
@@ -224,7 +217,8 @@ fn check_scenarios(
         let counts = counts?.join(", ");
         return Ok(format!("stubs: scored scenarios fail with the line `not implemented: …`: {counts}"));
     };
-    let (scenarios, runs) = all_pass(program, solved, unsolved, seeds)?;
+    // Earlier parts passed while this one consisted of stubs, so they never call it and need not run again.
+    let (scenarios, runs) = all_pass(program, std::slice::from_ref(last), unsolved, seeds)?;
     let next = match unsolved.first() {
         Some(part) => {
             let tree = format!("the solution up to {}", last.lab);

@@ -60,9 +60,21 @@ impl<'a> Tree<'a> {
         &self.workspace
     }
 
-    /// Prepares a cargo command that builds: `test` or `clippy`.
+    /// Prepares a cargo command that builds.
     pub(super) fn build_command(&self, mut command: Command) -> Command {
         command.args(self.own.arguments()).stdin(Stdio::null());
+        command
+    }
+
+    /// Returns the command that lints all packages except the `excluded` ones.
+    pub(super) fn clippy_command(&self, excluded: &[String]) -> Command {
+        let mut command = self.workspace.cargo();
+        // With a smaller selection, cargo would resolve other features for dependencies and check them again.
+        command.args(["clippy", "--workspace", "--all-targets", "--message-format=json-diagnostic-short"]);
+        command.args(excluded.iter().flat_map(|package| ["--exclude", package]));
+        command.args(self.own.clone().for_repeated_checks().arguments()).stdin(Stdio::null());
+        // With the same arguments as in the course's own checks, clippy reuses its results for unchanged packages.
+        command.args(["--", "-D", "warnings"]);
         command
     }
 }

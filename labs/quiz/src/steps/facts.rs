@@ -1,0 +1,128 @@
+//! Splits the outcome of a step into facts that a question can ask for, such as the value of a field.
+//!
+//! A fact has exactly one value, so choices that give different values for the same facts exclude each other.
+
+use super::value::Value;
+use std::collections::BTreeMap;
+
+/// The maximum length of a value in a choice.
+const MAX_VALUE_LENGTH: usize = 48;
+/// The servers that a step can send messages to.
+const SERVERS: [&str; 4] = ["s1", "s2", "s3", "s4"];
+/// The fields whose values follow from Figure 2, and are therefore the same in all correct programs.
+const RAFT_FIELDS: [&str; 9] =
+    ["term", "vote", "role", "leader", "commit", "applied", "log", "membership", "snap"];
+
+/// Something that is true after a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fact {
+    /// The value.
+    pub value: String,
+    /// Facts in the same group may imply each other, so one question never combines them.
+    pub group: String,
+    /// Whether the value can differ between correct programs.
+    pub depends_on_design: bool,
+}
+
+/// Facts by their labels.
+pub type Facts = BTreeMap<String, Fact>;
+
+/// Returns the facts about a server's state after a step, and about the effects of that step.
+pub fn from_outcome(core: &Value, effects: &Value) -> Facts {
+    let mut facts = Facts::new();
+    for (name, value) in core.items() {
+        let Some(name) = name else { continue };
+        add_field(&mut facts, name, value, !RAFT_FIELDS.contains(&name.as_str()));
+    }
+    let effects: Vec<&Value> = effects.items().iter().map(|(_, effect)| effect).collect();
+    add_messages(&mut facts, &effects);
+    add_other_effects(&mut facts, &effects);
+    facts.retain(|_, fact| fact.value.chars().count() <= MAX_VALUE_LENGTH);
+    facts
+}
+
+fn add(facts: &mut Facts, label: String, value: String, group: &str, depends_on_design: bool) {
+    facts.insert(label, Fact { value, group: group.to_owned(), depends_on_design });
+}
+
+fn add_field(facts: &mut Facts, path: &str, value: &Value, depends_on_design: bool) {
+    if value.name() == "Log" {
+        let entries = value.field("entries").map_or(&[][..], Value::items);
+        let terms = list(entries.iter().filter_map(|(_, entry)| entry.field("term")));
+        add(facts, format!("terms of the entries in `{path}`"), terms, path, depends_on_design);
+        if let Some(base) = value.field("base") {
+            add(facts, format!("base of `{path}`"), base.to_string(), path, depends_on_design);
+        }
+    } else if value.name() != "Membership" && value.items().first().is_some_and(|(key, _)| key.is_some()) {
+        for (key, inner) in value.items() {
+            let key = key.as_deref().unwrap_or_default();
+            let path =
+                if value.name().is_empty() { format!("{path}[{key}]") } else { format!("{path}.{key}") };
+            add_field(facts, &path, inner, depends_on_design);
+        }
+    } else {
+        add(facts, format!("`{path}`"), value.to_string(), path, depends_on_design);
+    }
+}
+
+fn add_messages(facts: &mut Facts, effects: &[&Value]) {
+    for server in SERVERS {
+        let sends =
+            named(effects, "Send").filter(|send| send.field("to").is_some_and(|to| to.name() == server));
+        let requests: Vec<&Value> = sends.filter_map(|send| send.field("req")).collect();
+        add(
+            facts,
+            format!("requests sent to {server}"),
+            list(requests.iter().map(|one| one.name())),
+            server,
+            true,
+        );
+        let Some(last) = requests.last() else { continue };
+        let which = if requests.len() > 1 { "last " } else { "" };
+        add_message(facts, last, &format!("the {which}{} to {server}", last.name()), server, true);
+    }
+    if let Some(reply) = named(effects, "Reply").find_map(|reply| reply.field("rep")) {
+        add_message(facts, reply, "the reply", "reply", false);
+    }
+}
+
+fn add_message(facts: &mut Facts, message: &Value, name: &str, group: &str, depends_on_design: bool) {
+    for (field, value) in message.first().map_or(&[][..], Value::items) {
+        let label = format!("`{}` in {name}", field.as_deref().unwrap_or_default());
+        add(facts, label, value.to_string(), group, depends_on_design);
+    }
+}
+
+fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
+    for (effect, label) in [("SetTimer", "timers set"), ("StopTimer", "timers stopped")] {
+        // Neither the order nor a repetition makes a difference.
+        let mut timers: Vec<&str> =
+            named(effects, effect).filter_map(Value::first).map(Value::name).collect();
+        timers.sort_unstable();
+        timers.dedup();
+        add(facts, label.to_owned(), list(timers), label, true);
+    }
+    let applied = list(named(effects, "Apply").filter_map(|apply| apply.field("index")));
+    add(facts, "indexes of the commands applied".to_owned(), applied, "applied", false);
+    let restored = list(named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
+    add(facts, "index of the snapshot delivered".to_owned(), restored, "applied", false);
+    let answers = named(effects, "Answer").chain(named(effects, "Settled"));
+    add(facts, "answer".to_owned(), list(answers.filter_map(|one| one.field("result"))), "answer", false);
+    let writes = named(effects, "Write").filter_map(Value::first).map(Value::name);
+    add(facts, "writes, in order".to_owned(), list(writes), "disk", true);
+    let mut order: Vec<&str> = effects.iter().map(|effect| effect.name()).collect();
+    order.retain(|name| ["Write", "Send", "Reply"].contains(name));
+    order.dedup();
+    if order.len() > 1 && order.contains(&"Write") {
+        add(facts, "order of effects".to_owned(), list(order), "disk", true);
+    }
+}
+
+fn named<'a>(effects: &[&'a Value], name: &str) -> impl Iterator<Item = &'a Value> {
+    effects.iter().copied().filter(move |effect| effect.name() == name)
+}
+
+fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
+    let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
+    if values.is_empty() { "none".to_owned() } else { values.join(", ") }
+}

@@ -1,0 +1,356 @@
+//! Questions about a single step of a student's Raft core.
+//!
+//! A core is a pure state machine, so its state and its input determine what it does. A question shows both in full, and
+//! asks for [facts] about the outcome. Wrong values come from other versions of the code.
+//!
+//! Decision: the choices are all four combinations of two values for each of two facts. Rejected: one choice for each
+//! version, because the correct choice is then the one that has the most in common with the others.
+
+pub mod facts;
+mod program;
+pub mod table;
+pub mod value;
+
+pub use program::{Origin, Version};
+
+use crate::question::{Choice, Question, change_location, describe_change, format_diff, line_choices};
+use facts::Facts;
+use fastrand::Rng;
+use labs::error::CliError;
+use labs::targets::Workspace;
+use mutants::regions;
+use mutants::sources::Sources;
+use program::StepProgram;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use table::Table;
+
+/// The number of questions in a row that may turn out differently in a replay before the quiz gives up.
+const MAX_FAILED_REPLAYS: usize = 3;
+
+/// A kind of question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// The outcome of a step, where the code differs from the reference solution or correct programs can differ.
+    OwnCode,
+    /// The statement that a fact depends on.
+    Line,
+    /// The outcome of a step after a change to the code.
+    WhatIf,
+    /// The outcome of a step, as Raft requires it.
+    Raft,
+}
+
+/// The order in which the kinds rotate.
+const KINDS: [Kind; 5] = [Kind::OwnCode, Kind::Line, Kind::WhatIf, Kind::Raft, Kind::OwnCode];
+
+/// A wrong value for a fact, and a version that produces it.
+#[derive(Clone, Debug)]
+struct Alternative {
+    label: String,
+    value: String,
+    version: usize,
+}
+
+/// A question that has not been replayed yet.
+struct Draft {
+    question: Question,
+    /// The versions that its choices are based on.
+    versions: Vec<usize>,
+    /// The fact that it is mainly about.
+    label: String,
+}
+
+/// Runs the given versions again, in a new process and only on the step with this number.
+pub type Replay = Box<dyn Fn(&[usize], usize) -> Result<Table, CliError>>;
+
+/// Creates the questions for a Raft part.
+pub struct StepQuiz {
+    sources: Sources,
+    versions: Vec<Version>,
+    table: Table,
+    replay: Replay,
+    rng: Rng,
+    /// How many questions were about each function, kind of input, and fact.
+    used: BTreeMap<String, usize>,
+    used_steps: BTreeSet<usize>,
+}
+
+impl StepQuiz {
+    /// Builds and runs the code for this part. `reference` is the root of a workspace with the reference solution;
+    /// questions prefer steps in which it would behave differently.
+    ///
+    /// # Errors
+    /// Returns an error if the code does not compile, or panics.
+    pub fn open(
+        workspace: &Workspace,
+        part: &str,
+        seed: u64,
+        reference: Option<&Path>,
+    ) -> Result<StepQuiz, CliError> {
+        let (program, sources, versions) = StepProgram::build(workspace, part, seed, reference)?;
+        let table = program.run(&Vec::from_iter(1..=versions.len()), None)?;
+        let replay = Box::new(move |versions: &[usize], step| program.run(versions, Some(step)));
+        Ok(StepQuiz::new(sources, versions, table, replay, seed))
+    }
+
+    /// Creates a quiz from the outcomes of these versions, which are numbered from 1.
+    pub fn new(
+        sources: Sources,
+        versions: Vec<Version>,
+        table: Table,
+        replay: Replay,
+        seed: u64,
+    ) -> StepQuiz {
+        let (used, used_steps) = Default::default();
+        StepQuiz { sources, versions, table, replay, rng: Rng::with_seed(seed), used, used_steps }
+    }
+
+    /// Creates question `number`, counting from 1. Returns `None` if there are no more questions.
+    ///
+    /// # Errors
+    /// Returns an error if the program cannot be started, or the code behaves differently each time it runs.
+    pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
+        let mut failed_replays = 0;
+        let kinds = KINDS.iter().cycle().skip(number.saturating_sub(1) % KINDS.len()).take(KINDS.len());
+        for kind in kinds {
+            for (step, version) in self.candidates(*kind) {
+                let Some(Draft { question, versions, label }) = self.draft(*kind, step, version) else {
+                    continue;
+                };
+                self.used_steps.insert(step);
+                if self.is_repeatable(step, &versions)? {
+                    let function = self.versions[version - 1].change.function.clone();
+                    for topic in [function, self.table.steps[step].kind(), without_numbers(&label)] {
+                        *self.used.entry(topic).or_default() += 1;
+                    }
+                    return Ok(Some(question));
+                }
+                failed_replays += 1;
+                if failed_replays == MAX_FAILED_REPLAYS {
+                    return Err(CliError::usage(
+                        "the code behaves differently when the same step is repeated, so questions about it have \
+                         no single answer. Keep all state in the core's fields, and do not use random numbers \
+                         or the order of a HashMap",
+                    ));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the pairs of a step and a version that changes its outcome, best first: functions and kinds of input that
+    /// have not been asked about, and among those, places where the code differs from the reference solution.
+    fn candidates(&mut self, kind: Kind) -> Vec<(usize, usize)> {
+        let steps = (0..self.table.steps.len()).filter(|step| !self.used_steps.contains(step));
+        let pairs = steps.flat_map(|step| (1..=self.versions.len()).map(move |version| (step, version)));
+        let mut pairs: Vec<_> = pairs.filter(|(step, version)| self.table.differs(*step, *version)).collect();
+        let unusual: BTreeSet<(usize, &str)> = pairs
+            .iter()
+            .map(|(step, version)| (*step, &self.versions[version - 1]))
+            .filter(|(_, version)| version.origin == Origin::Reference)
+            .map(|(step, version)| (step, version.change.function.as_str()))
+            .collect();
+        pairs.retain(|(_, version)| match self.versions[version - 1].origin {
+            Origin::Deletion => true,
+            Origin::Edit => kind != Kind::Line,
+            Origin::Reference => kind == Kind::OwnCode,
+        });
+        self.rng.shuffle(&mut pairs);
+        let inputs: Vec<usize> = self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
+        // Without random ranks, most questions would be about the functions that run most often.
+        let (mut rng, mut ranks) = (self.rng.fork(), BTreeMap::new());
+        pairs.sort_by_cached_key(|(step, number)| {
+            let Version { change, origin } = &self.versions[number - 1];
+            let is_usual = !unusual.contains(&(*step, change.function.as_str()));
+            let rank = *ranks.entry(&change.function).or_insert_with(|| rng.u32(..));
+            let used = self.times_used(&change.function) + inputs[*step];
+            (
+                used,
+                is_usual,
+                *origin != Origin::Reference,
+                rank,
+                *origin != Origin::Deletion && kind == Kind::WhatIf,
+            )
+        });
+        pairs
+    }
+
+    fn times_used(&self, topic: &str) -> usize {
+        self.used.get(topic).copied().unwrap_or(0)
+    }
+
+    fn draft(&mut self, kind: Kind, step: usize, version: usize) -> Option<Draft> {
+        let (right, other) = if kind == Kind::WhatIf { (version, 0) } else { (0, version) };
+        let facts = self.table.facts(step, right)?.clone();
+        let is_reference = self.versions[version - 1].origin == Origin::Reference;
+        let suits = |one: &Alternative| match kind {
+            Kind::OwnCode => is_reference || facts[&one.label].depends_on_design,
+            Kind::Raft => !facts[&one.label].depends_on_design,
+            Kind::Line | Kind::WhatIf => true,
+        };
+        let first = self.alternatives(step, &facts, [other]).into_iter().find(suits)?;
+        if kind == Kind::Line {
+            return self.line_question(step, &facts, first);
+        }
+        let others = (0..=self.versions.len()).filter(|one| *one == 0 || self.table.differs(step, *one));
+        let group = &facts[&first.label].group;
+        let is_independent = |one: &Alternative| {
+            facts[&one.label].group != *group && without_numbers(&one.label) != without_numbers(&first.label)
+        };
+        let all = self.alternatives(step, &facts, others.collect::<Vec<_>>());
+        let second = all.into_iter().filter(suits).find(is_independent)?;
+        Some(self.outcome_question(step, right, &facts, [first, second], kind != Kind::Raft))
+    }
+
+    /// Returns the values that these versions produce instead of those in `facts`, best first.
+    fn alternatives(
+        &mut self,
+        step: usize,
+        facts: &Facts,
+        versions: impl IntoIterator<Item = usize>,
+    ) -> Vec<Alternative> {
+        let mut all = Vec::new();
+        for version in versions {
+            for (label, other) in self.table.facts(step, version).into_iter().flatten() {
+                if facts.get(label).is_some_and(|own| own.value != other.value) {
+                    all.push(Alternative { label: label.clone(), value: other.value.clone(), version });
+                }
+            }
+        }
+        self.rng.shuffle(&mut all);
+        // A number that is off by one is often impossible, such as a term that does not exist.
+        let is_off_by_one = |version: usize| {
+            let version = version.checked_sub(1).map(|place| &self.versions[place]);
+            version.is_some_and(|one| {
+                one.origin == Origin::Edit && one.change.mutant.kind == mutants::Kind::OffByOne
+            })
+        };
+        all.sort_by_cached_key(|one| {
+            (is_off_by_one(one.version), self.times_used(&without_numbers(&one.label)))
+        });
+        all
+    }
+
+    /// Asks for two facts about the outcome with version `right`.
+    fn outcome_question(
+        &mut self,
+        step: usize,
+        right: usize,
+        facts: &Facts,
+        asked: [Alternative; 2],
+        is_about_own_code: bool,
+    ) -> Draft {
+        // The order of the values must not reveal which one is correct.
+        let [first, second] = asked.each_ref().map(|one| {
+            let mut values = [(&facts[&one.label].value, None), (&one.value, Some(one))];
+            self.rng.shuffle(&mut values);
+            values.map(|(value, wrong)| (format!("{}: {value}", one.label), wrong))
+        });
+        let pairs = first.iter().flat_map(|first| second.iter().map(move |second| [first, second]));
+        let choices: Vec<Choice> = pairs
+            .map(|[first, second]| {
+                let wrong = [first.1, second.1].into_iter().flatten().map(|one| self.explain(one));
+                let why = wrong.collect::<Vec<_>>().join(" It ");
+                Choice { text: format!("{}; {}", first.0, second.0), why }
+            })
+            .collect();
+        let mut versions = vec![right, asked[0].version, asked[1].version];
+        versions.retain(|version| *version != 0);
+        let mut question = self.blank_question(step, right, &versions);
+        let server = &self.table.steps[step].server;
+        let supposed = match right.checked_sub(1).map(|place| &self.versions[place]) {
+            None => String::new(),
+            Some(Version { change, origin: Origin::Deletion }) => {
+                format!("Suppose that the statement that starts at {} is deleted. ", change_location(change))
+            }
+            Some(Version { change, .. }) => {
+                question.before += &format!("\n{}", format_diff(change, &self.sources));
+                "Suppose that your code has this change. ".to_owned()
+            }
+        };
+        question.text = format!("{supposed}Which of these is true at the end of this step of {server}?");
+        question.right = choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default();
+        let [Alternative { label, .. }, _] = asked;
+        Draft { question: Question { choices, is_about_own_code, ..question }, versions, label }
+    }
+
+    /// Says where a wrong value comes from, as the rest of a sentence about a choice.
+    fn explain(&self, Alternative { label, version, .. }: &Alternative) -> String {
+        let origin = match version.checked_sub(1).map(|place| &self.versions[place]) {
+            None => "the unchanged code".to_owned(),
+            Some(Version { change, origin: Origin::Reference }) => {
+                format!("the reference solution's version of {}", change.function)
+            }
+            Some(Version { change, .. }) => {
+                format!("this change: {}", describe_change(change, &self.sources))
+            }
+        };
+        let article = if label.starts_with('`') { "" } else { "the " };
+        format!("is wrong about {article}{label}; that value results from {origin}.")
+    }
+
+    /// Asks which of four statements a fact depends on.
+    fn line_question(&mut self, step: usize, facts: &Facts, deciding: Alternative) -> Option<Draft> {
+        let Alternative { label, value, version: right } = deciding;
+        let is_harmless = |number: &usize| {
+            self.versions[number - 1].origin == Origin::Deletion
+                && self.table.facts(step, *number).is_some_and(|other| other.get(&label) == facts.get(&label))
+        };
+        let mut versions: Vec<usize> = (1..=self.versions.len()).filter(is_harmless).collect();
+        self.rng.shuffle(&mut versions);
+        // The best wrong choices also matter in this step, or are at least in the same function.
+        let function = &self.versions[right - 1].change.function;
+        let is_elsewhere = |number: usize| self.versions[number - 1].change.function != *function;
+        versions.sort_by_key(|number| (!self.table.differs(step, *number), is_elsewhere(*number)));
+        let mut versions = versions.get(..3)?.to_vec();
+        let change = |number: &usize| &self.versions[number - 1].change;
+        let (choices, place) =
+            line_choices(change(&right), versions.iter().map(change), "leaves the result unchanged");
+        let mut question = self.blank_question(step, 0, &[right]);
+        question.text = format!(
+            "One result of this step of {} is \"{label}: {}\". Deleting one of the statements that start on these \
+             lines would change that result. Which one?",
+            self.table.steps[step].server, facts[&label].value
+        );
+        question.after = format!("  Without it, the result is \"{label}: {value}\".\n");
+        versions.push(right);
+        Some(Draft { question: Question { choices, right: place, ..question }, versions, label })
+    }
+
+    /// Returns a question without text and choices that shows this step, and refers to the code of these versions.
+    fn blank_question(&self, step: usize, right: usize, versions: &[usize]) -> Question {
+        let changes: Vec<_> = versions.iter().map(|number| &self.versions[number - 1].change).collect();
+        let lines: BTreeSet<String> = changes.iter().map(|change| change_location(change)).collect();
+        // A region's marker ends with the sections to read, in parentheses.
+        let source = changes.first().and_then(|change| {
+            let regions = regions::find(self.sources.text(&change.path)).ok()?;
+            let region =
+                regions.into_iter().find(|one| change.function.ends_with(&format!("::{}", one.function)))?;
+            Some(region.sentence.strip_suffix(')')?.rsplit_once('(')?.1.to_owned())
+        });
+        let (outcome, step) = (self.table.outcome(step, right), &self.table.steps[step]);
+        Question {
+            before: step.format(),
+            after: outcome.map(|outcome| step.format_outcome(outcome)).unwrap_or_default(),
+            is_about_own_code: true,
+            lines: lines.into_iter().collect(),
+            source: source.unwrap_or_default(),
+            ..Question::default()
+        }
+    }
+
+    /// Whether the step has the same outcomes when it is the only one that a new process repeats. If not, they depend on
+    /// something that the question does not show.
+    fn is_repeatable(&self, step: usize, versions: &[usize]) -> Result<bool, CliError> {
+        let shown = &self.table.steps[step];
+        let again = (self.replay)(versions, shown.number)?;
+        let is_same = |version: &usize| again.facts(0, *version) == self.table.facts(step, *version);
+        Ok(again.steps == std::slice::from_ref(shown) && [0].iter().chain(versions).all(is_same))
+    }
+}
+
+/// Returns a label without its numbers, so that the same fact about another server counts as the same topic.
+fn without_numbers(label: &str) -> String {
+    label.replace(|letter: char| letter.is_ascii_digit(), "")
+}

@@ -1,0 +1,175 @@
+//! Builds the program in `raft/quiz` with many versions of the student's functions, and runs it.
+
+use super::table::Table;
+use crate::question::deletions;
+use fastrand::Rng;
+use labs::error::CliError;
+use labs::files;
+use labs::student_files::StudentFiles;
+use labs::targets::{Binary, Workspace};
+use mutants::program::{self, Program};
+use mutants::sources::{GeneratedMutant, Sources};
+use mutants::tree::Tree;
+use mutants::{Kind, compile};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::mpsc;
+use std::time::Duration;
+
+/// The number of changes other than deletions. Each one adds to the build time.
+const MAX_OTHER_CHANGES: usize = 120;
+/// The kinds of those changes. They usually compile, and resemble mistakes that readers make.
+const OTHER_KINDS: [Kind; 5] =
+    [Kind::Comparison, Kind::Condition, Kind::Operator, Kind::Swapped, Kind::OffByOne];
+/// The limits for one run of the program. It normally takes a second, and prints a few megabytes.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const MAX_OUTPUT_BYTES: u64 = 64 << 20;
+
+/// A different version of one of the student's functions.
+#[derive(Clone, Debug)]
+pub struct Version {
+    /// The change that produces it.
+    pub change: GeneratedMutant,
+    /// What kind of change that is.
+    pub origin: Origin,
+}
+
+/// Where a version comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A statement is deleted. Its line identifies it.
+    Deletion,
+    /// Any other small change.
+    Edit,
+    /// The whole body is replaced with that of the reference solution.
+    Reference,
+}
+
+/// The built program.
+#[derive(Debug)]
+pub(super) struct StepProgram {
+    binary: Binary,
+    part: String,
+    seed: u64,
+}
+
+impl StepProgram {
+    /// Builds the program, and returns it with its versions, which are numbered from 1. `reference` is the root of a
+    /// workspace that contains the reference solution.
+    pub(super) fn build(
+        workspace: &Workspace,
+        part: &str,
+        seed: u64,
+        reference: Option<&Path>,
+    ) -> Result<(StepProgram, Sources, Vec<Version>), CliError> {
+        let files = files::read_workspace(&workspace.root).map_err(CliError::failed)?;
+        let sources = Sources::read(&workspace.root, &files)?;
+        let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+        let paths = &list.parts[list.position(part).map_err(CliError::usage)?].files;
+        let all = sources.generate_in(|path| paths.iter().any(|one| one == path))?;
+        let mut versions = select_versions(&all, &sources, seed);
+        versions.extend(reference.into_iter().flat_map(|root| reference_versions(&all, &sources, root)));
+        let mut tree = Tree::open(&workspace.root, &files)?;
+        tree.build_quickly();
+        let mut binary = None;
+        let versions = compile::keep_valid(versions, |versions| {
+            let programs = combine(versions, &sources)?;
+            let errors = match tree.build_program(&compile::texts(&programs), "raft", "quiz-steps")? {
+                Ok(built) => {
+                    binary = Some(built);
+                    Vec::new()
+                }
+                Err(errors) => errors,
+            };
+            Ok((programs, errors))
+        })?;
+        let binary = binary.expect("the last attempt had no errors");
+        Ok((StepProgram { binary, part: part.to_owned(), seed }, sources, versions))
+    }
+
+    /// Runs the unchanged code and these versions on all steps, or only on the one with this number.
+    pub(super) fn run(&self, versions: &[usize], only: Option<usize>) -> Result<Table, CliError> {
+        let mut table = Table::default();
+        let mut left: Vec<usize> = [0].iter().chain(versions).copied().collect();
+        while !left.is_empty() {
+            table.read(&self.output(&left, only)?);
+            // If a version has crashed the program, continue with the next one.
+            let done = left.iter().position(|one| Some(*one) == table.last_begun);
+            let Some(done) = done.filter(|_| table.outcome(0, 0).is_some()) else {
+                let what = table.panic.map_or("crashes or hangs".to_owned(), |why| format!("panics ({why})"));
+                return Err(CliError::usage(format!(
+                    "the {} code {what}, but the quiz needs working code. Run `cargo labs progress` to see what \
+                     to do next",
+                    self.part
+                )));
+            };
+            left.drain(..=done);
+        }
+        Ok(table)
+    }
+
+    fn output(&self, versions: &[usize], only: Option<usize>) -> Result<String, CliError> {
+        let (_folder, binary) = crate::run::with_folder(&self.binary)?;
+        let versions: Vec<String> = versions.iter().map(usize::to_string).collect();
+        let mut command = binary.command("steps");
+        command.args([&self.part, &self.seed.to_string(), &versions.join(",")]);
+        command.args(only.map(|number| number.to_string())).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut child = command
+            .spawn()
+            .map_err(|why| CliError::failed(format!("cannot start {}: {why}", binary.path().display())))?;
+        let (sender, receiver) = mpsc::channel();
+        let stdout = child.stdout.take().expect("the output is piped");
+        std::thread::spawn(move || {
+            let mut bytes = Vec::new();
+            // After an error or a timeout, the output is incomplete, which the caller detects.
+            let _ = stdout.take(MAX_OUTPUT_BYTES).read_to_end(&mut bytes);
+            let _ = sender.send(bytes);
+        });
+        let bytes = receiver.recv_timeout(TIMEOUT).unwrap_or_default();
+        // An error means that the program has already exited.
+        let _ = child.kill().and_then(|()| child.wait());
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+}
+
+/// Selects all deletions, and equally many other changes from each function.
+fn select_versions(all: &[GeneratedMutant], sources: &Sources, seed: u64) -> Vec<Version> {
+    let version = |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
+    let mut others: Vec<&GeneratedMutant> =
+        all.iter().filter(|one| OTHER_KINDS.contains(&one.mutant.kind)).collect();
+    Rng::with_seed(seed).shuffle(&mut others);
+    let mut counts = BTreeMap::new();
+    others
+        .sort_by_cached_key(|one| *counts.entry(&one.function).and_modify(|count| *count += 1).or_insert(0));
+    others.truncate(MAX_OTHER_CHANGES);
+    let deleted = deletions(all, sources).into_iter().map(|place| &all[place]).map(version(Origin::Deletion));
+    deleted.chain(others.into_iter().map(version(Origin::Edit))).collect()
+}
+
+/// Returns the reference solution's version of each function that the student has written differently.
+fn reference_versions(all: &[GeneratedMutant], sources: &Sources, root: &Path) -> Vec<Version> {
+    let mut functions = BTreeSet::new();
+    let mut files = BTreeMap::new();
+    let replace = |one: &GeneratedMutant| {
+        let (text, bodies) = files.entry(one.path.clone()).or_insert_with(|| {
+            let text = std::fs::read_to_string(root.join(&one.path)).unwrap_or_default();
+            let bodies = mutants::bodies(&text).unwrap_or_default();
+            (text, bodies)
+        });
+        let body = &text[bodies.iter().find(|body| body.name == one.function)?.bytes.clone()];
+        let own = sources.bodies(&one.path)[one.mutant.body].bytes.clone();
+        let is_same = body.split_whitespace().eq(sources.text(&one.path)[own.clone()].split_whitespace());
+        let mut change = one.clone();
+        (change.mutant.at, change.mutant.new) = (own, body.to_owned());
+        (!is_same).then_some(Version { change, origin: Origin::Reference })
+    };
+    all.iter().filter(|one| functions.insert((&one.path, one.mutant.body))).filter_map(replace).collect()
+}
+
+fn combine(versions: &[Version], sources: &Sources) -> Result<BTreeMap<String, Program>, CliError> {
+    compile::combine(sources, versions.iter().map(|version| &version.change), |text, versions, _| {
+        program::with_switchable_versions(text, versions, "crate::SELECTED_VERSION")
+    })
+}

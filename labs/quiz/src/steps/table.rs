@@ -1,0 +1,163 @@
+//! The output of the program in `raft/quiz`: steps of a core, and the outcome of each step with each version.
+
+use super::facts::{self, Facts};
+use super::value::Value;
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+/// The start of every line that the program itself prints.
+const PREFIX: &str = "quiz-steps\t";
+/// The width to which the lines of a state are wrapped.
+const WIDTH: usize = 100;
+
+/// A server's complete state, and its next input.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// Identifies the step among those with the same seed.
+    pub number: usize,
+    /// The server's name.
+    pub server: String,
+    core: String,
+    input: String,
+}
+
+/// A server's state after a step, and the effects of that step.
+#[derive(Debug)]
+pub struct Outcome {
+    core: String,
+    effects: String,
+    /// Most outcomes are never examined, so they are parsed on demand.
+    facts: OnceCell<Facts>,
+}
+
+/// Steps and their outcomes.
+#[derive(Debug, Default)]
+pub struct Table {
+    /// The steps.
+    pub steps: Vec<Step>,
+    outcomes: BTreeMap<String, Outcome>,
+    /// For each version, the ID of each step's outcome. Version 0 is the unchanged code.
+    versions: BTreeMap<usize, Vec<String>>,
+    /// The version that was started last.
+    pub last_begun: Option<usize>,
+    /// The message with which the unchanged code panics.
+    pub panic: Option<String>,
+}
+
+impl Table {
+    /// Adds the output of one run of the program. Ignores all other lines.
+    pub fn read(&mut self, output: &str) {
+        self.steps.clear();
+        self.last_begun = None;
+        for line in output.lines().filter_map(|line| line.strip_prefix(PREFIX)) {
+            match line.split('\t').collect::<Vec<_>>()[..] {
+                ["step", number, server, core, input] => self.steps.push(Step {
+                    number: number.parse().unwrap_or_default(),
+                    server: server.to_owned(),
+                    core: core.to_owned(),
+                    input: input.to_owned(),
+                }),
+                ["outcome", id, core, effects] => {
+                    let (core, effects) = (core.to_owned(), effects.to_owned());
+                    self.outcomes.insert(id.to_owned(), Outcome { core, effects, facts: OnceCell::new() });
+                }
+                ["begin", version] => self.last_begun = version.parse().ok(),
+                ["version", version, ids] => {
+                    let ids = ids.split(' ').map(str::to_owned).collect();
+                    self.versions.extend(version.parse().ok().map(|version| (version, ids)));
+                }
+                ["panic", message] => self.panic = Some(message.to_owned()),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the outcome of the step at this position. `None` if the version panics, or did not run.
+    pub fn outcome(&self, step: usize, version: usize) -> Option<&Outcome> {
+        self.outcomes.get(self.versions.get(&version)?.get(step)?)
+    }
+
+    /// Returns the facts after the step at this position. `None` if the version panics, or did not run.
+    pub fn facts(&self, step: usize, version: usize) -> Option<&Facts> {
+        let Outcome { core, effects, facts } = self.outcome(step, version)?;
+        Some(facts.get_or_init(|| facts::from_outcome(&Value::parse(core), &Value::parse(effects))))
+    }
+
+    /// Whether this version completes the step, but with a different outcome from the unchanged code.
+    pub fn differs(&self, step: usize, version: usize) -> bool {
+        matches!((self.outcome(step, 0), self.outcome(step, version)), (Some(own), Some(other)) if !std::ptr::eq(own, other))
+    }
+}
+
+impl Step {
+    /// Returns the kind of input, such as `Reply Append`.
+    pub fn kind(&self) -> String {
+        let input = Value::parse(&self.input);
+        format!("{} {}", input.name(), input.field("req").map_or("", Value::name))
+    }
+
+    /// Formats the state and the input. Nothing that the core can read is left out.
+    pub fn format(&self) -> String {
+        let (server, core, input) = (&self.server, Value::parse(&self.core), Value::parse(&self.input));
+        if let Some(saved) = input.first().filter(|_| input.name() == "Restart") {
+            return format!(
+                "  {server} starts with:\n{}\n  Its disk contains:\n{}",
+                fields(&core),
+                fields(saved)
+            );
+        }
+        format!(
+            "  The state of {server}:\n{}\n  Its next input:\n{}",
+            fields(&core),
+            line(&input.to_string())
+        )
+    }
+
+    /// Formats the fields that the step changes, and its effects.
+    pub fn format_outcome(&self, outcome: &Outcome) -> String {
+        let (before, after) = (Value::parse(&self.core), Value::parse(&outcome.core));
+        let changed = after.items().iter().filter(|item| !before.items().contains(item));
+        let changed =
+            changed.map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
+        let effects = Value::parse(&outcome.effects);
+        let effects = effects.items().iter().map(|(_, effect)| effect.to_string());
+        let lines: String = changed.chain(effects).map(|text| line(&text)).collect();
+        format!("  Changed fields and effects:\n{}", if lines.is_empty() { line("none") } else { lines })
+    }
+}
+
+/// Formats a struct's fields: the short ones share a line, and the empty ones are only named.
+fn fields(value: &Value) -> String {
+    let (mut short, mut long, mut empty) = (Vec::new(), Vec::new(), Vec::new());
+    for (name, value) in value.items() {
+        let name = name.as_deref().unwrap_or_default();
+        match value {
+            Value::Group { .. } if value.is_empty() => empty.push(name),
+            Value::Group { name: kind, .. } if kind != "Some" || value.to_string().contains(' ') => {
+                let is_map_of_structs =
+                    kind.is_empty() && value.first().is_some_and(|one| one.items().len() > 2);
+                match value.items() {
+                    items @ [(Some(_), _), ..] if is_map_of_structs => {
+                        long.extend(items.iter().map(|(key, value)| {
+                            format!("{name}[{}]: {value}", key.as_deref().unwrap_or_default())
+                        }))
+                    }
+                    _ => long.push(format!("{name}: {value}")),
+                }
+            }
+            _ => short.push(format!("{name}: {value}")),
+        }
+    }
+    // The configuration is the same in every question.
+    long.sort_by_key(|text| text.starts_with("config: "));
+    let empty = (!empty.is_empty()).then(|| format!("empty or zero: {}", empty.join(", ")));
+    let lines = [short.join(", ")].into_iter().chain(long).chain(empty);
+    lines.filter(|text| !text.is_empty()).map(|text| line(&text)).collect()
+}
+
+fn line(text: &str) -> String {
+    let options = textwrap::Options::new(WIDTH).initial_indent("    ").subsequent_indent("      ");
+    // A name stays on the same line as its value.
+    let text = text.replace(": ", ":\u{a0}").replace("no-op", "no\u{2011}op");
+    textwrap::fill(&text, options).replace('\u{a0}', " ").replace('\u{2011}', "-") + "\n"
+}

@@ -1,0 +1,162 @@
+//! Parses and prints `Debug` output, which is the only view of a core's fields that works for every design.
+
+use std::fmt;
+
+/// Text that is nested more deeply than this is not parsed.
+const MAX_DEPTH: usize = 32;
+
+/// A value in `Debug` notation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Value {
+    /// A number, a string, a variant without fields, or text that cannot be parsed.
+    Atom(String),
+    /// `Name { key: value }`, `Name(value)`, `[value]`, `{key: value}` and so on.
+    Group {
+        /// The name before the bracket, or an empty string.
+        name: String,
+        /// The opening bracket.
+        bracket: char,
+        /// The values, with their field names or keys if they have any.
+        items: Vec<(Option<String>, Value)>,
+    },
+}
+
+impl Value {
+    /// Parses a value. Text in any other notation becomes a single atom.
+    pub fn parse(text: &str) -> Value {
+        let mut rest = text;
+        parse_value(&mut rest, 0).filter(|_| rest.is_empty()).unwrap_or_else(|| Value::Atom(text.to_owned()))
+    }
+
+    /// Returns the name of the struct or variant, or the text of an atom.
+    pub fn name(&self) -> &str {
+        let (Value::Atom(name) | Value::Group { name, .. }) = self;
+        name
+    }
+
+    /// Returns the values in a group, with their field names or keys.
+    pub fn items(&self) -> &[(Option<String>, Value)] {
+        match self {
+            Value::Atom(_) => &[],
+            Value::Group { items, .. } => items,
+        }
+    }
+
+    /// Returns the value of a field.
+    pub fn field(&self, name: &str) -> Option<&Value> {
+        self.items().iter().find(|(key, _)| key.as_deref() == Some(name)).map(|(_, value)| value)
+    }
+
+    /// Returns the first value in a group, such as the content of `Append(…)`.
+    pub fn first(&self) -> Option<&Value> {
+        self.items().first().map(|(_, value)| value)
+    }
+
+    /// Whether this is `None`, zero, `false`, an empty collection, or a struct or tuple of such values.
+    pub fn is_empty(&self) -> bool {
+        match self {
+            Value::Atom(text) => matches!(text.as_str(), "None" | "0" | "false" | "\"\""),
+            Value::Group { name, bracket, items } => {
+                let has_fields =
+                    (*bracket == '{' && !name.is_empty()) || (*bracket == '(' && name.is_empty());
+                if has_fields { items.iter().all(|(_, value)| value.is_empty()) } else { items.is_empty() }
+            }
+        }
+    }
+
+    /// Formats a log as `[1: t1 no-op, 2: t1 "a"]`. Its list of configurations only repeats its entries.
+    fn format_log(&self) -> Option<String> {
+        let [(_, index), (_, term)] = self.field("base")?.items() else { return None };
+        let base: u64 = index.name().parse().ok()?;
+        let entries = (base.saturating_add(1)..).zip(self.field("entries")?.items());
+        let entries: Vec<String> = entries.map(|(index, (_, entry))| format!("{index}: {entry}")).collect();
+        let start = if base == 0 { String::new() } else { format!("base ({base}, {term}), then ") };
+        Some(format!("{start}[{}]", entries.join(", ")))
+    }
+
+    /// Formats an entry as `t1 "a"`.
+    fn format_entry(&self) -> Option<String> {
+        let command = self.field("command")?.first().map_or_else(|| "no-op".to_owned(), Value::to_string);
+        Some(format!("t{} {command}", self.field("term")?))
+    }
+}
+
+/// Prints the value without the names of structs and without `Some`.
+impl fmt::Display for Value {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Value::Group { name, bracket, items } = self else { return out.write_str(self.name()) };
+        let special = match name.as_str() {
+            "Some" => self.first().map(Value::to_string),
+            "Log" => self.format_log(),
+            "Entry" => self.format_entry(),
+            _ => None,
+        };
+        if let Some(special) = special {
+            return out.write_str(&special);
+        }
+        let is_shown = |(_, value): &&(Option<String>, Value)| name != "Membership" || !value.is_empty();
+        let items = items.iter().filter(is_shown).map(|(key, value)| match key {
+            Some(key) => format!("{key}: {value}"),
+            None => value.to_string(),
+        });
+        let items = items.collect::<Vec<_>>().join(", ");
+        // The kit's structs are identified by the field or variant that contains them. Other names may be variants.
+        let is_obvious = ["Args", "Reply"].iter().any(|end| name.len() > end.len() && name.ends_with(end))
+            || OBVIOUS_NAMES.contains(&name.as_str());
+        match bracket {
+            '{' if is_obvious || name.is_empty() => write!(out, "{{{items}}}"),
+            '{' => write!(out, "{name} {{{items}}}"),
+            _ => write!(out, "{name}{bracket}{items}{}", closing(*bracket)),
+        }
+    }
+}
+
+const OBVIOUS_NAMES: [&str; 9] =
+    ["Config", "Conflict", "Durable", "Hard", "Incoming", "Membership", "Progress", "Saved", "Snap"];
+
+fn closing(bracket: char) -> char {
+    match bracket {
+        '(' => ')',
+        '[' => ']',
+        _ => '}',
+    }
+}
+
+fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
+    let name = parse_word(rest)?;
+    let Some(bracket) = rest.chars().next().filter(|letter| "([{".contains(*letter)) else {
+        return (!name.is_empty()).then_some(Value::Atom(name));
+    };
+    *rest = &rest[1..];
+    let mut items = Vec::new();
+    while depth < MAX_DEPTH {
+        if let Some(after) = rest.trim_start().strip_prefix(closing(bracket)) {
+            *rest = after.trim_start();
+            return Some(Value::Group { name, bracket, items });
+        }
+        let first = parse_value(rest, depth + 1)?;
+        items.push(match rest.strip_prefix(':') {
+            Some(after) => {
+                *rest = after;
+                (Some(first.to_string()), parse_value(rest, depth + 1)?)
+            }
+            None => (None, first),
+        });
+        *rest = rest.strip_prefix(',').unwrap_or(rest);
+    }
+    None
+}
+
+/// Consumes the text up to the next bracket, comma or colon outside a string.
+fn parse_word(rest: &mut &str) -> Option<String> {
+    let (mut quoted, mut escaped) = (false, false);
+    let end = rest.find(|letter| {
+        let is_end = !quoted && "()[]{},:".contains(letter);
+        quoted ^= letter == '"' && !escaped;
+        escaped = quoted && letter == '\\' && !escaped;
+        is_end
+    });
+    let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
+    *rest = after;
+    (!quoted).then(|| word.trim().to_owned())
+}

@@ -1,0 +1,324 @@
+//! Runs small clusters of cores through many short, eventful runs, and collects their steps.
+//!
+//! The tests' runs are not suitable, because a question must show a server's complete state, and their logs are long.
+
+use crate::hash;
+use raft::core::{
+    Call, Config, Core, Durability, Effect, Index, Input, Membership, Ms, Req, Role, Saved, Server, Timer,
+    Write,
+};
+use raft::release::Release;
+use raft::storage::{apply, durable};
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use std::ops::RangeInclusive;
+use std::panic::{self, AssertUnwindSafe};
+
+const RUNS: u64 = 30;
+/// A run ends at this time, or when a log no longer fits on one line.
+const DURATION: Ms = 6_000;
+const MAX_INDEX: Index = 7;
+/// Ends a run in which servers send messages back and forth forever.
+const MAX_EVENTS: usize = 3_000;
+/// The maximum number of steps to collect, in total and of one shape.
+const MAX_STEPS: usize = 250;
+const STEPS_PER_SHAPE: u64 = 2;
+/// The time after which a call without a reply fails.
+const CALL_TIMEOUT: Ms = 100;
+
+/// Everything that determines what a server does next.
+pub(crate) enum Step {
+    Input(Server, Core, Input),
+    Restart(Server, Config, Saved),
+}
+
+impl Step {
+    /// Returns the state after the step, and its effects.
+    pub(crate) fn run(&self) -> (Core, Vec<Effect>) {
+        match self {
+            Step::Restart(server, config, saved) => Core::restore(*server, config.clone(), saved.clone()),
+            Step::Input(_, core, input) => {
+                let (mut core, mut effects) = (core.clone(), Vec::new());
+                core.step(input.clone(), &mut effects);
+                (core, effects)
+            }
+        }
+    }
+
+    /// Returns a key that is the same for steps that differ only in their numbers, such as all heartbeats.
+    fn shape(&self, after: &Core, effects: &[Effect]) -> u64 {
+        let (effects, after) = (Vec::from_iter(effects.iter().map(discriminant)), after.state());
+        let Step::Input(_, before, input) = self else {
+            return hash(&(effects, after.voted_for.is_some(), after.last_index.min(3)));
+        };
+        let (before, logs_differ) = (before.state(), before.log().last_term() != after.last_term);
+        let kind = match input {
+            Input::Request { req, .. } => {
+                hash(&(discriminant(req), req.replicates(), req.term().cmp(&before.term)))
+            }
+            Input::Reply { req, rep, late, .. } => {
+                let says =
+                    rep.as_ref().map(|rep| raft::observe::reply_details(req, rep).as_ref().map(discriminant));
+                hash(&(discriminant(req), req.replicates(), req.term() == before.term, says, late))
+            }
+            Input::Timer(timer) => hash(timer),
+            _ => 0,
+        };
+        let changes = (after.term > before.term, after.last_index.cmp(&before.last_index), logs_differ);
+        hash(&(discriminant(input), kind, before.role, after.role, changes, effects))
+    }
+}
+
+/// Returns steps of each shape that occurs in this part, or the core's panic message if it panics in most runs.
+pub(crate) fn collect_steps(part: &str, seed: u64) -> Result<Vec<Step>, String> {
+    let has_disk = !matches!(part, "lab2a" | "lab2b");
+    let config = Config {
+        replicate: part != "lab2a",
+        members: part == "lab4a",
+        max_entries: 2,
+        max_chunk: 4,
+        ..Config::new((1..=3).map(Server), if has_disk { Durability::Real } else { Durability::Assumed })
+    };
+    let (mut steps, mut panics) = (BTreeMap::new(), Vec::new());
+    for run in 0..RUNS {
+        let mut cluster = Cluster {
+            config: config.clone(),
+            takes_snapshots: part == "lab2d",
+            random: hash(&(seed, run)),
+            now: 0,
+            queue: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+            isolated: None,
+            steps: &mut steps,
+        };
+        panics.extend(panic::catch_unwind(AssertUnwindSafe(|| cluster.run())).err());
+    }
+    if let Some(first) = panics.get(RUNS as usize / 2) {
+        return Err(labrpc::panic_message(&**first).to_owned());
+    }
+    let mut steps: Vec<(u64, Step)> = steps.into_values().collect();
+    steps.sort_by_key(|(rank, _)| *rank);
+    Ok(steps.into_iter().take(MAX_STEPS).map(|(_, step)| step).collect())
+}
+
+enum Event {
+    Request {
+        from: Server,
+        req: Req,
+    },
+    Input(Input),
+    Sync,
+    /// A client, an administrator or a fault intervenes.
+    Intervention,
+}
+
+#[derive(Default)]
+struct Node {
+    core: Option<Core>,
+    disk: Saved,
+    unsynced: Vec<Write>,
+    release: Release,
+    /// The requests that have not been answered yet.
+    calls: BTreeMap<Call, (Server, Req)>,
+}
+
+struct Cluster<'a> {
+    config: Config,
+    takes_snapshots: bool,
+    random: u64,
+    now: Ms,
+    /// Future events, by time and a random tiebreaker, and the server at which each one happens.
+    queue: BTreeMap<(Ms, u64), (Server, Event)>,
+    nodes: BTreeMap<Server, Node>,
+    /// The server whose messages are lost.
+    isolated: Option<Server>,
+    /// For each shape, the steps with the lowest random ranks.
+    steps: &'a mut BTreeMap<u64, (u64, Step)>,
+}
+
+impl Cluster<'_> {
+    fn run(&mut self) {
+        for server in self.servers() {
+            self.restart(server);
+        }
+        self.schedule(400..=700, Server(1), Event::Intervention);
+        for _ in 0..MAX_EVENTS {
+            let Some(((now, _), (server, event))) = self.queue.pop_first() else { return };
+            if now > DURATION || self.core(server).log().last_index() > MAX_INDEX {
+                return;
+            }
+            self.now = now;
+            match event {
+                Event::Request { from, req } => {
+                    let calls = &mut self.node(server).calls;
+                    let call = calls.last_key_value().map_or(1, |(last, _)| last + 1);
+                    calls.insert(call, (from, req.clone()));
+                    self.input(server, Input::Request { from, call, req });
+                }
+                Event::Input(input) => self.input(server, input),
+                Event::Sync => self.sync(server),
+                Event::Intervention => self.intervene(),
+            }
+        }
+    }
+
+    fn intervene(&mut self) {
+        self.schedule(50..=600, Server(1), Event::Intervention);
+        let (all, any) = (self.servers(), self.any_server());
+        let leaders = Vec::from_iter(all.iter().filter(|one| self.core(**one).state().role == Role::Leader));
+        let leader = leaders.get(self.draw(0..=9) as usize % leaders.len().max(1)).map_or(any, |one| **one);
+        match self.draw(0..=11) {
+            0..=1 => self.isolated = Some(leader),
+            2 => self.isolated = Some(any),
+            3..=4 => self.isolated = None,
+            5 if self.config.durability == Durability::Real => self.restart(any),
+            6..=8 if self.config.members => {
+                let voters =
+                    Vec::from_iter(all.into_iter().filter(|one| *one == any || self.draw(0..=2) > 0));
+                self.input(leader, Input::Change { id: 1, members: Membership::of(voters) });
+            }
+            9 if self.config.members => {
+                let to = (self.draw(0..=1) == 0).then_some(any);
+                self.input(leader, Input::Transfer { id: 1, to });
+            }
+            _ if self.config.replicate => {
+                let server = if self.draw(0..=7) == 0 { any } else { leader };
+                for id in 1..=self.draw(1..=3) {
+                    let command = vec![b'a' + self.draw(0..=25) as u8];
+                    self.schedule(0..=10, server, Event::Input(Input::Propose { id, command }));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn restart(&mut self, server: Server) {
+        let old = self.nodes.remove(&server).unwrap_or_default();
+        self.queue.retain(|_, (at, event)| *at != server || !matches!(event, Event::Input(_) | Event::Sync));
+        for (from, req) in old.calls.into_values() {
+            self.fail(from, server, req);
+        }
+        let mut disk = old.disk;
+        let survive = self.draw(0..=old.unsynced.len() as u64) as usize;
+        old.unsynced[..survive].iter().for_each(|write| apply(&mut disk, write));
+        self.nodes.insert(server, Node { disk: disk.clone(), ..Node::default() });
+        self.take(server, Step::Restart(server, self.config.clone(), disk));
+    }
+
+    fn input(&mut self, server: Server, input: Input) {
+        self.take(server, Step::Input(server, self.core(server).clone(), input));
+    }
+
+    fn take(&mut self, server: Server, step: Step) {
+        let (core, effects) = step.run();
+        let rank = self.draw(0..=u64::from(u32::MAX));
+        let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
+        if self.steps.get(&shape).is_none_or(|(lowest, _)| rank < *lowest) {
+            self.steps.insert(shape, (rank, step));
+        }
+        self.node(server).core = Some(core);
+        effects.into_iter().for_each(|effect| self.perform(server, effect));
+    }
+
+    fn perform(&mut self, server: Server, effect: Effect) {
+        match effect {
+            Effect::Write(write) if self.config.durability == Durability::Real => {
+                self.node(server).unsynced.push(write);
+                self.node(server).release.wrote();
+                self.schedule(1..=15, server, Event::Sync);
+            }
+            Effect::SetTimer(timer, range) => {
+                self.stop(server, timer);
+                self.schedule(range, server, Event::Input(Input::Timer(timer)));
+            }
+            Effect::StopTimer(timer) => self.stop(server, timer),
+            Effect::Apply { index, .. } if self.takes_snapshots && self.draw(0..=2) == 0 => {
+                let data = b"abcdefghijkl"[..3 + index.min(7) as usize].to_vec();
+                self.schedule(0..=30, server, Event::Input(Input::Snapshot { index, data }));
+            }
+            Effect::Send { .. } | Effect::Reply { .. } => {
+                if let Some(effect) = self.node(server).release.offer(effect) {
+                    self.send(server, effect);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn stop(&mut self, server: Server, timer: Timer) {
+        let is_timer = |event: &Event| matches!(event, Event::Input(Input::Timer(one)) if *one == timer);
+        self.queue.retain(|_, (at, event)| *at != server || !is_timer(event));
+    }
+
+    fn sync(&mut self, server: Server) {
+        let Node { disk, unsynced, release, .. } = self.node(server);
+        if unsynced.is_empty() {
+            return;
+        }
+        unsynced.drain(..).for_each(|write| apply(disk, &write));
+        release.synced(release.last_write());
+        let written = Input::Written(durable(disk));
+        self.input(server, written);
+        while let Some(effect) = self.node(server).release.pop() {
+            self.send(server, effect);
+        }
+    }
+
+    fn send(&mut self, from: Server, effect: Effect) {
+        match effect {
+            Effect::Send { to, req, .. } if self.is_lost(from, to) => self.fail(from, to, req),
+            Effect::Send { to, req, .. } => self.schedule(1..=20, to, Event::Request { from, req }),
+            Effect::Reply { call, rep } => {
+                let Some((to, req)) = self.node(from).calls.remove(&call) else { return };
+                let (lost, late) = (self.is_lost(from, to), req.replicates() && self.draw(0..=9) == 0);
+                if lost || late {
+                    self.fail(to, from, req.clone());
+                }
+                if !lost {
+                    let delay = if late { CALL_TIMEOUT + 1..=4 * CALL_TIMEOUT } else { 1..=20 };
+                    self.schedule(delay, to, Event::Input(Input::Reply { from, req, rep: Some(rep), late }));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Tells the caller that its call has failed.
+    fn fail(&mut self, caller: Server, from: Server, req: Req) {
+        let failure = Input::Reply { from, req, rep: None, late: false };
+        self.schedule(CALL_TIMEOUT..=CALL_TIMEOUT, caller, Event::Input(failure));
+    }
+
+    fn is_lost(&mut self, from: Server, to: Server) -> bool {
+        !self.servers().contains(&to)
+            || [Some(from), Some(to)].contains(&self.isolated)
+            || self.draw(0..=19) == 0
+    }
+
+    fn schedule(&mut self, delay: RangeInclusive<Ms>, server: Server, event: Event) {
+        let at = self.now.saturating_add(self.draw(delay));
+        self.queue.insert((at, self.random), (server, event));
+    }
+
+    fn draw(&mut self, range: RangeInclusive<u64>) -> u64 {
+        self.random = hash(&self.random);
+        range.start() + self.random % range.end().saturating_sub(*range.start()).saturating_add(1)
+    }
+
+    /// Returns the initial voters and, if the membership can change, one more server.
+    fn servers(&self) -> Vec<Server> {
+        (1..=3 + u8::from(self.config.members)).map(Server).collect()
+    }
+
+    fn any_server(&mut self) -> Server {
+        Server(self.draw(1..=self.servers().len() as u64) as u8)
+    }
+
+    fn node(&mut self, server: Server) -> &mut Node {
+        self.nodes.get_mut(&server).expect("all servers were started")
+    }
+
+    fn core(&self, server: Server) -> &Core {
+        self.nodes[&server].core.as_ref().expect("all servers were started")
+    }
+}

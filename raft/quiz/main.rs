@@ -1,0 +1,105 @@
+//! The part of `cargo labs quiz` that runs a student's core. The quiz builds it with many versions of the core's
+//! functions, and reads its output; it is not meant to be run by hand.
+//!
+//! `quiz-steps --raftlab steps PART SEED VERSIONS [STEP]` collects steps of the unchanged core, and repeats each of them,
+//! or only step number STEP, with each of the comma-separated VERSIONS. It prints tab-separated lines:
+//!
+//! | line | meaning |
+//! |---|---|
+//! | `step N SERVER CORE INPUT` | A step, with the state before it |
+//! | `outcome ID CORE EFFECTS` | The result of some step. Each one is printed once |
+//! | `begin V` | Version V is about to run, and may overflow the stack |
+//! | `version V ID ID …` | Its outcome for each step, or `-` if it panicked |
+//! | `panic MESSAGE` | The unchanged core panics in most runs |
+//!
+//! Decision: this is a separate program that does not use the test harness, so it builds in seconds.
+
+mod cluster;
+
+use cluster::Step;
+use raft::SELECTED_VERSION;
+use raft::core::reserved::members_in;
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::panic::{self, AssertUnwindSafe};
+use std::process::ExitCode;
+use std::sync::atomic::Ordering;
+
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(3).collect();
+    let [part, seed, versions, only @ ..] = &arguments[..] else {
+        eprintln!("error: this program is a part of the quiz; run `cargo labs quiz`");
+        return ExitCode::from(2);
+    };
+    // Many versions panic.
+    panic::set_hook(Box::new(|_| {}));
+    let mut steps: Vec<(usize, Step)> = match cluster::collect_steps(part, seed.parse().unwrap_or(0)) {
+        Ok(steps) => steps.into_iter().enumerate().collect(),
+        Err(message) => {
+            print(&["panic", &message]);
+            return ExitCode::SUCCESS;
+        }
+    };
+    steps.retain(|(number, _)| only.is_empty() || only.contains(&number.to_string()));
+    for (number, step) in &steps {
+        let (server, core, input) = match step {
+            Step::Input(server, core, input) => (server, describe(core), describe(input)),
+            Step::Restart(server, config, saved) => {
+                (server, format!("Core {{ config: {config:?} }}"), format!("Restart({})", describe(saved)))
+            }
+        };
+        print(&["step", &number.to_string(), &server.to_string(), &core, &input]);
+    }
+    let mut printed = BTreeSet::new();
+    for version in versions.split(',') {
+        print(&["begin", version]);
+        SELECTED_VERSION.store(version.parse().unwrap_or(0), Ordering::Relaxed);
+        let repeat = |(_, step): &(usize, Step)| {
+            let Ok(outcome) = panic::catch_unwind(AssertUnwindSafe(|| step.run())) else {
+                return "-".to_owned();
+            };
+            let id = hash(&outcome).to_string();
+            if printed.insert(id.clone()) {
+                print(&["outcome", &id, &describe(&outcome.0), &describe(&outcome.1)]);
+            }
+            id
+        };
+        let ids: Vec<String> = steps.iter().map(repeat).collect();
+        print(&["version", version, &ids.join(" ")]);
+    }
+    ExitCode::SUCCESS
+}
+
+/// Prints a line that cannot be confused with the core's own output.
+fn print(fields: &[&str]) {
+    let fields: Vec<String> = fields.iter().map(|field| field.replace(['\t', '\n'], " ")).collect();
+    println!("\nquiz-steps\t{}", fields.join("\t"));
+}
+
+fn hash(value: &impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}
+
+/// Returns a value's `Debug` output, with commands, snapshots and configurations as text instead of lists of bytes.
+fn describe(value: &impl Debug) -> String {
+    let text = format!("{value:?}");
+    let mut pieces = text.split('[');
+    let mut out = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        match piece.split_once(']').and_then(|(list, rest)| Some((describe_bytes(list)?, rest))) {
+            Some((bytes, rest)) => out.extend([&bytes, rest]),
+            None => out.extend(["[", piece]),
+        }
+    }
+    out
+}
+
+fn describe_bytes(list: &str) -> Option<String> {
+    let bytes: Vec<u8> = list.split(", ").map(|byte| byte.parse().ok()).collect::<Option<_>>()?;
+    if let Some(members) = members_in(&bytes) {
+        return Some(format!("{members:?}"));
+    }
+    // Indexes and terms stay far below the codes of letters.
+    bytes.iter().all(u8::is_ascii_lowercase).then(|| format!("{:?}", String::from_utf8_lossy(&bytes)))
+}
