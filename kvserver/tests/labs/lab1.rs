@@ -196,15 +196,16 @@ fn unknown(seed: u64) -> Run {
         let result = client.put("a", "2").await;
         let waited = (lone.sim.now() - before).as_millis();
         if !matches!(result, Err(KvError::Unknown { .. })) {
-            let said = result.map_or_else(|why| why.to_string(), |()| "success".to_owned());
-            return Err(unmet(
+            let said = result.as_ref().map_or_else(ToString::to_string, |()| "success".to_owned());
+            let wrong = unmet(
                 "the course's design",
                 format!("The server was unreachable, but the result of the client's put was: {said}."),
                 "The client should report an unknown outcome, because once a request has been sent, the server may \
                  have executed it.",
                 Vec::new(),
-            )
-            .losing_data());
+            );
+            // Only an acknowledged write can be lost.
+            return Err(if result.is_ok() { wrong.losing_data() } else { wrong });
         }
         if !(5_000..=6_000).contains(&waited) {
             return Err(unmet(
@@ -273,15 +274,16 @@ async fn lost_reply_then_refusals(lone: &LoneWorld) -> ScenarioResult {
     let mut client = lone.client(patience);
     ok("get a", client.get("a").await)?;
     let first = lone.ignore_first_then_refuse();
-    if !matches!(client.put("a", "4").await, Err(KvError::Unknown { .. })) {
-        return Err(unmet(
+    let result = client.put("a", "4").await;
+    if !matches!(result, Err(KvError::Unknown { .. })) {
+        let wrong = unmet(
             "the course's design",
             "The first attempt at a put got no response, and the retries were refused. The client did not report an \
              unknown outcome.",
             "It should have, because the first attempt may have been executed.",
             first.get().map(|at| Witness { at, note: "never answered".to_owned() }).into_iter().collect(),
-        )
-        .losing_data());
+        );
+        return Err(if result.is_ok() { wrong.losing_data() } else { wrong });
     }
     client.stop();
     Ok(())
