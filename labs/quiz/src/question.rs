@@ -99,6 +99,21 @@ pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
     (0..changes.len()).filter(|place| is_deletion(&changes[*place])).collect()
 }
 
+/// Selects wrong lines for a question with this many choices: the first `candidates` that leave the `right` line at
+/// `position` in the source. Without this, the correct choice would too often be the last one.
+pub fn lines_around<'a>(
+    right: usize,
+    position: usize,
+    choices: usize,
+    candidates: &[usize],
+    change: impl Fn(&usize) -> &'a GeneratedMutant,
+) -> Option<Vec<usize>> {
+    let place = |number: &usize| (&change(number).path, change(number).mutant.line);
+    let (before, after): (Vec<usize>, Vec<usize>) =
+        candidates.iter().partition(|one| place(one) < place(&right));
+    Some([before.get(..position)?, after.get(..choices - 1 - position)?].concat())
+}
+
 /// Returns choices that name the lines of these deletions, and the index of the correct one. `otherwise` says what the
 /// wrong deletions do.
 ///

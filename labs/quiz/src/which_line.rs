@@ -1,12 +1,12 @@
 //! "Deleting which of these statements causes this failure?": the student has to know the code or look it up.
 
 use crate::maker::QuestionMaker;
-use crate::played::{ReplayedRun, is_pass, without_details};
-use crate::question::{Question, change_location, deletions, line_choices};
+use crate::played::{ReplayedRun, Run, is_pass, without_details};
+use crate::question::{Question, change_location, deletions, line_choices, lines_around};
 use labs::error::CliError;
 
-/// The number of wrong lines.
-const WRONG_CHOICES: usize = 3;
+/// The number of lines to choose from.
+const CHOICES: usize = 4;
 
 impl QuestionMaker {
     /// Asks which statement prevents a failure.
@@ -14,10 +14,21 @@ impl QuestionMaker {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn which_line(&mut self) -> Result<Option<Question>, CliError> {
-        self.find_in_runs(|this, played, _| this.line_question(played))
+        let position = self.rng.usize(..CHOICES);
+        self.find_in_runs(|this, played, _| this.line_question(played, position))
     }
 
-    fn line_question(&mut self, played: &ReplayedRun) -> Result<Option<Question>, CliError> {
+    /// Whether the test gives this report, or none, with any of these changes and any seed.
+    fn may_report(&self, run: &Run, changes: &[usize], report: &str) -> Result<bool, CliError> {
+        for number in changes {
+            if self.reports(run, *number)?.iter().any(|one| one.as_ref().is_none_or(|one| one == report)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn line_question(&mut self, played: &ReplayedRun, position: usize) -> Result<Option<Question>, CliError> {
         let (run, mut reports) = (&played.run, played.consequences(false));
         let deletions = deletions(&self.changed.changes, &self.changed.sources);
         reports.retain(|number, _| deletions.contains(&(number - 1)));
@@ -26,23 +37,15 @@ impl QuestionMaker {
             let report = without_details(reports[&right]);
             let mut others: Vec<usize> = reports.keys().copied().collect();
             others.retain(|number| without_details(reports[number]) != report);
-            if others.len() < WRONG_CHOICES || !self.always_reports(run, right, &report)? {
-                continue;
-            }
             // A line that is far from the others could be guessed from its number.
             self.rng.shuffle(&mut others);
             let change = self.change(right).clone();
             others.sort_by_key(|one| {
                 (self.change(*one).path != change.path, self.change(*one).function != change.function)
             });
-            let mut wrong = Vec::new();
-            for number in others {
-                let is_other = |one: &Option<String>| one.as_ref().is_some_and(|one| *one != report);
-                if wrong.len() < WRONG_CHOICES && self.reports(run, number)?.iter().all(is_other) {
-                    wrong.push(number);
-                }
-            }
-            if wrong.len() < WRONG_CHOICES {
+            let selected = lines_around(right, position, CHOICES, &others, |number| self.change(*number));
+            let Some(wrong) = selected else { continue };
+            if !self.always_reports(run, right, &report)? || self.may_report(run, &wrong, &report)? {
                 continue;
             }
             self.used_changes.insert(right);
@@ -53,8 +56,8 @@ impl QuestionMaker {
                 test: run.test.name.clone(),
                 seed: run.seed,
                 text: format!(
-                    "Consider the test {}: {} Deleting one of the statements that start on these lines makes it fail \
-                     with a report like this: \"{}\" Which one?",
+                    "Consider the test {}: {} Each of these lines starts a statement. Deleting one of them as a whole \
+                     makes the test fail with a report like this: \"{}\" Which one?",
                     run.test.name, run.test.sentence, reports[&right]
                 ),
                 choices,

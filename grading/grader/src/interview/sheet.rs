@@ -16,6 +16,13 @@ pre { white-space: pre-wrap; font-size: 12px; }
 @media print { details > * { display: block; } .screen { display: none; } }
 </style>";
 
+/// Escapes text, and formats what is between backticks as code.
+fn with_code(text: &str) -> String {
+    let format =
+        |(number, piece)| if number % 2 == 1 { format!("<code>{piece}</code>") } else { String::from(piece) };
+    escape_html(text).split('`').enumerate().map(format).collect()
+}
+
 pub(super) struct Sheet<'a> {
     pub(super) row: &'a Row,
     pub(super) part: &'a str,
@@ -110,9 +117,9 @@ impl Sheet<'_> {
             if text.is_empty() { String::new() } else { format!("<pre>{}</pre>\n", escape_html(text)) }
         };
         let mut out =
-            format!("<section>\n<h2>{number}</h2>\n{}<p>{}</p>\n<ol>\n", drawn(before), escape_html(text));
+            format!("<section>\n<h2>{number}</h2>\n{}<p>{}</p>\n<ol>\n", drawn(before), with_code(text));
         for choice in choices {
-            let _ = writeln!(out, "<li>{}</li>", escape_html(&choice.text));
+            let _ = writeln!(out, "<li>{}</li>", with_code(&choice.text));
         }
         let _ = writeln!(
             out,
@@ -121,7 +128,7 @@ impl Sheet<'_> {
         );
         out += &drawn(after);
         for (place, choice) in (1..).zip(choices).filter(|(place, _)| *place != right + 1) {
-            let _ = writeln!(out, "<p>{place} {}</p>", escape_html(&choice.why));
+            let _ = writeln!(out, "<p>{place} {}</p>", with_code(&choice.why));
         }
         let _ = write!(out, "<p>Relevant lines: {}.", escape_html(&lines.join(", ")));
         if !source.is_empty() {

@@ -31,7 +31,8 @@ pub type Facts = BTreeMap<String, Fact>;
 pub fn from_outcome(core: &Value, effects: &Value) -> Facts {
     let mut facts = Facts::new();
     for (name, value) in core.items() {
-        let Some(name) = name else { continue };
+        // The kit maintains `durable`.
+        let Some(name) = name.as_ref().filter(|name| *name != "durable") else { continue };
         add_field(&mut facts, name, value, !RAFT_FIELDS.contains(&name.as_str()));
     }
     let effects: Vec<&Value> = effects.items().iter().map(|(_, effect)| effect).collect();
@@ -42,6 +43,11 @@ pub fn from_outcome(core: &Value, effects: &Value) -> Facts {
 }
 
 fn add(facts: &mut Facts, label: String, value: String, group: &str, depends_on_design: bool) {
+    let group = match group {
+        "leader" => "role",
+        "commit" => "applied",
+        other => other,
+    };
     facts.insert(label, Fact { value, group: group.to_owned(), depends_on_design });
 }
 
@@ -107,7 +113,13 @@ fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
     let restored = list(named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
     add(facts, "index of the snapshot delivered".to_owned(), restored, "applied", false);
     let answers = named(effects, "Answer").chain(named(effects, "Settled"));
-    add(facts, "answer".to_owned(), list(answers.filter_map(|one| one.field("result"))), "answer", false);
+    add(
+        facts,
+        "result returned to the caller".to_owned(),
+        list(answers.filter_map(|one| one.field("result"))),
+        "answer",
+        false,
+    );
     let writes = named(effects, "Write").filter_map(Value::first).map(Value::name);
     add(facts, "writes, in order".to_owned(), list(writes), "disk", true);
     let mut order: Vec<&str> = effects.iter().map(|effect| effect.name()).collect();

@@ -13,7 +13,7 @@ pub mod value;
 
 pub use program::{Origin, Version};
 
-use crate::question::{Choice, Question, change_location, describe_change, format_diff, line_choices};
+use crate::question::{Choice, Question, change_location, describe_change, line_choices, lines_around};
 use facts::Facts;
 use fastrand::Rng;
 use labs::error::CliError;
@@ -27,6 +27,8 @@ use table::Table;
 
 /// The number of questions in a row that may turn out differently in a replay before the quiz gives up.
 const MAX_FAILED_REPLAYS: usize = 3;
+/// The number of lines to choose from.
+const LINE_CHOICES: usize = 5;
 
 /// A kind of question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +37,7 @@ enum Kind {
     OwnCode,
     /// The statement that a fact depends on.
     Line,
-    /// The outcome of a step after a change to the code.
+    /// The outcome of a step after a statement is deleted.
     WhatIf,
     /// The outcome of a step, as Raft requires it.
     Raft,
@@ -114,8 +116,10 @@ impl StepQuiz {
         let mut failed_replays = 0;
         let kinds = KINDS.iter().cycle().skip(number.saturating_sub(1) % KINDS.len()).take(KINDS.len());
         for kind in kinds {
+            let shape = self.rng.usize(..4 * LINE_CHOICES);
             for (step, version) in self.candidates(*kind) {
-                let Some(Draft { question, versions, label }) = self.draft(*kind, step, version) else {
+                let Some(Draft { question, versions, label }) = self.draft(*kind, step, version, shape)
+                else {
                     continue;
                 };
                 self.used_steps.insert(step);
@@ -153,7 +157,7 @@ impl StepQuiz {
             .collect();
         pairs.retain(|(_, version)| match self.versions[version - 1].origin {
             Origin::Deletion => true,
-            Origin::Edit => kind != Kind::Line,
+            Origin::Edit => matches!(kind, Kind::OwnCode | Kind::Raft),
             Origin::Reference => kind == Kind::OwnCode,
         });
         self.rng.shuffle(&mut pairs);
@@ -165,13 +169,7 @@ impl StepQuiz {
             let is_usual = !unusual.contains(&(*step, change.function.as_str()));
             let rank = *ranks.entry(&change.function).or_insert_with(|| rng.u32(..));
             let used = self.times_used(&change.function) + inputs[*step];
-            (
-                used,
-                is_usual,
-                *origin != Origin::Reference,
-                rank,
-                *origin != Origin::Deletion && kind == Kind::WhatIf,
-            )
+            (used, is_usual, *origin != Origin::Reference, rank)
         });
         pairs
     }
@@ -180,27 +178,49 @@ impl StepQuiz {
         self.used.get(topic).copied().unwrap_or(0)
     }
 
-    fn draft(&mut self, kind: Kind, step: usize, version: usize) -> Option<Draft> {
-        let (right, other) = if kind == Kind::WhatIf { (version, 0) } else { (0, version) };
-        let facts = self.table.facts(step, right)?.clone();
+    /// Creates a question about a fact that `version` changes. `shape` is a random number that must stay the same until a
+    /// question is found, so that the correct answer does not have the shape that is easiest to find.
+    fn draft(&mut self, kind: Kind, step: usize, version: usize, shape: usize) -> Option<Draft> {
+        let facts = self.table.facts(step, 0)?.clone();
         let is_reference = self.versions[version - 1].origin == Origin::Reference;
         let suits = |one: &Alternative| match kind {
             Kind::OwnCode => is_reference || facts[&one.label].depends_on_design,
             Kind::Raft => !facts[&one.label].depends_on_design,
             Kind::Line | Kind::WhatIf => true,
         };
-        let first = self.alternatives(step, &facts, [other]).into_iter().find(suits)?;
+        let mut changed = self.alternatives(step, &facts, [version]);
+        changed.retain(suits);
+        let first = changed.first()?.clone();
         if kind == Kind::Line {
-            return self.line_question(step, &facts, first);
+            return self.line_question(step, &facts, first, shape % LINE_CHOICES);
         }
-        let others = (0..=self.versions.len()).filter(|one| *one == 0 || self.table.differs(step, *one));
-        let group = &facts[&first.label].group;
-        let is_independent = |one: &Alternative| {
-            facts[&one.label].group != *group && without_numbers(&one.label) != without_numbers(&first.label)
+        let is_usable =
+            |one: &usize| kind != Kind::WhatIf || self.versions[one - 1].origin == Origin::Deletion;
+        let others = (1..=self.versions.len()).filter(|one| self.table.differs(step, *one) && is_usable(one));
+        let mut all = self.alternatives(step, &facts, Vec::from_iter(others));
+        all.retain(suits);
+        let pair = |firsts: &[Alternative], seconds: &[Alternative]| {
+            let are_independent = |one: &Alternative, other: &Alternative| {
+                facts[&one.label].group != facts[&other.label].group
+                    && without_numbers(&one.label) != without_numbers(&other.label)
+            };
+            firsts.iter().find_map(|one| {
+                Some([one.clone(), seconds.iter().find(|other| are_independent(one, other))?.clone()])
+            })
         };
-        let all = self.alternatives(step, &facts, others.collect::<Vec<_>>());
-        let second = all.into_iter().filter(suits).find(is_independent)?;
-        Some(self.outcome_question(step, right, &facts, [first, second], kind != Kind::Raft))
+        if kind != Kind::WhatIf {
+            let asked = pair(&changed, &changed).filter(|_| is_reference).or_else(|| pair(&changed, &all))?;
+            return Some(self.outcome_question(step, 0, &facts, asked, kind != Kind::Raft));
+        }
+        // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value would always be correct.
+        let after = self.table.facts(step, version)?.clone();
+        all.retain(|one| after.get(&one.label) == facts.get(&one.label));
+        for one in &mut changed {
+            (one.value, one.version) = (facts[&one.label].value.clone(), 0);
+        }
+        let [firsts, seconds] = [1, 2].map(|bit| if shape & bit == 0 { &all } else { &changed });
+        let asked = pair(firsts, seconds)?;
+        Some(self.outcome_question(step, version, &after, asked, true))
     }
 
     /// Returns the values that these versions produce instead of those in `facts`, best first.
@@ -238,9 +258,11 @@ impl StepQuiz {
         step: usize,
         right: usize,
         facts: &Facts,
-        asked: [Alternative; 2],
+        mut asked: [Alternative; 2],
         is_about_own_code: bool,
     ) -> Draft {
+        let label = asked[0].label.clone();
+        self.rng.shuffle(&mut asked);
         // The order of the values must not reveal which one is correct.
         let [first, second] = asked.each_ref().map(|one| {
             let mut values = [(&facts[&one.label].value, None), (&one.value, Some(one))];
@@ -259,19 +281,12 @@ impl StepQuiz {
         versions.retain(|version| *version != 0);
         let mut question = self.blank_question(step, right, &versions);
         let server = &self.table.steps[step].server;
-        let supposed = match right.checked_sub(1).map(|place| &self.versions[place]) {
-            None => String::new(),
-            Some(Version { change, origin: Origin::Deletion }) => {
-                format!("Suppose that the statement that starts at {} is deleted. ", change_location(change))
-            }
-            Some(Version { change, .. }) => {
-                question.before += &format!("\n{}", format_diff(change, &self.sources));
-                "Suppose that your code has this change. ".to_owned()
-            }
-        };
+        let supposed = right.checked_sub(1).map_or_else(String::new, |place| {
+            let place = change_location(&self.versions[place].change);
+            format!("Suppose that the whole statement that starts at {place} is deleted. ")
+        });
         question.text = format!("{supposed}Which of these is true at the end of this step of {server}?");
         question.right = choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default();
-        let [Alternative { label, .. }, _] = asked;
         Draft { question: Question { choices, is_about_own_code, ..question }, versions, label }
     }
 
@@ -290,8 +305,14 @@ impl StepQuiz {
         format!("is wrong about {article}{label}; that value results from {origin}.")
     }
 
-    /// Asks which of four statements a fact depends on.
-    fn line_question(&mut self, step: usize, facts: &Facts, deciding: Alternative) -> Option<Draft> {
+    /// Asks which of several statements a fact depends on. The correct one is at `position` among them.
+    fn line_question(
+        &mut self,
+        step: usize,
+        facts: &Facts,
+        deciding: Alternative,
+        position: usize,
+    ) -> Option<Draft> {
         let Alternative { label, value, version: right } = deciding;
         let is_harmless = |number: &usize| {
             self.versions[number - 1].origin == Origin::Deletion
@@ -303,14 +324,14 @@ impl StepQuiz {
         let function = &self.versions[right - 1].change.function;
         let is_elsewhere = |number: usize| self.versions[number - 1].change.function != *function;
         versions.sort_by_key(|number| (!self.table.differs(step, *number), is_elsewhere(*number)));
-        let mut versions = versions.get(..3)?.to_vec();
         let change = |number: &usize| &self.versions[number - 1].change;
+        let mut versions = lines_around(right, position, LINE_CHOICES, &versions, change)?;
         let (choices, place) =
             line_choices(change(&right), versions.iter().map(change), "leaves the result unchanged");
         let mut question = self.blank_question(step, 0, &[right]);
         question.text = format!(
-            "One result of this step of {} is \"{label}: {}\". Deleting one of the statements that start on these \
-             lines would change that result. Which one?",
+            "One result of this step of {} is \"{label}: {}\". Each of these lines starts a statement. Which \
+             statement, if deleted as a whole, would change that result?",
             self.table.steps[step].server, facts[&label].value
         );
         question.after = format!("  Without it, the result is \"{label}: {value}\".\n");

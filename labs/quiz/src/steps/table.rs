@@ -158,6 +158,7 @@ fn fields(value: &Value) -> String {
 fn line(text: &str) -> String {
     let options = textwrap::Options::new(WIDTH).initial_indent("    ").subsequent_indent("      ");
     // A name stays on the same line as its value.
-    let text = text.replace(": ", ":\u{a0}").replace("no-op", "no\u{2011}op");
+    let text =
+        text.replace(": ", ":\u{a0}").replace(" no-op", "\u{a0}no\u{2011}op").replace(" \"", "\u{a0}\"");
     textwrap::fill(&text, options).replace('\u{a0}', " ").replace('\u{2011}', "-") + "\n"
 }

@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 const STEPS: usize = 12;
-/// Versions 1 to 8 each delete a statement on the line with that number, and set one field to zero. Version 9 is the
+/// Versions 1 to 23 each delete a statement on the line with that number, and set two fields to zero. Version 24 is the
 /// reference solution.
-const REFERENCE: usize = 9;
+const REFERENCE: usize = 24;
 /// The only step in which the reference solution behaves differently.
 const UNUSUAL_STEP: usize = 7;
 
@@ -26,7 +26,7 @@ fn fields(step: usize, version: usize) -> [usize; 4] {
     match version {
         0 => {}
         REFERENCE => fields[2] += 500 * usize::from(step == UNUSUAL_STEP),
-        _ => fields[version % 4] = 0,
+        _ => (fields[version % 4], fields[(version + 1) % 4]) = (0, 0),
     }
     fields
 }
@@ -96,12 +96,12 @@ fn exactly_one_choice_follows_from_what_a_question_shows() {
                 Some(deleted) => is_true(&question.text, step, 0) && !is_true(&question.text, step, deleted),
                 None => is_true(text, step, supposed),
             };
-            let right = (0..4).filter(|place| is_right(&question.choices[*place].text));
+            let right = (0..question.choices.len()).filter(|place| is_right(&question.choices[*place].text));
             assert_eq!(Vec::from_iter(right), [question.right], "{question:#?}");
             positions.insert(question.right);
         }
     }
-    assert_eq!(positions.len(), 4, "the correct choice can be in any position");
+    assert_eq!(positions.len(), 5, "the correct choice can be in any position");
 }
 
 #[test]
