@@ -4,8 +4,7 @@
 //! edits.
 
 use crate::attempt::{self, Attempt};
-use crate::combined::{self, CombinedProgram};
-use crate::corpus::Mutant;
+use crate::combined::{self, Change, CombinedProgram};
 use crate::edit::{self, Edit};
 use crate::json_lines::Header;
 use labs::error::CliError;
@@ -42,8 +41,8 @@ impl Course {
 pub struct BenchConfig<'a> {
     /// The packages whose scenarios are run, in order.
     pub packages: Vec<String>,
-    /// The mutants to run; known in advance so that they can be built together.
-    pub mutants: &'a [Mutant],
+    /// The mutants or variants to run; known in advance so that they can be built together.
+    pub changes: &'a [Change<'a>],
     /// Number of seeds for every scenario.
     pub seeds: u64,
     /// Number of parallel jobs; at least 1.
@@ -68,11 +67,11 @@ pub struct TestBench<'a> {
 impl<'a> TestBench<'a> {
     /// Builds the reference and, where possible, all mutants together; then runs the reference's scenarios.
     pub fn set_up(course: &'a Course, order: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
-        let BenchConfig { packages, mutants, seeds, jobs } = order;
+        let BenchConfig { packages, changes, seeds, jobs } = order;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
         let (mut reference, mut all, mut held) = (BTreeMap::new(), Vec::new(), Vec::new());
         for package in packages {
-            let combined = combined::build(&mut tree, &course.files, &package, mutants)?;
+            let combined = combined::build(&mut tree, &course.files, &package, changes)?;
             // A combined program behaves like the reference as long as the environment selects no mutant.
             let mut programs: Vec<Vec<Suite>> = combined.iter().map(CombinedProgram::reference).collect();
             if programs.is_empty() {
@@ -87,11 +86,15 @@ impl<'a> TestBench<'a> {
         Ok(TestBench { reference, combined: all, tree: Mutex::new(tree) })
     }
 
-    /// Returns the mutant's program and the wall-clock build time in milliseconds.
-    pub fn build_mutant(&self, job: usize, mutant: &Mutant) -> Result<(BuildOutcome, u64), CliError> {
-        match self.combined.iter().find_map(|program| program.mutant(&mutant.id)) {
+    /// Returns the program with this change, and the wall-clock build time in milliseconds.
+    pub fn build_change(
+        &self,
+        job: usize,
+        (id, package, edits): Change<'_>,
+    ) -> Result<(BuildOutcome, u64), CliError> {
+        match self.combined.iter().find_map(|program| program.mutant(id)) {
             Some((suites, build_ms)) => Ok((BuildOutcome::Suites(suites), build_ms)),
-            None => self.build_edited(job, &mutant.package, &mutant.edits),
+            None => self.build_edited(job, package, edits),
         }
     }
 

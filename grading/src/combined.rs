@@ -7,7 +7,6 @@
 //!
 //! Source positions reported by a combined program are wrong, because its line numbers are shifted.
 
-use crate::corpus::Mutant;
 use crate::edit::{Edit, Sources};
 use labs::error::CliError;
 use labs::files::Files;
@@ -45,18 +44,18 @@ impl CombinedProgram {
     }
 }
 
-/// Builds a package's mutants into as few programs as possible. Any mutant that is left out must be built separately.
+/// Builds a package's mutants or variants into as few programs as possible. Any that is left out must be built separately.
 pub fn build(
     tree: &mut Tree<'_>,
     files: &Files,
     package: &str,
-    mutants: &[Mutant],
+    changes: &[Change<'_>],
 ) -> Result<Vec<CombinedProgram>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut all = Vec::new();
-    for mutant in mutants.iter().filter(|mutant| mutant.package == package) {
-        if let Some(bodies) = edited_bodies(&mutant.edits, &sources, files)? {
-            all.push((mutant.id.as_str(), bodies));
+    for (id, _, edits) in changes.iter().filter(|(_, own, _)| *own == package) {
+        if let Some(bodies) = edited_bodies(edits, &sources, files)? {
+            all.push((*id, bodies));
         }
     }
     if all.len() < 2 {

@@ -75,6 +75,20 @@ fn default_package() -> String {
     DEFAULT_PACKAGE.to_owned()
 }
 
+impl Mutant {
+    /// Returns the mutant's name, package and edits.
+    pub fn change(&self) -> (&str, &str, &[Edit]) {
+        (&self.id, &self.package, &self.edits)
+    }
+}
+
+impl Variant {
+    /// Returns the variant's name, package and edits.
+    pub fn change(&self) -> (&str, &str, &[Edit]) {
+        (&self.id, &self.package, &self.edits)
+    }
+}
+
 /// Reads the mutants from these workspace files, ordered by number.
 ///
 /// # Errors

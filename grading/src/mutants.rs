@@ -4,7 +4,7 @@ use crate::attempt::{self, Attempt, Limits};
 use crate::bench::{self, BenchConfig, Course, TestBench, TrialResult};
 use crate::cli::MutantsArguments;
 use crate::combined::{self, Change};
-use crate::corpus::{self, Mutant};
+use crate::corpus::{self, Mutant, Variant};
 use crate::json_lines::{Finding, Line, MutantLine, MutantVerdict};
 use crate::{matrix, parallel};
 use labs::cli::Format;
@@ -24,7 +24,8 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let seeds = arguments.seeds.get();
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
-    let bench = TestBench::set_up(&course, BenchConfig { packages, mutants: &mutants, seeds, jobs })?;
+    let changes = &Vec::from_iter(mutants.iter().map(Mutant::change));
+    let bench = TestBench::set_up(&course, BenchConfig { packages, changes, seeds, jobs })?;
 
     let json = arguments.format == Format::Json;
     let heads = bench.headers(&course, seeds);
@@ -37,7 +38,7 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
             true => attempt::run(suites, seeds, limits),
             false => attempt::run_until(suites, seeds, limits, |findings| as_expected(mutant, findings)),
         };
-        bench::attempt(bench.build_mutant(job, mutant)?, run).map(|tried| result_line(mutant, tried))
+        bench::attempt(bench.build_change(job, mutant.change())?, run).map(|tried| result_line(mutant, tried))
     };
     let mut lines = Vec::new();
     parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "mutants"), work, |line| {
@@ -58,11 +59,8 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
 /// Reports which mutants and variants do not compile.
 fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
     let variants = corpus::variants(&course.files)?;
-    let changes: Vec<Change<'_>> = mutants
-        .iter()
-        .map(|one| (one.id.as_str(), one.package.as_str(), &one.edits[..]))
-        .chain(variants.iter().map(|one| (one.id.as_str(), one.package.as_str(), &one.edits[..])))
-        .collect();
+    let changes: Vec<Change<'_>> =
+        mutants.iter().map(Mutant::change).chain(variants.iter().map(Variant::change)).collect();
     let spinner = spinner(format!("checking {} mutants and variants", changes.len()));
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let refused = combined::compile_errors(&mut tree, &course.files, &changes)?;

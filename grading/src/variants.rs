@@ -25,7 +25,10 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     let seeds = arguments.seeds.get();
     let packages = corpus::packages(variants.iter().map(|variant| &variant.package));
     let jobs = bench::jobs(arguments.jobs, variants.len());
-    let bench = TestBench::set_up(&course, BenchConfig { packages, mutants: &[], seeds, jobs })?;
+    let changes = &Vec::from_iter(variants.iter().map(Variant::change));
+    // With `--scenario`, most of the time would go into checking the reference with the other scenarios.
+    let reference_seeds = if arguments.scenario.is_empty() { seeds } else { 1 };
+    let bench = TestBench::set_up(&course, BenchConfig { packages, changes, seeds: reference_seeds, jobs })?;
 
     let json = arguments.format == Format::Json;
     let mut heads = bench.headers(&course, seeds);
@@ -44,7 +47,7 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
             suites.iter_mut().for_each(|suite| suite.scenarios.retain(wanted));
             attempt::run(&suites, seeds, limits)
         };
-        let built = bench.build_edited(job, &variant.package, &variant.edits)?;
+        let built = bench.build_change(job, variant.change())?;
         bench::attempt(built, run).map(|tried| result_line(variant, seeds, tried))
     };
     let mut lines = Vec::new();

@@ -38,7 +38,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "Five clients append to and read a single key on a lossy network.", true, one_key),
         scenario("lab3a_05_unavailable", 3, "the course's design", &["K4", "K6"],
             "A client's server is cut off from the other servers, and reports that within 4 s. The client switches \
-             to another server, and later notices that the first one is back.", true, waiting::unavailable),
+             to another server, and notices when the first one is back, even after a long or repeated outage.", true, waiting::unavailable),
         scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
             "Servers in a minority partition never report success. They serve requests again within 3 s of \
              reconnecting.", true, waiting::minority),
@@ -96,7 +96,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
             "A server receives more requests than it can queue. Its clients retry, and do not treat it as cut off.", true, clients::busy),
         scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
-            "Two clients read concurrently, and no other request follows. Both reads complete quickly.", true, clients::two_reads),
+            "Two clients read concurrently, and no other request follows. Both reads complete quickly, and so does a \
+             read whose heartbeats are lost.", true, clients::two_reads),
         scenario("lab3a_29_alone", 1, "§5.3", &["K4", "K5"],
             "A single-server cluster responds to clients immediately.", true, small_clusters::alone),
         scenario("lab3a_30_waits", 1, "the course's design", &["K4"],

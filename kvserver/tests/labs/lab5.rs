@@ -37,7 +37,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              the log there.", missing_segment),
         scenario("lab5_06_rot", 20,
             "A single bit on the disk has flipped. Either no data is affected, or recovery reports the \
-             damaged batch.", rot),
+             damaged batch. It also reports an intact batch whose records are invalid.", rot),
         scenario("lab5_07_leftovers", 15,
             "A server that does not sync its writes loses a batch in the middle of the log. The batches after it \
              must never reappear.", leftovers),
@@ -184,6 +184,13 @@ fn rot(seed: u64) -> Run {
                 }
             }
             flip_bits_past_end(&disk, &log, &mut chance).await?;
+        }
+        // The checksum is correct, but the content is not.
+        let mut log = specimen(seed, true);
+        write_batches(&mut log, &mut chance, 20);
+        let whole = log.power_cut(log.changes(), |_| true);
+        for batch in &whole.written {
+            disk.check_invalid_records(&whole, batch).await?;
         }
         Ok(())
     })

@@ -197,7 +197,7 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     }
     for id in scenario.rules {
         let what = match run.verdicts.get(id) {
-            Some(Verdict::Pass(obligations)) if *obligations > 0 => continue,
+            _ if is_exercised(run, id) => continue,
             Some(_) => not_exercised(id, &run.records),
             None => format!(
                 "This scenario must exercise {id}, but there is no such rule. This is a bug in the kit."
@@ -209,6 +209,11 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
         return Some(Failure { rule: Some(id), ..Failure::new(CauseKind::Missed, lines, Focus::Nothing) });
     }
     None
+}
+
+/// Whether the run triggered this rule, and obeyed it.
+pub(crate) fn is_exercised(run: &Run, id: &str) -> bool {
+    matches!(run.verdicts.get(id), Some(Verdict::Pass(obligations)) if *obligations > 0)
 }
 
 /// Describes a rule that was never triggered. Lists the events that the rule checks but that are missing from the run,

@@ -3,6 +3,7 @@
 use crate::failure_key;
 use crate::guard::GuardError;
 use crate::judge::{self, Failure};
+use crate::last_result::SEEDS;
 use crate::line::{Cause, CauseKind, RunLine, RunVerdict};
 use crate::report::{self, FailedRun};
 use crate::run::run;
@@ -94,7 +95,9 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
         let key = Some(stub.what.clone());
         return JudgedRun { verdict: RunVerdict::Fail, run: Some(run), cause, key, report, trace: None };
     }
-    if let Some(failure) = judge::failure(scenario, &run) {
+    let is_bad_luck =
+        |failure: &Failure| failure.kind == CauseKind::Missed && others_exercise(scenario, seed, &run);
+    if let Some(failure) = judge::failure(scenario, &run).filter(|failure| !is_bad_luck(failure)) {
         // Stuck code would get stuck again, and every stuck run costs a thread.
         let stuck = failure.kind == CauseKind::Stuck;
         let difference = if stuck { None } else { rerun::find_difference(scenario, seed, &run) };
@@ -106,6 +109,24 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
         return failed(scenario, seed, traces, run, &Failure::not_reproducible(), Some(difference));
     }
     passed(scenario, seed, run, traces)
+}
+
+/// Whether the runs with the next seeds exercise every rule that this one missed. Even correct code can skip a situation
+/// by chance, so the scenario as a whole must exercise its rules, not each run.
+///
+/// Decision: the other seeds follow from this one. Rejected: the seeds that the user selected, because the verdict on a
+/// seed would then depend on the command.
+fn others_exercise(scenario: &Scenario, seed: u64, this: &Run) -> bool {
+    // A shrunk run omits faults that only its own seed has.
+    if !scenario.seeded || !thread_plan::current().is_default() {
+        return false;
+    }
+    let mut missed: Vec<&str> =
+        scenario.rules.iter().copied().filter(|id| !judge::is_exercised(this, id)).collect();
+    (1..SEEDS).filter_map(|offset| run(scenario, seed.wrapping_add(offset)).ok()).any(|other| {
+        missed.retain(|id| !judge::is_exercised(&other, id));
+        missed.is_empty()
+    })
 }
 
 fn no_run(scenario: &Scenario, seed: u64, why: GuardError) -> JudgedRun {

@@ -18,7 +18,7 @@ pub struct Scenario {
     pub source: &'static str,
     /// Points, out of 100 for the lab.
     pub points: u32,
-    /// The rules that a run must exercise. A run that never triggers one of them proves nothing, and fails.
+    /// The rules that the scenario must exercise. A run fails if neither it nor one of the next nine seeds triggers them.
     pub rules: &'static [&'static str],
     /// Whether the run depends on the seed. A script that specifies every step runs only with seed 0.
     pub seeded: bool,

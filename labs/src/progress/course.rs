@@ -104,6 +104,19 @@ impl PartProgress {
         Some((self.passed().filter_map(|test| test.points).sum(), all))
     }
 
+    /// Forgets passes that must belong to other code, for example to the solution in a shared build directory: stubs pass
+    /// no test, and a part with a stub does not pass all of them, unless the stub was unused in this very code.
+    #[must_use]
+    pub fn without_impossible_results(mut self) -> PartProgress {
+        let is_stale = self.tests.iter().all(|test| test.result == Outcome::Passed && test.edited);
+        if self.stubs().next().is_some() && (is_stale || !self.is_started()) {
+            for test in self.tests.iter_mut().filter(|test| test.result == Outcome::Passed) {
+                (test.result, test.edited) = (Outcome::Unknown, false);
+            }
+        }
+        self
+    }
+
     /// Returns whether this part is known to have work remaining. A part without any test results does not count,
     /// because it may have been handed out with its solution.
     fn is_unfinished(&self) -> bool {
@@ -142,11 +155,12 @@ impl Course {
         let scenarios = scenarios(workspace, &target);
         let parts = list.parts.iter().map(|part| {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
-            Ok(PartProgress {
+            let progress = PartProgress {
                 lab: part.lab.clone(),
                 functions: functions(part, &hints, &read_part_files(root, part)?),
                 tests: tests(part, &hints, &scenarios, &last),
-            })
+            };
+            Ok(progress.without_impossible_results())
         });
         Ok(Course { parts: parts.collect::<Result<_, CliError>>()? })
     }

@@ -62,6 +62,18 @@ fn next(parts: &[PartProgress]) -> String {
 }
 
 #[test]
+fn stubs_earn_no_points_from_the_results_of_other_code() {
+    use Outcome::{Failed, Passed};
+    let earned = |written, results: &[Outcome]| {
+        part("lab2a", written, 3, results).without_impossible_results().points()
+    };
+    assert_eq!(earned(0, &[Passed, Failed(0)]), Some((0, 10)));
+    assert_eq!(earned(2, &[Passed, Passed]), Some((0, 10)));
+    assert_eq!(earned(2, &[Passed, Failed(0)]), Some((5, 10)));
+    assert_eq!(earned(3, &[Passed, Passed]), Some((10, 10)));
+}
+
+#[test]
 fn the_next_task_follows_the_students_progress() {
     use Outcome::{Failed, Passed, Unknown};
     let fresh = |lab| part(lab, 0, 3, &[Unknown, Unknown]);

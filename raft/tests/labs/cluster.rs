@@ -195,6 +195,11 @@ impl Cluster {
         self.tally.appends.get()
     }
 
+    /// Returns the lowest index of an entry that the leader of this term has sent to a server.
+    pub(crate) fn first_entry_sent(&self, to: Server, term: Term) -> Option<Index> {
+        self.tally.first_sent.borrow().get(&(to, term)).copied()
+    }
+
     /// Returns the number of InstallSnapshot messages.
     pub(crate) fn installs(&self) -> u64 {
         self.tally.installs.get()
@@ -229,6 +234,8 @@ pub(crate) struct Tally {
     /// The number of AppendEntries messages with entries and the number without.
     appends: Cell<(u64, u64)>,
     installs: Cell<u64>,
+    /// The lowest index of an entry that was sent to each server in each term.
+    first_sent: RefCell<BTreeMap<(Server, Term), Index>>,
     /// The lines that servers have printed since the last call to `take_printed`.
     printed: RefCell<Vec<(Server, String)>>,
 }
@@ -260,7 +267,12 @@ impl Tally {
                 *most = (*most).max(*now);
             }
             Event::Send { kind: Kind::InstallRequest, .. } => self.installs.set(self.installs.get() + 1),
-            Event::AppendEntry { prev_index, ref entries, .. } => {
+            Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
+                if !entries.is_empty() {
+                    let mut sent = self.first_sent.borrow_mut();
+                    let first = sent.entry((to, term)).or_insert(Index::MAX);
+                    *first = prev_index.saturating_add(1).min(*first);
+                }
                 let (with, without) = self.appends.get();
                 self.appends.set(match (entries.is_empty(), prev_index) {
                     (false, _) => (with + 1, without),

@@ -66,7 +66,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A follower catches up quickly even though it has fifty entries from a term that is not in the leader's \
              log.", unknown_term),
         scenario("lab2b_14_rpc_counts", 2, "§5.3", &["L3"],
-            "No unnecessary messages are sent for ten concurrent commands or while the cluster is idle.", rpc_counts),
+            "No unnecessary messages are sent for ten concurrent commands, while the cluster is idle, or after an \
+             election.", rpc_counts),
         scenario("lab2b_15_latency", 1, "§5.3", &["L3"],
             "A hundred commands, proposed one after another, take at most 40 ms each on average.", latency),
         scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
@@ -322,7 +323,8 @@ fn rpc_counts(seed: u64) -> Run {
             cluster.sim.counters().rpcs - before,
             60,
             "messages during one idle second",
-        )
+        )?;
+        backup::check_log_is_not_resent(&cluster, leader).await
     })
 }
 

@@ -1,5 +1,6 @@
 //! Lab 4A: membership changes and leadership transfer.
 
+mod bad_timing;
 mod joining;
 mod requests;
 
@@ -47,7 +48,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              timeout and without losing a command.", transfer),
         scenario("lab4a_08_transfer_to_laggard", 3, "thesis §3.10", &["E4"],
             "A leadership transfer to an unreachable server fails: the old leader remains the leader and \
-             delivers the commands proposed in the meantime.", transfer_to_laggard),
+             delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfer_to_laggard),
         scenario("lab4a_09_leader_cut", 5, "§6", &["M1", "M2", "M3"],
             "The leader is disconnected at each step of a membership change: the next leader completes or \
              reverts the change.", leader_cut),
@@ -65,7 +66,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              transfer leadership to a server that is not a voter.", requests::refused),
         scenario("lab4a_14_to_anybody", 3, "thesis §3.10", &["E4"],
             "A leader picks its own successor for a leadership transfer while one follower is down: it chooses the \
-             follower that is running.", requests::to_anybody),
+             follower that is running. Commands that waited for a failed transfer survive a crash.", requests::to_anybody),
         scenario("lab4a_15_repeated", 3, "thesis §3.10", &["E4"],
             "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
              stable leader.", requests::repeated),
@@ -75,9 +76,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_17_far_away", 3, "thesis §4.2.1", &["M1", "M3", "M4"],
             "Two of three servers are replaced by two servers on slow links, while clients propose commands.", requests::far_away),
         scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
-            "A learner receives the log but has no vote, even while other servers join and leave.", requests::learner),
+            "A learner receives the log but neither votes nor leads, even while other servers join and leave.", requests::learner),
         scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
-            "After a membership change, only the new voters can confirm leadership for reads.", requests::reads),
+            "After a membership change, only the new voters can confirm leadership for reads. During one, the old \
+             voters are needed too.", requests::reads),
         scenario("lab4a_20_last_one", 1, "§6", &["M1", "M3"],
             "A cluster shrinks from three servers to one, which restarts alone and becomes leader; then the others \
              rejoin.", requests::last_one),
@@ -320,7 +322,8 @@ fn transfer_to_laggard(seed: u64) -> Run {
                 cluster.last_records(&[leader, laggard]),
             ));
         }
-        cluster.await_convergence(&all, MAX_ELECTION_MS).await
+        cluster.await_convergence(&all, MAX_ELECTION_MS).await?;
+        bad_timing::late_timeout_now(&cluster).await
     })
 }
 

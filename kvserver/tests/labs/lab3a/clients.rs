@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
 use futures::future::join;
-use kvclient::protocol::SERVICE;
+use kvclient::protocol::{KvCall, SERVICE};
 use kvserver::Limits;
 use labrpc::schema::Node;
 use scenario::{Run, ScenarioResult, unmet};
@@ -187,6 +187,83 @@ pub(super) fn two_reads(seed: u64) -> Run {
         super::small_clusters::check_read_latency(&cluster, &mut first).await?;
         first.stop();
         second.stop();
-        Ok(())
+        check_lost_heartbeats(&cluster).await
     })
+}
+
+/// The maximum duration of a read whose first heartbeats are lost, in virtual milliseconds: the minimum election timeout,
+/// within which every leader sends the next ones.
+const MAX_REPEATED_READ_MS: u64 = 300;
+
+/// Loses the heartbeats that would confirm a read. Nothing else happens that could confirm it.
+async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
+    let (all, reader, mut chance) =
+        (cluster.all(), cluster.raw_client(), cluster.sim.stream("lost heartbeats"));
+    for _ in 0..6 {
+        cluster.sleep_ms(chance.draw(200..=500)).await;
+        let coordinator = cluster.await_coordinator(&all).await?;
+        cluster.others(&[coordinator]).into_iter().for_each(|other| cluster.sim.cut(coordinator, other));
+        let (get, before) = (reader.invoke(KvCall::Get { key: "a".to_owned() }), cluster.sim.now());
+        let heal = async {
+            cluster.sleep_ms(10).await;
+            cluster.sim.heal_all(&all);
+        };
+        let (response, ()) = join(reader.send(&get, coordinator, 5_000), heal).await;
+        reader.complete(&get, &response);
+        let waited = (cluster.sim.now() - before).as_millis() as u64;
+        if waited > MAX_REPEATED_READ_MS && cluster.coordinator_among(&all) == Some(coordinator) {
+            return Err(unmet(
+                "thesis §6.4",
+                format!(
+                    "The messages of {coordinator} were lost for 10 ms, and a read at that moment took {waited} ms."
+                ),
+                "The next heartbeats should have confirmed the read, so every heartbeat must carry the number of the \
+                 current round.",
+                cluster.witnesses(&[coordinator]),
+            ));
+        }
+    }
+    reader.stop();
+    Ok(())
+}
+
+/// How long each outage lasts, in virtual milliseconds. There are more outages than servers, so one server has two.
+const OUTAGES_MS: [u64; 4] = [0, 0, 0, 40_000];
+
+/// Cuts off the server that a client uses, again and again. The client must notice every time that it is back.
+pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> ScenarioResult {
+    cluster.heal_all();
+    let all = cluster.all();
+    let mut client = cluster.client(cluster.await_coordinator(&all).await?);
+    for outage_ms in OUTAGES_MS {
+        ok("put a 6", client.put("a", "6").await)?;
+        let cut = cluster.counts.last_target.get().unwrap_or(all[0]);
+        cluster.counts.unavailable.take();
+        cluster.counts.available.take();
+        cluster.isolate(cut);
+        ok("put a 7", client.put("a", "7").await)?;
+        cluster.sleep_ms(outage_ms).await;
+        cluster.sim.heal_all(&all);
+        // A client may poll less often as an outage goes on.
+        let (limit_ms, mut waited_ms) = (4_000 + outage_ms, 0);
+        while cluster.counts.unavailable.borrow().contains(&cut)
+            && !cluster.counts.available.borrow().contains(&cut)
+        {
+            if waited_ms >= limit_ms {
+                return Err(unmet(
+                    "the course's design, ServerRejoin",
+                    format!(
+                        "{cut} was reconnected {} s ago, but its client has not recorded it as available.",
+                        limit_ms / 1_000
+                    ),
+                    "A client should keep polling an unavailable server, however long and however often it is gone.",
+                    cluster.witnesses(&[cut]),
+                ));
+            }
+            cluster.sleep_ms(100).await;
+            waited_ms += 100;
+        }
+    }
+    client.stop();
+    Ok(())
 }

@@ -75,7 +75,7 @@ pub(super) fn unavailable(seed: u64) -> Run {
         ok("put a 5", client.put("a", "5").await)?;
         check_value("get a", &ok("get a", client.get("a").await)?, "5")?;
         client.stop();
-        Ok(())
+        super::clients::check_long_and_repeated_outages(&cluster).await
     })
 }
 

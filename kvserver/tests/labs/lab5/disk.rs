@@ -49,9 +49,38 @@ impl Disk {
 
     /// Runs the student's recovery on this disk.
     pub(super) async fn recover(&self, left: &CrashImage) -> RecoveryResult {
+        self.recover_rejecting(left, None).await
+    }
+
+    /// Checks that recovery fails if the kit does not understand the records in this intact batch.
+    pub(super) async fn check_invalid_records(
+        &self,
+        left: &CrashImage,
+        batch: &WrittenBatch,
+    ) -> ScenarioResult {
+        let recovered = self.recover_rejecting(left, Some(batch.number)).await;
+        if recovered.result.is_err() {
+            return Ok(());
+        }
+        Err(wrong_data_failure(
+            left,
+            format!(
+                "{} is intact, but `accept` rejects its records. Recovery reports no damage, and ends the log {}.",
+                describe_batch(batch),
+                recovered.describe_end()
+            ),
+            "It should return that error. A crash cannot produce such a batch, and the server may have acknowledged it.",
+        ))
+    }
+
+    /// Runs the student's recovery. The records in batch number `invalid` are rejected.
+    async fn recover_rejecting(&self, left: &CrashImage, invalid: Option<u64>) -> RecoveryResult {
         let segments = left.segments.clone().into_iter();
         let mut accepted = Vec::new();
         let mut take = |_: &Segment, batch: &Batch<'_>| {
+            if invalid == Some(batch.number) {
+                return Err("the batch contains an unknown kind of record".into());
+            }
             accepted.push((batch.number, batch.records.to_vec()));
             Ok(())
         };

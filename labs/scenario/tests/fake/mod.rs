@@ -26,6 +26,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_07_unsteady", nondeterministic),
         Scenario { rules: &["E6", "E10"], ..scenario("lab2a_08_vacuous", first_leader) },
         Scenario { seeded: false, ..scenario("lab2a_09_script", passes_nondeterministically) },
+        scenario("lab2a_10_rarely_exercised", rarely_elects),
         scenario("lab2b_01_deadlock", deadlock),
         scenario("lab2b_02_prints", prints),
         scenario("lab2b_03_passes_unsteadily", passes_nondeterministically),
@@ -72,6 +73,15 @@ fn judged(name: &str, seed: u64, trace: Trace, ending: Ending) -> Run {
 
 fn first_leader(seed: u64) -> Run {
     judged("first_leader", seed, Trace::elected(seed), Ending::Completed)
+}
+
+/// Only every twelfth seed gets as far as an election.
+fn rarely_elects(seed: u64) -> Run {
+    let mut trace = Trace::elected(seed);
+    if !seed.is_multiple_of(12) {
+        trace.records.truncate(3);
+    }
+    judged("rarely_exercised", seed, trace, Ending::Completed)
 }
 
 /// s3, which has never heard of term 1, declares itself leader of that term.

@@ -13,6 +13,7 @@ pub(crate) const TESTS: &[(&str, crate::Test)] = &[
     ("machine::seed_ranges", seed_ranges),
     ("machine::verdicts_and_causes", verdicts_and_causes),
     ("machine::seeds_after_the_first_failure_are_skipped", seeds_after_the_first_failure_are_skipped),
+    ("machine::one_of_ten_seeds_must_exercise_a_rule", one_of_ten_seeds_must_exercise_a_rule),
     ("machine::only_the_first_seed_runs_twice", only_the_first_seed_runs_twice),
     ("machine::passing_runs_write_traces_on_request", passing_runs_write_traces_on_request),
     ("machine::the_judge_detects_a_planted_violation", the_judge_detects_a_planted_violation),
@@ -104,6 +105,23 @@ fn verdicts_and_causes() -> Result<(), String> {
         assert_eq!(line.report.is_some(), verdict != Pass, "{name}");
         assert!(line.cause.as_ref().is_none_or(|cause| !cause.sentence.is_empty()), "{name}");
     }
+    Ok(())
+}
+
+fn one_of_ten_seeds_must_exercise_a_rule() -> Result<(), String> {
+    let traces = temp_dir();
+    let failed_seeds = |option, seeds| {
+        let lines = lines(&["run", "--names", "lab2a_10_rarely_exercised", option, seeds], traces.path());
+        let failed = lines.into_iter().filter_map(|line| match line {
+            Line::Run(line) => line.cause.map(|cause| (line.seed, cause.kind)),
+            _ => None,
+        });
+        failed.collect::<Vec<_>>()
+    };
+    assert_eq!(failed_seeds("--seeds", "13"), [(1, CauseKind::Missed), (2, CauseKind::Missed)]);
+    // A seed has the same verdict when it runs alone, and after the last seed comes the first.
+    assert_eq!(failed_seeds("--seed", "3"), []);
+    assert_eq!(failed_seeds("--seed", "18446744073709551615"), []);
     Ok(())
 }
 

@@ -72,6 +72,27 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
     }
 }
 
+/// Replaces the leader of a cluster in which all logs are equal, and checks that its successor does not start over.
+pub(super) async fn check_log_is_not_resent(cluster: &Cluster, old: Server) -> ScenarioResult {
+    cluster.isolate(old);
+    let rest = cluster.others(&[old]);
+    let (leader, term) = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
+    cluster.sleep_ms(200).await;
+    let Some(follower) = rest.into_iter().find(|server| cluster.first_entry_sent(*server, term) == Some(1))
+    else {
+        return Ok(());
+    };
+    Err(unmet(
+        "Figure 2",
+        format!(
+            "The new leader {leader} sent {follower} its log from index 1, although {follower} already had all of it."
+        ),
+        "nextIndex should start after the leader's last entry, and decrease only if the follower rejects a message. \
+         Otherwise every election costs as much as the whole log.",
+        cluster.last_records(&[leader, follower]),
+    ))
+}
+
 pub(super) fn unknown_term(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_19_unknown_term", 5), async |cluster| {
         let all = cluster.all();

@@ -1,7 +1,7 @@
 //! Lab 4A: how servers respond to membership change and leadership transfer requests, and how those requests affect the
 //! cluster.
 
-use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, check_no_leader_among, membership_setup};
+use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, bad_timing, check_no_leader_among, membership_setup};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -131,7 +131,8 @@ pub(super) fn to_anybody(seed: u64) -> Run {
             }
             cluster.start_server(down);
         }
-        cluster.agree(b"after", &all).await
+        cluster.agree(b"after", &all).await?;
+        bad_timing::commands_released_together(&cluster).await
     })
 }
 
@@ -203,7 +204,8 @@ pub(super) fn far_away(seed: u64) -> Run {
         cluster.await_convergence(&new, MAX_ELECTION_MS).await?;
         let led = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         cluster.hold_leader(&new, led, 3_000).await?;
-        check_no_leader_among(&cluster, voters(1..=2))
+        check_no_leader_among(&cluster, voters(1..=2))?;
+        bad_timing::always_one_entry_behind(&cluster, &new, Server(1)).await
     })
 }
 
@@ -222,8 +224,30 @@ pub(super) fn learner(seed: u64) -> Run {
             cluster.await_members(&all, members).await?;
             cluster.agree(format!("with {} voters", wanted.len()).as_bytes(), &all).await?;
         }
-        Ok(())
+        check_learners_do_not_lead(&cluster).await
     })
+}
+
+/// Checks that leadership is not transferred to a learner, whether it is requested or the leader chooses.
+async fn check_learners_do_not_lead(cluster: &Cluster) -> ScenarioResult {
+    // The learners have the lowest and the highest ID, and logs as long as everybody else's.
+    let (all, three) = (cluster.all(), voters(2..=4));
+    cluster.change(&all, voters_only(2..=4).with_learners([Server(1), Server(5)])).await?;
+    cluster.agree(b"with two learners", &all).await?;
+    let (leader, _) = cluster.await_leader(&three, MAX_ELECTION_MS).await?;
+    let transfer = cluster.transfer_at(leader, Server(5));
+    expect_refusal(cluster, leader, "to transfer leadership to s5, which is a learner", transfer).await?;
+    let Err(why) = cluster.transfer_to_any(leader).await? else {
+        return cluster.agree(b"after the transfer", &all).await;
+    };
+    Err(unmet(
+        "thesis §3.10",
+        format!(
+            "{leader} was asked to choose a successor while all servers were up to date, but answered: {why}."
+        ),
+        "It should have chosen another voter. s1 and s5 are learners, and cannot be elected.",
+        cluster.last_records(&[leader]),
+    ))
 }
 
 /// The maximum duration of a read when a quorum is reachable. Without a quorum, a read is considered blocked after this
@@ -249,13 +273,7 @@ pub(super) fn reads(seed: u64) -> Run {
         ] {
             cluster.sim.heal_all(&cluster.all());
             cut.iter().for_each(|server| cluster.isolate(*server));
-            let Some(raft) = cluster.raft(leader) else { continue };
-            let (answer, answered) =
-                (Rc::new(Cell::new(false)), cluster.sim.start(Node::Client(1 + u32::from(may_read))));
-            let told = answer.clone();
-            answered.spawn(Box::pin(async move { told.set(raft.read().await.is_ok()) }));
-            cluster.sleep_ms(READ_TIMEOUT_MS).await;
-            let is_read = answer.get();
+            let is_read = confirms_read(&cluster, leader, 1 + u32::from(may_read)).await;
             if is_read != may_read {
                 let did = if is_read { "confirmed a read" } else { "did not confirm a read within 400 ms" };
                 return Err(unmet(
@@ -269,8 +287,52 @@ pub(super) fn reads(seed: u64) -> Run {
                 ));
             }
         }
-        Ok(())
+        check_reads_during_change(&cluster, &new).await
     })
+}
+
+/// Returns whether the leader confirms a read by this client in time.
+async fn confirms_read(cluster: &Cluster, leader: Server, client: u32) -> bool {
+    let Some(raft) = cluster.raft(leader) else { return false };
+    let answer = Rc::new(Cell::new(false));
+    let told = answer.clone();
+    cluster
+        .sim
+        .start(Node::Client(client))
+        .spawn(Box::pin(async move { told.set(raft.read().await.is_ok()) }));
+    cluster.sleep_ms(READ_TIMEOUT_MS).await;
+    answer.get()
+}
+
+/// Replaces the leader's two followers with s1 and s2 while those followers are disconnected.
+async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> ScenarioResult {
+    let all = cluster.all();
+    cluster.sim.heal_all(&all);
+    cluster.change(old, voters_only(old.iter().copied()).with_learners(voters(1..=2))).await?;
+    cluster.agree(b"s1 and s2 learn", &all).await?;
+    let (leader, _) = cluster.await_leader(old, MAX_ELECTION_MS).await?;
+    let (new, followers) = ([Server(1), Server(2), leader], cluster.others(&[Server(1), Server(2), leader]));
+    cluster.sim.partition(&all, &[&new, &followers]);
+    let read = async {
+        cluster.sleep_ms(50).await;
+        confirms_read(cluster, leader, 3).await
+    };
+    let (answer, is_read) = tokio::join!(cluster.change_at(leader, voters_only(new)), read);
+    let _ = answer?;
+    if !is_read {
+        return Ok(());
+    }
+    Err(unmet(
+        "thesis §6.4",
+        format!(
+            "{leader} confirmed a read during a membership change, although only the new voters s1 and s2 replied."
+        ),
+        format!(
+            "A majority of the old voters should confirm it too, because {} can elect a leader and commit writes.",
+            list(&followers)
+        ),
+        cluster.last_records(&[leader]),
+    ))
 }
 
 pub(super) fn last_one(seed: u64) -> Run {

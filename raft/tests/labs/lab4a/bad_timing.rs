@@ -1,0 +1,105 @@
+//! Lab 4A: the last phases of several scenarios. Each one creates timing that random faults almost never do.
+
+use super::MAX_ELECTION_MS;
+use crate::cluster::Cluster;
+use crate::members::voters_only;
+use labrpc_sim::Link;
+use raft::core::Server;
+use scenario::{ScenarioResult, unmet};
+use std::cell::Cell;
+
+/// A delay, in virtual milliseconds, with which TimeoutNow arrives after the leader has abandoned its transfer, but
+/// usually before the successor's election timer fires.
+const LATE_MS: u64 = 340;
+/// How long commands keep arriving while a server joins, in virtual milliseconds. A round takes a few round trips.
+const LOAD_MS: u64 = 4_000;
+
+/// Delays TimeoutNow until the leader has committed a command that the successor does not have. The judge checks that
+/// the successor is not elected without it.
+pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
+    let all = cluster.all();
+    for round in 0..3 {
+        cluster.agree(format!("before the late TimeoutNow {round}").as_bytes(), &all).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+        let successor = cluster.others(&[leader])[round % 2];
+        cluster.sleep_ms(50).await;
+        let set = |link: Link| cluster.sim.link(leader.into(), successor.into(), |old| *old = link);
+        set(Link::reliable().with_fixed_delay(LATE_MS));
+        let command = format!("during the transfer {round}");
+        let propose = async {
+            cluster.sleep_ms(1).await;
+            cluster.propose(leader, command.as_bytes()).await
+        };
+        let (answer, _) = tokio::join!(cluster.transfer_at(leader, successor), propose);
+        let _ = answer?;
+        cluster.sleep_ms(LATE_MS / 2).await;
+        set(Link::reliable());
+    }
+    cluster.agree(b"after the late TimeoutNow", &all).await
+}
+
+/// Lets several commands wait for a transfer that fails, so that one step appends all of them. The judge checks that
+/// every one is written to disk.
+pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioResult {
+    let all = cluster.all();
+    let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+    let down = cluster.others(&[leader])[0];
+    cluster.crash(down);
+    let propose = async |command: &[u8]| {
+        cluster.sleep_ms(10).await;
+        cluster.propose(leader, command).await
+    };
+    let (answer, ..) = tokio::join!(
+        cluster.transfer_at(leader, down),
+        propose(b"held 1"),
+        propose(b"held 2"),
+        propose(b"held 3")
+    );
+    let _ = answer?;
+    cluster.agree(b"after the held commands", &cluster.others(&[down])).await?;
+    cluster.others(&[down]).into_iter().for_each(|server| cluster.crash(server));
+    all.iter().for_each(|server| cluster.start_server(*server));
+    cluster.agree(b"after the crash", &all).await?;
+    cluster.await_convergence(&all, MAX_ELECTION_MS).await
+}
+
+/// Adds a voter, and proposes a command whenever it has received the last one. Every design keeps up with this load, but
+/// the leader never sees the new server at the end of its log.
+pub(super) async fn always_one_entry_behind(
+    cluster: &Cluster,
+    voters: &[Server],
+    new: Server,
+) -> ScenarioResult {
+    cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+    cluster.agree(b"before the load", voters).await?;
+    let (leader, _) = cluster.await_leader(voters, MAX_ELECTION_MS).await?;
+    let answered = Cell::new(false);
+    let change = async {
+        let answer = cluster.change_at(leader, voters_only(voters.iter().copied().chain([new]))).await;
+        answered.set(true);
+        answer
+    };
+    let load = async {
+        let last = |server| cluster.state(server).map(|state| state.last_index);
+        for ms in (0..LOAD_MS).take_while(|_| !answered.get()) {
+            if last(new) >= last(leader) {
+                cluster.propose(leader, format!("load {ms}").as_bytes()).await;
+            }
+            cluster.sleep_ms(1).await;
+        }
+        answered.get()
+    };
+    let (answer, in_time) = tokio::join!(change, load);
+    let outcome = match answer? {
+        Ok(()) if in_time => return Ok(()),
+        Ok(()) => format!("it did not become a voter until the commands stopped after {} s", LOAD_MS / 1_000),
+        Err(why) => format!("{leader} answered: {why}"),
+    };
+    Err(unmet(
+        "thesis §4.2.1",
+        format!("{new} was joining and received each new command within a round trip, but {outcome}."),
+        "A server should count as caught up once it has the entries that existed when the round began. While clients \
+         keep writing, it never has the leader's last entry.",
+        cluster.last_records(&[leader, new]),
+    ))
+}
