@@ -6,7 +6,7 @@ use crate::script::{Script, get, op, s};
 use std::io::Read;
 use std::process::Stdio;
 use tracecheck::rules;
-use tracecheck::schema::Node;
+use tracecheck::schema::{Event, Kind, Node, Says};
 
 fn passing_trace() -> Script {
     Script::started(3).election(1, 2, 1).heartbeat(1, 2, 1).end()
@@ -196,6 +196,25 @@ fn log_hides_heartbeats() {
         assert_eq!(cli.run(&[&["log"], &wrong[..], &[&path]].concat()).code, 2, "{wrong:?}");
     }
     assert!(cli.run_with_input(&["log", "-"], &passing_trace().text()).out.contains("LEADER t1"));
+}
+
+#[test]
+fn log_does_not_hide_rejections() {
+    let cli = Cli::new();
+    for (says, shown) in
+        [(Says::Refused, "t1 no"), (Says::Differ { term: 0, from: 3 }, "t1 no: log ends before 3")]
+    {
+        let mut script = Script::started(2);
+        script.send(2, Kind::AppendReply, 1, 1).recv(1, 2);
+        for record in &mut script.records {
+            if let Event::Send { says: said, .. } | Event::Recv { says: said, .. } = &mut record.event {
+                *said = Some(says);
+            }
+        }
+        let path = cli.file("rejection.jsonl", script.text());
+        let out = cli.run(&["log", "--node", "s1", &path]).out;
+        assert!(out.contains(&format!("← s2 AppendReply {shown}")), "{out}");
+    }
 }
 
 #[test]

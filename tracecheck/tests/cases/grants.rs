@@ -2,7 +2,7 @@
 
 use super::Cases;
 use crate::script::{FRESH, Script, s};
-use tracecheck::schema::{Action, Kind, RejectReason, State};
+use tracecheck::schema::{Action, Kind, RejectReason, Role, State};
 
 pub(super) fn cases() -> Vec<Cases> {
     vec![up_to_date(), valid_refusals()]
@@ -155,6 +155,14 @@ fn valid_refusals() -> Cases {
         .pass("a restored vote for another candidate", refused_after_restart(), 1)
         .pass("a log that is less up to date", refused(Some(LogBehind), nothing, has_log).end(), 1)
         .pass("a live leader", refused_for_leader(hears_s3), 1)
+        .pass("a successor that has not had a timeout since it heard from its leader", refused_for_leader(|script| {
+            script.term(3, 2).heartbeat(3, 2, 2).vote(2, 3, 2).set(2, |state| state.role = Role::Candidate);
+        }), 1)
+        .fail("a follower whose leader is from an earlier term",
+            refused_for_leader(|script| { script.term(3, 2).heartbeat(3, 2, 2).term(2, 3); }),
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
+             leader (s3), but it had not heard from a leader in term 3 since it started.",
+            &["s2#4 the refusal"])
         .pass("the server itself is the leader", refused_for_leader(|script| { script.election(2, 3, 3); }), 1)
         .pass("not a voter", learner(), 1)
         .unknown("no state", refused(None, nothing, same).strip_state(Action::VoteReject).end(),

@@ -28,7 +28,7 @@ const MAX_BUFFERED_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Default)]
 enum Producer {
     #[default]
-    Anybody,
+    Other,
     /// The value is base64, or null if it is empty.
     Consul,
     /// Key and value are base64. An empty value is omitted.
@@ -241,14 +241,14 @@ impl Fields {
     fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), String> {
         let Fields { key, value, exported, from, foreign, is_encoded, .. } = self;
         match (key, value, exported, from) {
-            (_, _, _, Producer::Anybody) if foreign.is_some() => {
+            (_, _, _, Producer::Other) if foreign.is_some() => {
                 Err(format!("unexpected field {:?}; expected {SHAPES}", foreign.unwrap_or_default()))
             }
             (None, None, true, _) => Ok(()),
-            (Some(key), Some(Some(value)), false, Producer::Anybody) if is_encoded == (false, false) => {
+            (Some(key), Some(Some(value)), false, Producer::Other) if is_encoded == (false, false) => {
                 entries.add(AnyEntry::Text(Entry { key, value }), true)
             }
-            (Some(key), Some(Some(value)), false, Producer::Anybody) => {
+            (Some(key), Some(Some(value)), false, Producer::Other) => {
                 let bytes = |text: String, is_encoded| {
                     if is_encoded {
                         decode_base64(&text, || format!("{text:?}"))

@@ -6,7 +6,7 @@ use crate::output::{Output, print_error};
 use std::collections::{BTreeMap, BTreeSet};
 use tracecheck::ColumnOptions;
 use tracecheck::columns::Table;
-use tracecheck::schema::{Event, Index, Kind, Node, Record, Server, Term};
+use tracecheck::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
 use tracecheck::sequence::Sequencer;
 
 #[derive(clap::Args)]
@@ -78,6 +78,9 @@ impl Filter<'_> {
     /// Whether a record is part of a heartbeat, judging by this record alone.
     fn is_heartbeat(&mut self, record: &Record) -> bool {
         match &record.event {
+            // A rejection is news, even if it answers a heartbeat.
+            Event::Send { says: Some(Says::Refused | Says::Differ { .. }), .. }
+            | Event::Recv { says: Some(Says::Refused | Says::Differ { .. }), .. } => false,
             Event::Send { kind, .. } | Event::Recv { kind, .. } => {
                 matches!(kind, Kind::AppendRequest | Kind::AppendReply)
             }

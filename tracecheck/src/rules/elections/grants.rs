@@ -190,7 +190,12 @@ impl Refusal<'_> {
 
     fn check_live_leader(&self) -> Option<Failure> {
         let view = self.cx.server(self.voter)?;
-        let heard = view.last_leader_contact.is_some_and(|(term, _)| term == self.own.term);
+        // After TimeoutNow, a server becomes a candidate although its leader is still alive.
+        let is_current = |term: Term| {
+            term == self.own.term
+                || self.own.role == Role::Candidate && term.checked_add(1) == Some(self.own.term)
+        };
+        let heard = view.last_leader_contact.is_some_and(|(term, _)| is_current(term));
         if self.own.role == Role::Leader || heard {
             return None;
         }
