@@ -54,7 +54,10 @@ pub fn build(
 /// The sources that edits may change, with their items. A file is parsed once, and only when an edit may refer to it,
 /// because parsing all of them takes seconds.
 #[derive(Debug)]
-pub struct Sources<'a>(BTreeMap<&'a str, (&'a str, OnceCell<Result<Items, String>>)>);
+pub struct Sources<'a>(BTreeMap<&'a str, (&'a str, LazyItems)>);
+
+/// A file's items, or the reason why it cannot be parsed.
+type LazyItems = OnceCell<Result<Items, String>>;
 
 /// Names and byte ranges of a file's items.
 type Items = Vec<(String, Range<usize>)>;

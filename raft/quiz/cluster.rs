@@ -27,6 +27,7 @@ const STEPS_PER_SHAPE: u64 = 2;
 const CALL_TIMEOUT: Ms = 100;
 
 /// Everything that determines what a server does next.
+#[allow(clippy::large_enum_variant, reason = "nearly all steps have an input")]
 pub(crate) enum Step {
     Input(Server, Core, Input),
     Restart(Server, Config, Saved),

@@ -123,13 +123,13 @@ fn closing(bracket: char) -> char {
 }
 
 fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
-    let name = parse_word(rest)?;
+    let name = parse_word(rest).filter(|_| depth < MAX_DEPTH)?;
     let Some(bracket) = rest.chars().next().filter(|letter| "([{".contains(*letter)) else {
         return (!name.is_empty()).then_some(Value::Atom(name));
     };
     *rest = &rest[1..];
     let mut items = Vec::new();
-    while depth < MAX_DEPTH {
+    loop {
         if let Some(after) = rest.trim_start().strip_prefix(closing(bracket)) {
             *rest = after.trim_start();
             return Some(Value::Group { name, bracket, items });
@@ -144,7 +144,6 @@ fn parse_value(rest: &mut &str, depth: usize) -> Option<Value> {
         });
         *rest = rest.strip_prefix(',').unwrap_or(rest);
     }
-    None
 }
 
 /// Consumes the text up to the next bracket, comma or colon outside a string.
