@@ -2,7 +2,7 @@
 
 use crate::changed::MutatedProgram;
 use crate::played::{Moment, ReplayedRun, Run, consequence, without_details};
-use crate::question::Question;
+use crate::question::{Question, change_location};
 use crate::run::{RUN_TIMEOUT, Trace, with_folder};
 use fastrand::Rng;
 use labs::error::CliError;
@@ -319,10 +319,12 @@ impl QuestionMaker {
         Ok(self.reports(run, number)?.iter().all(|one| *one == report))
     }
 
-    /// Returns these changes in random order, without those that were already asked about. Changes to this part, and to
+    /// Returns these changes in random order, without those on lines that were already asked about. Changes to this part, and to
     /// functions that have not been asked about, come first.
     pub(crate) fn unused_changes(&mut self, numbers: impl Iterator<Item = usize>) -> Vec<usize> {
-        let mut numbers: Vec<usize> = numbers.filter(|number| !self.used_changes.contains(number)).collect();
+        let line = |number: &usize| change_location(self.change(*number));
+        let used: BTreeSet<String> = self.used_changes.iter().map(line).collect();
+        let mut numbers: Vec<usize> = numbers.filter(|number| !used.contains(&line(number))).collect();
         self.rng.shuffle(&mut numbers);
         numbers.sort_by_key(|number| {
             (!self.belongs_to_part(*number), self.used_functions.contains(&self.change(*number).function))

@@ -72,7 +72,7 @@ impl QuestionMaker {
             seed: run.seed,
             before: format_diff(&change, &self.changed.sources),
             text: format!(
-                "Suppose that your code has this change, and you run {}: {} What does the test report?",
+                "Suppose that your code has this change, and you run {}: {} What does the test report, apart from the exact numbers?",
                 run.test.name, run.test.sentence
             ),
             choices,
