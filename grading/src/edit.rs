@@ -12,7 +12,6 @@ use labs::suggest;
 use mutants::tree::{BuildOutcome, Tree};
 use proc_macro2::{LexError, TokenStream, TokenTree};
 use serde::Deserialize;
-use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use syn::spanned::Spanned;
@@ -51,27 +50,23 @@ pub fn build(
     tree.build_with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
 }
 
-/// The sources that edits may change, with their items. A file is parsed once, and only when an edit may refer to it,
-/// because parsing all of them takes seconds.
+/// The sources that edits may change, with their items. Callers that apply many edits parse the sources only once.
 #[derive(Debug)]
-pub struct Sources<'a>(BTreeMap<&'a str, (&'a str, LazyItems)>);
-
-/// A file's items, or the reason why it cannot be parsed.
-type LazyItems = OnceCell<Result<Items, String>>;
+pub struct Sources<'a>(BTreeMap<&'a str, (&'a str, Items)>);
 
 /// Names and byte ranges of a file's items.
 type Items = Vec<(String, Range<usize>)>;
 
 impl<'a> Sources<'a> {
-    /// Selects the source files among these workspace files.
+    /// Parses the source files among these workspace files.
     ///
     /// # Errors
-    /// Returns an error if a source file is not valid UTF-8.
+    /// Returns an error if a source file is not valid Rust.
     pub fn parse(files: &'a Files) -> Result<Sources<'a>, String> {
         let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
         let read = sources.map(|(path, bytes)| {
             let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
-            Ok((path.as_str(), (text, OnceCell::new())))
+            Ok((path.as_str(), (text, items(path, text)?)))
         });
         read.collect::<Result<_, String>>().map(Sources)
     }
@@ -114,16 +109,10 @@ impl<'a> Sources<'a> {
             return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
         }
         let (mut homes, mut places) = (BTreeSet::new(), Vec::new());
-        for (path, (original, parsed)) in &self.0 {
-            let text = edited.get(*path).map_or(*original, String::as_str);
-            if !item.split("::").all(|name| text.contains(name)) {
-                continue;
-            }
-            let all = match edited.contains_key(*path) {
-                true => &items(path, text),
-                false => parsed.get_or_init(|| items(path, text)),
-            };
-            let all = all.as_ref().map_err(String::clone)?;
+        for (path, (text, all)) in &self.0 {
+            let again = edited.get(*path).map(|text| Ok::<_, String>((text.as_str(), items(path, text)?)));
+            let again = again.transpose()?;
+            let (text, all) = again.as_ref().map_or((*text, all), |(text, all)| (*text, all));
             for (_, range) in all.iter().filter(|(name, _)| name == item) {
                 homes.insert(*path);
                 let found = fragment.find(&text[range.clone()]);
@@ -147,10 +136,9 @@ impl<'a> Sources<'a> {
 
     /// Returns the error message for an unknown item.
     fn unknown_item_message(&self, item: &str) -> String {
-        // The whole name may be misspelt, so every file is a candidate.
-        let all = self.0.iter().flat_map(|(path, (text, _))| items(path, text).unwrap_or_default());
-        let names: BTreeSet<String> = all.map(|(name, _)| name).collect();
-        let near = suggest::nearest(item, &Vec::from_iter(names)).join(" or ");
+        let names: BTreeSet<&String> =
+            self.0.values().flat_map(|(_, items)| items).map(|(name, _)| name).collect();
+        let near = suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
         let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
         format!("no function, type or constant has this name{hint}")
     }
