@@ -26,13 +26,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_07_unsteady", nondeterministic),
         Scenario { rules: &["E6", "E10"], ..scenario("lab2a_08_vacuous", first_leader) },
         Scenario { seeded: false, ..scenario("lab2a_09_script", passes_nondeterministically) },
-        scenario("lab2a_10_rarely_exercised", rarely_elects),
         scenario("lab2b_01_deadlock", deadlock),
         scenario("lab2b_02_prints", prints),
         scenario("lab2b_03_passes_unsteadily", passes_nondeterministically),
         scenario("lab2b_04_nobody_leads", no_leader),
         scenario("lab2b_05_absurd", invalid_effect),
         scenario("lab2b_06_slow", slow),
+        scenario("lab2d_01_rarely_exercised", rarely_elects),
         Scenario { rules: &[], ..scenario("lab3a_01_every_rule", examples::example) },
     ]
 }

@@ -111,7 +111,7 @@ fn verdicts_and_causes() -> Result<(), String> {
 fn one_of_ten_seeds_must_exercise_a_rule() -> Result<(), String> {
     let traces = temp_dir();
     let failed_seeds = |option, seeds| {
-        let lines = lines(&["run", "--names", "lab2a_10_rarely_exercised", option, seeds], traces.path());
+        let lines = lines(&["run", "--names", "lab2d_01_rarely_exercised", option, seeds], traces.path());
         let failed = lines.into_iter().filter_map(|line| match line {
             Line::Run(line) => line.cause.map(|cause| (line.seed, cause.kind)),
             _ => None,
