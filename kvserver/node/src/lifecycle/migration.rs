@@ -38,6 +38,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The timeout for a response from another server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Longer than the maximum backoff of a connection (`labrpc::tcp::Connection`).
+const RECONNECT_DELAY: Duration = Duration::from_millis(550);
 /// The interval at which a server without a leader checks whether the others run the store.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a server keeps running after it learns that the migration entry is committed, so that the other servers
@@ -129,7 +131,14 @@ impl NodeService {
     async fn peer_migration_obstacle(&self, server: Server) -> Option<String> {
         let Ok(peer) = self.peer(server) else { return Some(format!("{server} is unknown")) };
         let host = &*self.0.host;
-        match until(host, host.now() + RESPONSE_TIMEOUT, peer.control.cannot_migrate(context())).await {
+        let ask = || until(host, host.now() + RESPONSE_TIMEOUT, peer.control.cannot_migrate(context()));
+        let mut answer = ask().await;
+        if let Some(Err(_)) = answer {
+            // The peer may have just started: during its backoff, a connection repeats the error of an earlier attempt.
+            host.sleep_until(host.now() + RECONNECT_DELAY).await;
+            answer = ask().await;
+        }
+        match answer {
             Some(Ok(None)) => None,
             Some(Ok(Some(why))) => Some(format!("{server}: {why}")),
             Some(Err(why)) => Some(format!(

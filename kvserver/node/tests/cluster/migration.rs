@@ -39,6 +39,16 @@ async fn finalize(node: &Node) {
     }
 }
 
+/// Returns the reason why the migration is refused. Like `kv`, retries only while there is no leader.
+async fn refusal(node: &Node) -> String {
+    loop {
+        match node.client().finalize_upgrade(context()).await.expect("the server is running") {
+            Err(NodeError::NoLeader) => tokio::time::sleep(Duration::from_millis(20)).await,
+            answer => return answer.expect_err("a server cannot migrate").to_string(),
+        }
+    }
+}
+
 /// Waits until every server runs the store, and checks that all stores are identical.
 async fn wait_until_migrated(three: &Three) {
     let put = Put { key: "new".into(), value: Some("".into()), lease: Some(0), previous: false };
@@ -87,15 +97,10 @@ async fn read(node: &Node, read: Read) -> Answer {
 fn a_cluster_migrates_to_the_store_while_it_is_in_use() {
     let mut three = start_legacy_cluster(|_| {});
     three.stop(3);
-    let refused = local(async { three.nodes[&Server(1)].client().finalize_upgrade(context()).await });
-    let why = refused.expect("the server is running").expect_err("one server is down").to_string();
+    let why = local(refusal(&three.nodes[&Server(1)]));
     assert!(why.contains("s3 is down or runs an earlier version"), "{why}");
     three.restart(3, |settings| settings.service = Some(Service::Lab));
-    let refused = local(async { three.nodes[&Server(1)].client().finalize_upgrade(context()).await });
-    let why = refused
-        .expect("the server is running")
-        .expect_err("one server is configured for the lab service")
-        .to_string();
+    let why = local(refusal(&three.nodes[&Server(1)]));
     assert!(why.contains("s3: it is configured with `--service lab`"), "{why}");
     three.stop(3);
     three.restart(3, |_| {});
