@@ -119,7 +119,8 @@ impl<'a> TestBench<'a> {
         let command = format!("cargo kit {}", arguments.join(" "));
         let commit = Git::at(&course.workspace.root).head_commit().ok();
         let head = |(package, suites): (&String, &Vec<Suite>)| {
-            let once = suites.iter().flat_map(|suite| &suite.scenarios).filter(|one| !one.seeded);
+            let all = suites.iter().flat_map(|suite| &suite.scenarios);
+            let once = all.clone().filter(|one| !one.seeded);
             Header {
                 package: package.clone(),
                 command: command.clone(),
@@ -127,6 +128,7 @@ impl<'a> TestBench<'a> {
                 seeds,
                 scenarios: names(suites),
                 once: once.map(|one| one.name.clone()).collect(),
+                points: all.map(|one| (one.name.clone(), one.points)).collect(),
             }
         };
         self.reference.iter().map(head).collect()

@@ -226,8 +226,7 @@ pub struct PageArguments {
     /// Add results from the output of `cargo kit variants --format json`, for some or all variants.
     #[arg(long, value_name = "FILE")]
     pub variants: Option<PathBuf>,
-    /// Replace the summary of generated mutants with the output of `cargo kit generated --format json`, run on all
-    /// parts.
+    /// Add results from the output of `cargo kit generated --format json`, for one or more whole parts.
     #[arg(long, value_name = "FILE")]
     pub generated: Option<PathBuf>,
     /// Add results from the output of `cargo labs soak --format json`, for some or all scenarios.

@@ -6,6 +6,7 @@
 
 use scenario::line::{Cause, CauseKind};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// One line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +52,9 @@ pub struct Header {
     /// The scenarios that do not depend on a seed and ran only once.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub once: Vec<String>,
+    /// The points of each scenario.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub points: BTreeMap<String, u32>,
 }
 
 /// The result for one mutant.
@@ -103,7 +107,7 @@ impl MutantLine {
 
     /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most frequent first.
     pub fn detected_by(&self) -> Vec<(String, usize)> {
-        let mut named: std::collections::BTreeMap<String, usize> = Default::default();
+        let mut named: BTreeMap<String, usize> = BTreeMap::new();
         for finding in self.findings.iter().filter(|finding| finding.kills()) {
             *named.entry(finding.label()).or_default() += 1;
         }
@@ -175,8 +179,8 @@ pub struct Finding {
     /// The observation.
     #[serde(flatten)]
     pub seen: Observation,
-    /// The report that a student would read. For mutants, it is set only if one of the scenario's own expectations was
-    /// not met.
+    /// The report that a student would read. For mutants, it is set only for the first finding, and if one of the
+    /// scenario's own expectations was not met.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
 }

@@ -14,6 +14,7 @@ pub mod book;
 pub mod cli;
 pub mod combined;
 pub mod corpus;
+mod costs;
 pub mod demos;
 pub mod edit;
 pub mod explore;

@@ -90,8 +90,8 @@ pub fn result_line(mutant: &Mutant, tried: TrialResult) -> MutantLine {
         Some(_) => verdict == MutantVerdict::Survived,
         None => as_expected(mutant, &findings),
     };
-    // `cargo kit reports --sentences` needs the scenarios' own messages.
-    let by_rule = findings.iter_mut().filter(|finding| finding.label() != "scenario");
+    // Students read the first report first, and `cargo kit reports --sentences` needs the scenarios' own messages.
+    let by_rule = findings.iter_mut().skip(1).filter(|finding| finding.label() != "scenario");
     by_rule.for_each(|finding| finding.report = None);
     MutantLine {
         id: mutant.id.clone(),

@@ -5,6 +5,7 @@
 use crate::bench::Course;
 use crate::cli::PageArguments;
 use crate::corpus::DEFAULT_PACKAGE;
+use crate::costs;
 use crate::generated::summary::Summary;
 use crate::json_lines::{MutantVerdict, VariantVerdict};
 use crate::results::{self, Batch, MutantResult, Results, ResultsByPackage, VariantResult};
@@ -134,6 +135,7 @@ pub fn render(all: &ResultsByPackage, generated: &Summary) -> String {
     }
     page.push_str(COMMANDS);
     page.push_str(&generated.section());
+    page.push_str(&costs::section(all.values().flat_map(|results| flatten_batches(&results.mutants))));
     packages
         .into_iter()
         .for_each(|(package, results)| page.push_str(&format!("\n{}", section(package, results))));

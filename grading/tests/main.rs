@@ -49,6 +49,7 @@ fn mutant(id: &str, expect: &[&str]) -> Mutant {
 fn head() -> Header {
     let names = ["lab2a_01_first_leader", "lab2a_02_votes_once", "lab2b_01_agree", "lab2b_05_figure8"];
     Header {
+        points: [("lab2a_02_votes_once".to_owned(), 2), ("lab2b_05_figure8".to_owned(), 5)].into(),
         package: "raft".to_owned(),
         command: "cargo kit mutants".to_owned(),
         commit: Some("c0ffee1".to_owned()),

@@ -129,7 +129,11 @@ impl Observer {
             Input::Reply { from, req, rep: Some(rep), .. } => {
                 self.received(&step, (rep.kind(), rep.term(), reply_details(req, rep)), *from, recorder);
             }
-            Input::Timer(Timer::Election) if step.before.role != Role::Leader => {
+            // A leader may ignore this timer, or use it to step down.
+            Input::Timer(Timer::Election)
+                if step.before.role != Role::Leader
+                    || matches!(step.after.role, Role::PreCandidate | Role::Candidate) =>
+            {
                 record(Event::CoordFail { server_id: self.me });
             }
             Input::Timer(_) | Input::Reply { rep: None, .. } | Input::Propose { .. } => {}

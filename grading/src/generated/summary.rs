@@ -15,20 +15,23 @@ use std::path::Path;
 const PATH: &str = "grading/generated.json";
 
 /// The results for the mutants of one part.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
     found: u32,
     harmless: u32,
     missed: u32,
+    /// The commit that was tested.
+    #[serde(default)]
+    commit: String,
+    /// The mutants that no test catches and that are not documented as harmless.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    survivors: Vec<String>,
 }
 
 /// The results for all mutants.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    commit: Option<String>,
     parts: BTreeMap<String, Counts>,
-    /// Mutants that no test catches and that are not documented as harmless.
-    missed: Vec<String>,
 }
 
 impl Summary {
@@ -41,7 +44,7 @@ impl Summary {
         serde_json::from_slice(bytes).map_err(|why| CliError::usage(format!("{PATH}: {why}")))
     }
 
-    /// Summarizes the command's output, and stores the summary.
+    /// Replaces the results of the parts in the command's output, and stores the summary.
     ///
     /// # Errors
     /// Returns an error if the file is not the command's output, or if the summary cannot be written.
@@ -53,21 +56,27 @@ impl Summary {
             ))
         };
         let text = std::fs::read_to_string(file).map_err(|why| wrong(why.to_string()))?;
-        let mut summary = Summary { commit: Git::at(root).head_commit().ok(), ..Summary::default() };
+        let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
+        let mut parts = BTreeMap::new();
         for line in text.lines().filter(|line| line.starts_with('{')) {
             let one: Value = serde_json::from_str(line).map_err(|why| wrong(why.to_string()))?;
             let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-            let counts = summary.parts.entry(word(&one["lab"])).or_default();
+            let counts = parts
+                .entry(word(&one["lab"]))
+                .or_insert_with(|| Counts { commit: commit.clone(), ..Counts::default() });
             match (one["outcome"]["verdict"].as_str(), one["outcome"]["harmless"].as_str()) {
                 (Some("killed"), _) => counts.found += 1,
                 (Some("survived"), Some(_)) => counts.harmless += 1,
                 (Some(_), _) => {
                     counts.missed += 1;
-                    summary.missed.push(format!("`{}`: {}", word(&one["function"]), word(&one["change"])));
+                    counts.survivors.push(format!("`{}`: {}", word(&one["function"]), word(&one["change"])));
                 }
                 (None, _) => return Err(wrong("a line has no outcome".to_owned())),
             }
         }
+        let stored = std::fs::read(root.join(PATH)).map(|bytes| (PATH.to_owned(), bytes));
+        let mut summary = Summary::load(&stored.into_iter().collect())?;
+        summary.parts.extend(parts);
         let text = serde_json::to_string_pretty(&summary).unwrap_or_default() + "\n";
         std::fs::write(root.join(PATH), text)
             .map_err(|why| CliError::failed(format!("cannot write {PATH}: {why}")))?;
@@ -79,17 +88,19 @@ impl Summary {
         if self.parts.is_empty() {
             return String::new();
         }
-        let mut out = format!(
+        let mut out = String::from(
             "\n## Generated bugs\n\nThe bugs below were written by people who know the tests. By contrast, `cargo \
              kit generated` applies every small mutation to the\nsolution's functions: a different comparison, a \
              removed statement, an off-by-one error. Some are harmless; `grading/harmless.toml`\nexplains why. The \
-             tests should catch all the others.{}\n\n| part | caught | harmless | missed |\n|---|---:|---:|---:|\n",
-            self.commit.as_ref().map_or_else(String::new, |commit| format!(" (Commit {commit}.)"))
+             tests should catch all the others.\n\n| part | caught | harmless | missed | share caught | commit |\n\
+             |---|---:|---:|---:|---:|---|\n",
         );
-        for (part, Counts { found, harmless, missed }) in &self.parts {
-            let _ = writeln!(out, "| {part} | {found} | {harmless} | {missed} |");
+        for (part, Counts { found, harmless, missed, commit, .. }) in &self.parts {
+            // Rounded down, so that a part that misses a target does not appear to reach it.
+            let share = f64::from(1_000 * found / (found + missed).max(1)) / 10.0;
+            let _ = writeln!(out, "| {part} | {found} | {harmless} | {missed} | {share:.1} % | {commit} |");
         }
-        if !self.missed.is_empty() {
+        if self.parts.values().any(|counts| counts.missed > 0) {
             let _ = writeln!(out, "\nThe missed bugs are listed in `{PATH}`.");
         }
         out

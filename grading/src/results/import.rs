@@ -17,7 +17,7 @@ use std::path::Path;
 /// exist.
 pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result<(), CliError> {
     let (mutants, variants) = (corpus::mutants(&course.files)?, corpus::variants(&course.files)?);
-    let mut origins = BTreeMap::new();
+    let (mut origins, mut points) = (BTreeMap::new(), BTreeMap::new());
     for (number, line) in (1..).zip(read(file)?.lines()) {
         let wrong = |why: &str| {
             wrong_format_error(file, "cargo kit … --format json", &format!("line {number}: {why}"))
@@ -33,11 +33,16 @@ pub fn lines(course: &Course, file: &Path, all: &mut ResultsByPackage) -> Result
                 }
                 let origin = Origin::new(&course.workspace.root, head.command, head.commit.as_deref());
                 origins.insert(head.package, origin);
+                points.extend(head.points);
             }
             Line::Mutant(line) => {
                 let mutant = mutants.iter().find(|one| one.id == line.id).ok_or_else(|| gone(&line.id))?;
                 let results = &mut all.entry(line.package.clone()).or_default().mutants;
-                replace(results, origin(&line.package)?, MutantResult::new(&line, mutant));
+                replace(
+                    results,
+                    origin(&line.package)?,
+                    MutantResult::new(&line, mutant).with_costs(&line, &points),
+                );
             }
             Line::Variant(line) => {
                 let variant = variants.iter().find(|one| one.id == line.id).ok_or_else(|| gone(&line.id))?;

@@ -90,6 +90,9 @@ pub struct MutantResult {
     /// Whether it was caught by something other than the expected rules or scenarios.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unexpected: bool,
+    /// The points that it costs in each part. Known only if every scenario ran with all seeds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub costs: BTreeMap<String, u32>,
 }
 
 impl MutantResult {
@@ -106,7 +109,20 @@ impl MutantResult {
             scenarios: failed.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
             equivalent: mutant.equivalent.clone(),
             unexpected: !line.as_expected,
+            costs: BTreeMap::new(),
         }
+    }
+
+    /// Adds the points that the mutant costs, given the points of each scenario.
+    pub fn with_costs(mut self, line: &MutantLine, points: &BTreeMap<String, u32>) -> MutantResult {
+        for Finding { scenario, .. } in
+            line.findings.iter().filter(|one| one.kills() && line.spared.is_none())
+        {
+            if let Some((points, (part, _))) = points.get(scenario).zip(scenario.split_once('_')) {
+                *self.costs.entry(part.to_owned()).or_default() += points;
+            }
+        }
+        self
     }
 }
 

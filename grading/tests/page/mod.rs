@@ -212,3 +212,19 @@ fn unrelated_files_are_rejected() {
         assert!(stop.code == 2 && stop.sentence.contains(sentence), "{sentence}\n{stop}");
     }
 }
+
+#[test]
+fn a_bug_costs_the_points_of_the_failed_tests_only_if_all_tests_ran() {
+    let page = |mutant: MutantLine| {
+        let all = with_lines(ResultsByPackage::new(), [Line::Matrix(head()), Line::Mutant(mutant)]);
+        page::render(&all, &Summary::default())
+    };
+    let [killed, _] = mutants();
+    let complete = page(killed.clone());
+    assert!(
+        complete.contains("| lab2a | 1 | 7 | 0 |") && complete.contains("`01-votes-twice` 7"),
+        "{complete}"
+    );
+    let spared = Some(grading::json_lines::SkippedRuns { seeds: 1, not_run: Vec::new() });
+    assert!(!page(MutantLine { spared, ..killed }).contains("What a bug costs"));
+}

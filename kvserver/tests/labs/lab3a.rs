@@ -96,8 +96,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
             "A server receives more requests than it can queue. Its clients retry, and do not treat it as cut off.", true, clients::busy),
         scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
-            "Two clients read concurrently, and no other request follows. Both reads complete quickly, and so does a \
-             read whose heartbeats are lost.", true, clients::two_reads),
+            "Two clients read concurrently, and no other request follows. Both reads complete quickly, and so do a \
+             read whose heartbeats are lost and a read while writes keep arriving.", true, clients::two_reads),
         scenario("lab3a_29_alone", 1, "§5.3", &["K4", "K5"],
             "A single-server cluster responds to clients immediately.", true, small_clusters::alone),
         scenario("lab3a_30_waits", 1, "the course's design", &["K4"],

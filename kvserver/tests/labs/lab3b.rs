@@ -173,13 +173,41 @@ fn recovery(seed: u64) -> Run {
         cluster.await_ready().await?;
         let all = cluster.all();
         for round in 0..3 {
+            let before = cluster.counts.snapshots.get();
             let held = fill(&cluster, all[round], 100).await?;
+            if round == 1 && before > 0 && cluster.counts.snapshots.get() == before {
+                check_snapshots_resume(&cluster).await?;
+            }
             all.iter().for_each(|server| cluster.crash(*server));
             all.iter().for_each(|server| cluster.start_server(*server));
             check_reads(&cluster, &all, &held).await?;
         }
         Ok(())
     })
+}
+
+/// Checks that servers that started from a snapshot take another one, once the log is many times larger than it.
+async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
+    let (all, before) = (cluster.all(), cluster.counts.snapshots.get());
+    let mut client = cluster.client(all[0]);
+    for _ in 0..20 {
+        ok("put b", client.put("b", &"x".repeat(5_000)).await)?;
+    }
+    client.stop();
+    if cluster.counts.snapshots.get() > before {
+        return Ok(());
+    }
+    Err(unmet(
+        "§7",
+        format!(
+            "Since the servers restarted from their snapshots, none has taken another one, and {}'s log has grown to \
+             {} bytes.",
+            all[0],
+            live_bytes(cluster, all[0])
+        ),
+        "A snapshot that was restored or received should count like one that the server took itself.",
+        cluster.witnesses(&all),
+    ))
 }
 
 fn laggard(seed: u64) -> Run {

@@ -1,6 +1,7 @@
 //! Lab 5: log recovery after a power failure or disk corruption, and tests that run the student's own servers as
 //! processes.
 
+mod cost;
 mod disk;
 mod processes;
 mod servers;
@@ -24,7 +25,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     vec![
         scenario("lab5_01_whole", 10,
             "A log spans several segments, and the oldest ones have been deleted. Recovery returns \
-             everything that is left.", whole),
+             everything that is left, at a cost proportional to its length.", whole),
         scenario("lab5_02_cut", 20,
             "The power fails at an arbitrary point, possibly in the middle of a write. Recovery returns every \
              acknowledged batch and no partial batches.", cut),
@@ -74,7 +75,7 @@ fn whole(seed: u64) -> Run {
             disk.recover(&left).await.check_crash_recovery(&left, "The log is intact")?;
             log.release(log.last() / 2).expect("an in-memory disk does not fail");
         }
-        Ok(())
+        cost::check_linear_cost(&disk).await
     })
 }
 

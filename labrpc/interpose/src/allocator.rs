@@ -25,6 +25,7 @@ fn counted<T>(bytes: isize, act: impl FnOnce() -> T) -> T {
         }
         let allocated = state.allocated.get() + bytes;
         state.allocated.set(allocated);
+        state.total_allocated.set(state.total_allocated.get().wrapping_add(bytes.max(0) as u64));
         if allocated > state.memory_limit.get() {
             park_forever(Stuck::Memory);
         }

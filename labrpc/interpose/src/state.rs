@@ -51,6 +51,8 @@ pub(crate) struct State {
     /// Bytes allocated and not yet freed, and the limit.
     pub(crate) allocated: Cell<isize>,
     pub(crate) memory_limit: Cell<isize>,
+    /// Bytes allocated, including those that have been freed.
+    pub(crate) total_allocated: Cell<u64>,
     /// Maximum time to wait for a lock.
     pub(crate) lock_wait: Cell<Duration>,
     /// Whether the thread is inside the system allocator.
@@ -70,6 +72,7 @@ thread_local! {
         next_random_offset: Cell::new(0),
         allocated: Cell::new(0),
         memory_limit: Cell::new(isize::MAX),
+        total_allocated: Cell::new(0),
         lock_wait: Cell::new(Duration::MAX),
         allocating: Cell::new(false),
         on_stuck: Cell::new(None),
@@ -82,6 +85,11 @@ thread_local! {
 /// Returns how many bytes this protected thread has allocated and not yet freed.
 pub fn allocated() -> usize {
     STATE.with(|state| usize::try_from(state.allocated.get()).unwrap_or(0))
+}
+
+/// Returns how many bytes this protected thread has allocated, including those that it has freed.
+pub fn total_allocated() -> u64 {
+    STATE.with(|state| state.total_allocated.get())
 }
 
 /// Sets the time that this thread's clocks report, in virtual nanoseconds.

@@ -55,7 +55,7 @@ mod world;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
-pub use labrpc_interpose::Stuck;
+pub use labrpc_interpose::{Stuck, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;

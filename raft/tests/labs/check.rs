@@ -165,6 +165,16 @@ impl Cluster {
             self.seconds(),
             format!("{leader} should have remained the leader of {} in term {term}.", list(among)),
         );
+        if first == leader && self.timed_out_within(leader, POLL_MS) {
+            return unmet(
+                "§5.2",
+                format!(
+                    "At {now}, the election timer of {leader} fired, and it gave up leading term {term}."
+                ),
+                format!("{leader} should have stopped its election timer when it became the leader."),
+                self.last_records(&[leader]),
+            );
+        }
         if let Some(voter) = self.improper_pre_voter(first, leader) {
             return unmet(
                 "thesis §9.6",

@@ -160,6 +160,18 @@ impl Cluster {
         times.windows(2).map(|pair| (pair[1] - pair[0]) / 1_000_000).collect()
     }
 
+    /// Returns whether the server's election timer fired within the last `ms` virtual milliseconds.
+    pub(crate) fn timed_out_within(&self, server: Server, ms: u64) -> bool {
+        let since = self.sim.now().saturating_sub(Duration::from_millis(ms)).as_nanos() as u64;
+        self.tally.timeouts.borrow().get(&server).is_some_and(|times| times.last() >= Some(&since))
+    }
+
+    /// Returns how many different positions in its log the leader tried, in the term in which this follower rejected the
+    /// most messages.
+    pub(crate) fn rejected_positions(&self, follower: Server) -> u64 {
+        self.tally.rejections.borrow().positions(follower)
+    }
+
     /// Returns the follower that rejected the most AppendEntries messages in one term, and how many it rejected. Only
     /// rejections that the leader could have avoided are counted.
     pub(crate) fn max_rejections(&self) -> Option<(Server, u64)> {
@@ -198,6 +210,11 @@ impl Cluster {
     /// Returns the lowest index of an entry that the leader of this term has sent to a server.
     pub(crate) fn first_entry_sent(&self, to: Server, term: Term) -> Option<Index> {
         self.tally.first_sent.borrow().get(&(to, term)).copied()
+    }
+
+    /// Makes [`first_entry_sent`](Cluster::first_entry_sent) ignore the entries sent so far.
+    pub(crate) fn forget_sent_entries(&self) {
+        self.tally.first_sent.take();
     }
 
     /// Returns the number of InstallSnapshot messages.

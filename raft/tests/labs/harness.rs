@@ -2,8 +2,9 @@
 
 use crate::cluster::{Cluster, Tally};
 use crate::setup::Setup;
+use labrpc::schema::{Event, Kind, Record};
 use labrpc_sim::Sim;
-use scenario::{Run, ScenarioResult};
+use scenario::{Abort, Ending, Run, ScenarioResult, unmet};
 use std::future::Future;
 use std::rc::Rc;
 
@@ -25,5 +26,24 @@ where
 {
     let tally: Rc<Tally> = Rc::default();
     let counting = tally.clone();
-    scenario::judged(setup.setting(seed), move |record| counting.observe(record), move |sim| main(sim, tally))
+    let observe = move |record: &Record| counting.observe(record);
+    explain_early_win(scenario::judged(setup.setting(seed), observe, move |sim| main(sim, tally)))
+}
+
+/// Reports the bug instead of the stub if `become_leader` is reached before any vote has been requested. Students write
+/// that function after the ones that count votes.
+fn explain_early_win(run: Run) -> Run {
+    let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending else { return run };
+    let asks = |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
+    if !stub.what.contains(": become_leader") || run.header.voters.len() < 2 || run.records.iter().any(asks) {
+        return run;
+    }
+    let failure = unmet(
+        "thesis §9.6",
+        "A server tried to become the leader before it had sent a single RequestVote.",
+        "It should wait for votes from a quorum. Pre-votes are not votes, so `votes` should be cleared when the \
+         election starts.",
+        Vec::new(),
+    );
+    Run { ending: Ending::Expectation(failure), ..run }
 }

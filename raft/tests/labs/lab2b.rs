@@ -67,9 +67,10 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              log.", unknown_term),
         scenario("lab2b_14_rpc_counts", 2, "§5.3", &["L3"],
             "No unnecessary messages are sent for ten concurrent commands, while the cluster is idle, or after an \
-             election.", rpc_counts),
+             outage or an election.", rpc_counts),
         scenario("lab2b_15_latency", 1, "§5.3", &["L3"],
-            "A hundred commands, proposed one after another, take at most 40 ms each on average.", latency),
+            "A hundred commands, proposed one after another, take at most 40 ms each on average. Commands are \
+             also committed while new ones keep arriving.", latency),
         scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
             "On a network that reorders messages, every command is delivered to all servers, even if no \
              other command follows.", last_command),
@@ -324,6 +325,8 @@ fn rpc_counts(seed: u64) -> Run {
             60,
             "messages during one idle second",
         )?;
+        backup::check_progress_survives_outage(&cluster).await?;
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         backup::check_log_is_not_resent(&cluster, leader).await
     })
 }
@@ -359,7 +362,7 @@ fn latency(seed: u64) -> Run {
                 cluster.last_records(&all),
             ));
         }
-        Ok(())
+        backup::check_commits_under_load(&cluster).await
     })
 }
 

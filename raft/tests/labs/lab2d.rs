@@ -61,7 +61,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              snapshot."),
         scenario("lab2d_15_long_unreliable", 0, "§7", &["L10"],
             "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have arrived \
-             are not sent again.", long_unreliable),
+             are not sent again. A late chunk of an older snapshot does not stall a transfer.", long_unreliable),
     ]
 }
 
@@ -167,8 +167,71 @@ fn long_unreliable(seed: u64) -> Run {
             }
             cluster.sleep_ms(1_000).await;
         }
-        cluster.agree(b"with it", &all).await
+        cluster.agree(b"with it", &all).await?;
+        check_late_chunks(&cluster).await
     })
+}
+
+/// How many times the size of a snapshot its transfer may cost on a link that loses nothing. This allows for one restart
+/// for each late chunk, and for heartbeats.
+const MAX_TRANSFER_FACTOR: u64 = 10;
+
+/// Delays the first chunk of a snapshot until the follower is receiving the next snapshot, on a slow link.
+async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
+    const SNAPSHOT_BYTES: u64 = 30_000;
+    let all = cluster.all();
+    cluster.sim.links(&Link::reliable());
+    let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+    let away = cluster.others(&[leader])[0];
+    let rest = cluster.others(&[away]);
+    let delay = |ms| {
+        for (from, to) in rest.iter().flat_map(|near| [(*near, away), (away, *near)]) {
+            cluster.sim.link(from.into(), to.into(), |link| *link = Link::reliable().with_fixed_delay(ms));
+        }
+    };
+    cluster.isolate(away);
+    burst(cluster, "older ", 12, &rest).await?;
+    cluster.sleep_ms(300).await;
+    delay(1_200);
+    cluster.sleep_ms(150).await;
+    cluster.isolate(away);
+    burst(cluster, "newer ", 12, &rest).await?;
+    delay(20);
+    let (before, goal) =
+        (cluster.sim.counters().bytes, cluster.state(leader).map_or(0, |state| state.commit_index));
+    for _ in 0..MAX_SNAPSHOT_TRANSFER_S * 10 {
+        if cluster.state(away).is_some_and(|state| state.commit_index >= goal) {
+            let spent = cluster.sim.counters().bytes - before;
+            record_measurement(
+                "bytes sent for a 30,000-byte snapshot",
+                spent,
+                MAX_TRANSFER_FACTOR * SNAPSHOT_BYTES,
+            );
+            if spent <= MAX_TRANSFER_FACTOR * SNAPSHOT_BYTES {
+                return Ok(());
+            }
+            return Err(unmet(
+                "Figure 13",
+                format!(
+                    "Sending {away} a snapshot of about {SNAPSHOT_BYTES} bytes used {spent} bytes of network traffic."
+                ),
+                "Every chunk should count as a message in flight until its reply arrives. Otherwise each heartbeat \
+                 starts another transfer of the same snapshot.",
+                cluster.last_records(&[leader, away]),
+            ));
+        }
+        cluster.sleep_ms(100).await;
+    }
+    Err(unmet(
+        "Figure 13",
+        format!(
+            "While {away} was receiving a snapshot, a late chunk of an older one arrived. {MAX_SNAPSHOT_TRANSFER_S} s \
+             later, the transfer had not finished."
+        ),
+        "A reply should report how much the follower has of the snapshot that the chunk belongs to: 0 if it is \
+         assembling another one. The leader should continue from there.",
+        cluster.last_records(&[leader, away]),
+    ))
 }
 
 fn install_crash(seed: u64) -> Run {

@@ -85,7 +85,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              rejoin.", requests::last_one),
         scenario("lab4a_21_new_leaders", 1, "thesis §3.10", &["M1", "E4"],
             "The members of a three-server cluster are replaced, and leadership is transferred to each of \
-             the new ones.", joining::new_leaders),
+             the new ones. In a joint configuration, one of the two majorities alone decides nothing.", joining::new_leaders),
         scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
             "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes down during the \
              transfer, but not merely because the transfer is slow.", joining::long_snapshot),

@@ -49,12 +49,14 @@ impl Cluster {
     pub(crate) async fn change_at(&self, server: Server, members: Membership) -> Answer {
         let wanted: Vec<Server> = members.voters().iter().copied().collect();
         let what = format!("to make {} the voters", list(&wanted));
-        self.await_answer(server, &what, async |raft| raft.change(members).await).await
+        self.await_answer(server, &what, !wanted.is_empty(), async |raft| raft.change(members).await).await
     }
 
     /// Asks one server to transfer leadership to another. It must answer regardless of the outcome.
     pub(crate) async fn transfer_at(&self, server: Server, to: Server) -> Answer {
-        self.await_answer(server, &format!("to transfer leadership to {to}"), async |raft| {
+        let is_valid =
+            self.raft(server).is_some_and(|raft| raft.members().voters().contains(&to)) && to != server;
+        self.await_answer(server, &format!("to transfer leadership to {to}"), is_valid, async |raft| {
             raft.transfer(Some(to)).await
         })
         .await
@@ -62,25 +64,43 @@ impl Cluster {
 
     /// Asks one server to transfer leadership to a successor of its choice. It must answer regardless of the outcome.
     pub(crate) async fn transfer_to_any(&self, server: Server) -> Answer {
-        self.await_answer(server, "to transfer leadership to any other voter", async |raft| {
+        self.await_answer(server, "to transfer leadership to any other voter", false, async |raft| {
             raft.transfer(None).await
         })
         .await
     }
 
+    /// Waits for the answer to a request. `is_valid` means that the request is known to name suitable voters.
     async fn await_answer(
         &self,
         server: Server,
         what: &str,
+        is_valid: bool,
         ask: impl AsyncFnOnce(Raft) -> Result<(), ChangeError>,
     ) -> Answer {
         let Some(raft) = self.raft(server) else { return Ok(Err(ChangeError::Busy)) };
-        let (mut answer, mut late) = (pin!(ask(raft)), pin!(self.sleep_ms(ANSWER_TIMEOUT_MS)));
+        let before = raft.members();
+        let (mut answer, mut late) = (pin!(ask(raft.clone())), pin!(self.sleep_ms(ANSWER_TIMEOUT_MS)));
         let first = poll_fn(|cx| match answer.as_mut().poll(cx) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
             Poll::Pending => late.as_mut().poll(cx).map(|()| None),
         });
-        first.await.ok_or_else(|| {
+        let first = first.await;
+        // Callers retry after the other errors, and give up after these.
+        if let Some(Err(why @ (ChangeError::Fixed | ChangeError::NoVote))) = first
+            && (why == ChangeError::Fixed || is_valid && raft.members() == before)
+        {
+            return Err(unmet(
+                "§6",
+                format!(
+                    "{server} was asked {what}, and answered `{why:?}`, which tells the caller not to retry."
+                ),
+                "It should answer `NotLeader` if it is not the leader, `Busy` if the request must wait, and `NoVote` only \
+                 if the successor is not a voter.",
+                self.last_records(&[server]),
+            ));
+        }
+        first.ok_or_else(|| {
             unmet(
                 "§6",
                 format!(

@@ -17,10 +17,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 pub(crate) struct Rejections {
     /// The link from each leader to each follower.
     links: BTreeMap<(Server, Server), Link>,
-    /// For each server, whether the AppendEntries message that it is currently handling is a guess.
-    handling: BTreeMap<Server, bool>,
-    /// The number of guesses that each follower rejected in each term.
-    counts: BTreeMap<(Server, Term), u64>,
+    /// For each server, the guess in the AppendEntries message that it is currently handling, if any.
+    handling: BTreeMap<Server, Option<Index>>,
+    /// The guesses that each follower rejected in each term.
+    rejected: BTreeMap<(Server, Term), Vec<Index>>,
 }
 
 #[derive(Default)]
@@ -29,10 +29,10 @@ struct Link {
     epoch: (u32, Term),
     /// The indexes of the entries sent in that term.
     sent: BTreeSet<Index>,
-    /// For each message that has not been sent yet, whether it is a guess.
-    waiting: VecDeque<bool>,
+    /// For each message that has not been sent yet, its previous index if that is a guess.
+    waiting: VecDeque<Option<Index>>,
     /// The guesses that have been sent.
-    guesses: BTreeSet<Stamp>,
+    guesses: BTreeMap<Stamp, Index>,
 }
 
 impl Rejections {
@@ -40,24 +40,26 @@ impl Rejections {
         match record.event {
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
-                link.waiting.push_back(prev_index > 0 && !link.sent.contains(&prev_index));
+                link.waiting
+                    .push_back((prev_index > 0 && !link.sent.contains(&prev_index)).then_some(prev_index));
                 link.sent.extend(entries.iter().map(|EntryId(index, ..)| *index));
             }
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
                 let link = self.link(server, to, (record.at.inc, term));
-                if link.waiting.pop_front() == Some(true) {
-                    link.guesses.insert(record.at);
+                if let Some(Some(guess)) = link.waiting.pop_front() {
+                    link.guesses.insert(record.at, guess);
                 }
             }
             Event::Recv { kind, from, .. } => {
                 let link = self.links.get(&(from, server)).filter(|_| kind == Kind::AppendRequest);
-                let guess = link.zip(record.cause).is_some_and(|(link, cause)| link.guesses.contains(&cause));
+                let guess =
+                    link.zip(record.cause).and_then(|(link, cause)| link.guesses.get(&cause).copied());
                 self.handling.insert(server, guess);
             }
             // A rejection caused by a stale term says nothing about the logs.
             Event::AppendReject { term, .. } if record.state.is_some_and(|state| state.term == term) => {
-                let guess = self.handling.get(&server).is_some_and(|guess| *guess);
-                *self.counts.entry((server, term)).or_default() += u64::from(guess);
+                let guess = self.handling.get(&server).copied().flatten();
+                self.rejected.entry((server, term)).or_default().extend(guess);
             }
             _ => {}
         }
@@ -75,6 +77,14 @@ impl Rejections {
 
     /// Returns the follower that rejected the most guesses in one term, and how many it rejected.
     pub(crate) fn worst_follower(&self) -> Option<(Server, u64)> {
-        self.counts.iter().max_by_key(|(_, count)| **count).map(|((server, _), count)| (*server, *count))
+        let worst = self.rejected.iter().max_by_key(|(_, guesses)| guesses.len());
+        worst.map(|((server, _), guesses)| (*server, guesses.len() as u64))
+    }
+
+    /// Returns the number of different guesses in the term in which this follower rejected the most.
+    pub(crate) fn positions(&self, follower: Server) -> u64 {
+        let terms = self.rejected.iter().filter(|((server, _), _)| *server == follower);
+        let worst = terms.map(|(_, guesses)| guesses).max_by_key(|guesses| guesses.len());
+        worst.map_or(0, |guesses| BTreeSet::from_iter(guesses).len() as u64)
     }
 }

@@ -21,6 +21,7 @@
 
 use crate::Fault;
 use crate::record::CONTINUES;
+use std::cell::Cell;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]
@@ -70,6 +71,16 @@ impl Batch<'_> {
     }
 }
 
+thread_local! {
+    static BATCHES_READ: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how many times this thread has verified a batch's checksum. Tests use it to measure the cost of recovery
+/// without a clock.
+pub fn batches_read() -> u64 {
+    BATCHES_READ.get()
+}
+
 /// Returns the number at an offset, or `None` if the data is too short.
 fn number_at(bytes: &[u8], at: usize) -> Option<u64> {
     bytes.get(at..)?.first_chunk().map(|number| u64::from_le_bytes(*number))
@@ -85,6 +96,7 @@ impl Segment {
         let field = |place: usize| number_at(&self.bytes, begin + 8 * place);
         let length = usize::try_from(field(4)?).ok()?;
         let records = self.bytes.get(begin + BATCH_HEADER_BYTES..)?.get(..length)?;
+        BATCHES_READ.set(BATCHES_READ.get() + 1);
         if field(5)? != checksum(&self.bytes[begin..begin + BATCH_HEADER_BYTES - 8], records) {
             return None;
         }

@@ -54,6 +54,25 @@ pub struct WrittenBatch {
     pub synced: bool,
 }
 
+/// Returns the segments of an intact log whose batches are empty. Unlike a [`SimulatedLog`], it is cheap to make long.
+pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
+    let segment = |number: u64| {
+        let salt = 0x5a17_0000_0000_0000 + number;
+        let mut bytes = crate::segment::SegmentHeader { disk: 1, number, salt }.encode();
+        for place in 1..=batches_per_segment {
+            let mut batch = vec![0; crate::segment::BATCH_HEADER_BYTES];
+            batch.extend(
+                (place == batches_per_segment && number < segments).then_some(crate::record::CONTINUES),
+            );
+            let batch_number = (number - 1) * batches_per_segment + place;
+            crate::segment::seal(&mut batch, salt, batch_number, batch_number - 1, 0);
+            bytes.extend(batch);
+        }
+        Segment { number, salt, bytes }
+    };
+    (1..=segments).map(segment).collect()
+}
+
 impl SimulatedLog {
     /// Creates an empty log. Without `fsync`, its writer syncs only when it starts a segment.
     ///

@@ -4,11 +4,13 @@ use crate::check::ok;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
-use futures::future::join;
+use futures::future::{join, join_all};
 use kvclient::protocol::{KvCall, SERVICE};
 use kvserver::Limits;
 use labrpc::schema::Node;
+use labrpc_sim::Link;
 use scenario::{Run, ScenarioResult, unmet};
+use std::cell::Cell;
 
 /// The maximum number of announcements per second once three servers know their coordinator. A few may still be in
 /// flight.
@@ -51,7 +53,7 @@ pub(super) fn no_flood(seed: u64) -> Run {
         }
         client.stop();
         if asked <= MAX_CALLS {
-            return Ok(());
+            return check_long_total_outage(&cluster).await;
         }
         Err(unmet(
             "the course's design, ServerRejoin",
@@ -61,6 +63,20 @@ pub(super) fn no_flood(seed: u64) -> Run {
             Vec::new(),
         ))
     })
+}
+
+/// Checks that a client gets through after all servers have refused it several times.
+async fn check_long_total_outage(cluster: &Cluster) -> ScenarioResult {
+    let all = cluster.all();
+    let mut client = cluster.client(all[0]);
+    all.iter().for_each(|server| cluster.isolate(*server));
+    let healing = async {
+        cluster.sleep_ms(20_000).await;
+        cluster.sim.heal_all(&all);
+    };
+    ok("put a 2", join(client.put("a", "2"), healing).await.0)?;
+    client.stop();
+    Ok(())
 }
 
 /// Checks that servers exchange only Raft messages when there are no client requests.
@@ -187,8 +203,53 @@ pub(super) fn two_reads(seed: u64) -> Run {
         super::small_clusters::check_read_latency(&cluster, &mut first).await?;
         first.stop();
         second.stop();
-        check_lost_heartbeats(&cluster).await
+        check_lost_heartbeats(&cluster).await?;
+        check_read_during_writes(&cluster).await
     })
+}
+
+/// Keeps writes arriving faster than a round trip, so that the log is never fully committed, and reads meanwhile.
+async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
+    const WRITES: u64 = 60;
+    const INTERVAL_MS: u64 = 9;
+    let all = cluster.all();
+    let coordinator = cluster.await_coordinator(&all).await?;
+    cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+    let has_read = &Cell::new(false);
+    let once = async |call| {
+        let client = cluster.raw_client();
+        let request = client.invoke(call);
+        let response = client.send(&request, coordinator, 5_000).await;
+        client.complete(&request, &response);
+        client.stop();
+    };
+    let write = async |n: u64| {
+        cluster.sleep_ms(n * INTERVAL_MS).await;
+        let is_needed = !has_read.get();
+        if is_needed {
+            once(KvCall::Put { key: format!("w{n}"), value: "x".to_owned() }).await;
+        }
+        is_needed
+    };
+    let read = async {
+        cluster.sleep_ms(2 * INTERVAL_MS).await;
+        once(KvCall::Get { key: "a".to_owned() }).await;
+        has_read.set(true);
+    };
+    let (written, ()) = join(join_all((0..WRITES).map(write)), read).await;
+    if written.contains(&false) || cluster.coordinator_among(&all) != Some(coordinator) {
+        return Ok(());
+    }
+    Err(unmet(
+        "thesis §6.4",
+        format!(
+            "Writes kept arriving for {} ms, and {coordinator} did not answer a read until they stopped.",
+            WRITES * INTERVAL_MS
+        ),
+        "A read should wait only for its round and for the entries that were already committed. While clients keep \
+         writing, the log always has uncommitted entries.",
+        cluster.witnesses(&[coordinator]),
+    ))
 }
 
 /// The maximum duration of a read whose first heartbeats are lost, in virtual milliseconds: the minimum election timeout,

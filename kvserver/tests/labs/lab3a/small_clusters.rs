@@ -78,6 +78,8 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
         let all = cluster.all();
         let first = all[0];
         all.iter().for_each(|server| cluster.crash(*server));
+        // Calls to a server that is down fail at once, as they do when its machine refuses connections.
+        cluster.sim.links(&Link { failure_ns: 0..=200_000, ..Link::reliable() });
         cluster.start_server(first);
         let sent = || cluster.sim.sent_by(Node::Server(first), SERVICE).rpcs;
         let before = sent();
@@ -93,6 +95,7 @@ pub(super) fn waits_for_others(seed: u64) -> Run {
                 cluster.witnesses(&[first]),
             ));
         }
+        cluster.sim.links(&Link::reliable());
         // Two servers are a quorum, so there is no need to keep calling the one that is still down.
         cluster.start_server(all[1]);
         cluster.await_coordinator(&all[..2]).await?;

@@ -1,9 +1,10 @@
-//! Lab 2B: long conflicting logs are repaired quickly (end of §5.3).
+//! Lab 2B: followers catch up quickly, after conflicts (end of §5.3), outages and elections, and under load.
 
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
+use labrpc_sim::Link;
 use raft::core::Server;
 use scenario::{Expectation, Run, ScenarioResult, unmet};
 use std::collections::BTreeMap;
@@ -56,6 +57,22 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
         MAX_REJECTIONS,
     );
     match most {
+        // The hints worked, because few positions were tried.
+        Some((server, count))
+            if count > MAX_REJECTIONS && cluster.rejected_positions(server) * 3 <= count =>
+        {
+            Err(unmet(
+                "thesis §10.2.1",
+                format!(
+                    "A leader sent {server} {count} AppendEntries messages that were rejected, although it tried only {} \
+                 different values of prevLogIndex.",
+                    cluster.rejected_positions(server)
+                ),
+                "It should limit the messages in flight. Until it knows where the logs match, it should send one message \
+             and wait for the reply, even if new commands arrive.",
+                cluster.last_records(&[server]),
+            ))
+        }
         Some((server, count)) if count > MAX_REJECTIONS => Err(unmet(
             "§5.3",
             format!(
@@ -70,6 +87,59 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
         )),
         _ => Ok(()),
     }
+}
+
+/// Loses the messages to a follower for a while, and checks that the leader does not start over.
+pub(super) async fn check_progress_survives_outage(cluster: &Cluster) -> ScenarioResult {
+    let all = cluster.all();
+    let (leader, term) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+    let away = cluster.others(&[leader])[0];
+    cluster.forget_sent_entries();
+    cluster.isolate(away);
+    cluster.agree(b"during the outage", &cluster.others(&[away])).await?;
+    cluster.sleep_ms(600).await;
+    cluster.rejoin(away);
+    cluster.agree(b"after the outage", &all).await?;
+    if cluster.first_entry_sent(away, term) != Some(1) {
+        return Ok(());
+    }
+    Err(unmet(
+        "Figure 2",
+        format!(
+            "After messages to {away} were lost, {leader} sent it the log from index 1, although {away} had already \
+             acknowledged those entries."
+        ),
+        "A failed call should not lower matchIndex, and nextIndex should stay above it. Otherwise every outage costs as \
+         much as the whole log.",
+        cluster.last_records(&[leader, away]),
+    ))
+}
+
+/// Keeps proposing commands, so that the followers are always behind, and checks that the first one is committed.
+pub(super) async fn check_commits_under_load(cluster: &Cluster) -> ScenarioResult {
+    const COMMANDS: u64 = 60;
+    const INTERVAL_MS: u64 = 7;
+    let (leader, term) = cluster.await_leader(&cluster.all(), MAX_ELECTION_MS).await?;
+    cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+    let Some((first, _)) = cluster.propose(leader, b"load").await else { return Ok(()) };
+    for n in 0..COMMANDS {
+        if cluster.state(leader).is_none_or(|state| state.commit_index >= first || state.term != term) {
+            return Ok(());
+        }
+        cluster.sleep_ms(INTERVAL_MS).await;
+        cluster.propose(leader, format!("load {n}").as_bytes()).await;
+    }
+    Err(unmet(
+        "§5.3",
+        format!(
+            "Commands kept arriving every {INTERVAL_MS} ms, and after {} ms {leader} had not even committed the first \
+             one, at index {first}.",
+            COMMANDS * INTERVAL_MS
+        ),
+        "A leader should commit up to the highest index that a quorum has. While clients keep writing, no follower ever \
+         has its whole log.",
+        cluster.last_records(&[leader]),
+    ))
 }
 
 /// Replaces the leader of a cluster in which all logs are equal, and checks that its successor does not start over.

@@ -2,7 +2,7 @@
 
 use super::MAX_ELECTION_MS;
 use crate::cluster::Cluster;
-use crate::members::voters_only;
+use crate::members::{voters, voters_only};
 use labrpc_sim::Link;
 use raft::core::Server;
 use scenario::{ScenarioResult, unmet};
@@ -61,6 +61,32 @@ pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioRes
     all.iter().for_each(|server| cluster.start_server(*server));
     cluster.agree(b"after the crash", &all).await?;
     cluster.await_convergence(&all, MAX_ELECTION_MS).await
+}
+
+/// Replaces two of three voters while the leader can reach only the old or only the new ones, and starts an election
+/// among them. The judge checks that they neither commit an entry nor elect a leader.
+pub(super) async fn one_majority_of_two(cluster: &Cluster) -> ScenarioResult {
+    let (all, old) = (cluster.all(), voters(3..=5));
+    for reaches_old in [true, false] {
+        cluster.change(&all, voters_only(3..=5).with_learners(voters(1..=2))).await?;
+        cluster.agree(format!("before the split {reaches_old}").as_bytes(), &all).await?;
+        let (leader, _) = cluster.await_leader(&old, MAX_ELECTION_MS).await?;
+        let new = vec![Server(1), Server(2), leader];
+        let side = if reaches_old { &old } else { &new };
+        cluster.sim.partition(&all, &[side]);
+        // TimeoutNow skips the pre-vote, which would fail first.
+        let successor = if side[0] == leader { side[1] } else { side[0] };
+        let transfer = async {
+            cluster.sleep_ms(50).await;
+            cluster.transfer_at(leader, successor).await
+        };
+        let (changed, transferred) =
+            tokio::join!(cluster.change_at(leader, voters_only(new.clone())), transfer);
+        let _ = (changed?, transferred?);
+        cluster.sleep_ms(100).await;
+        cluster.sim.heal_all(&all);
+    }
+    Ok(())
 }
 
 /// Adds a voter, and proposes a command whenever it has received the last one. Every design keeps up with this load, but

@@ -1,6 +1,6 @@
 //! Lab 4A: servers that join slowly or go down while joining, and leadership transfers to new members.
 
-use super::{MAX_ELECTION_MS, check_no_leader_among, membership_setup};
+use super::{MAX_ELECTION_MS, bad_timing, check_no_leader_among, membership_setup};
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::members::{Answer, voters, voters_only};
@@ -42,6 +42,9 @@ pub(super) fn new_leaders(seed: u64) -> Run {
             cluster.agree(format!("round {round}").as_bytes(), &new).await?;
         }
         check_no_leader_among(&cluster, voters(1..=2))?;
+        // s3 is the only initial voter that remains.
+        transfer_leadership(&cluster, &new, Server(3)).await?;
+        cluster.agree(b"s3 leads", &new).await?;
         let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
         let answer = cluster.transfer_to_any(leader).await?;
         let (now, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
@@ -68,7 +71,9 @@ pub(super) fn new_leaders(seed: u64) -> Run {
                 cluster.last_records(&[leader]),
             ));
         }
-        cluster.agree(b"without s1", &new).await
+        cluster.agree(b"without s1", &new).await?;
+        cluster.start_server(Server(1));
+        bad_timing::one_majority_of_two(&cluster).await
     })
 }
 

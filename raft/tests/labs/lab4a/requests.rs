@@ -29,6 +29,17 @@ async fn expect_refusal(
     let began = cluster.sim.now();
     let answer = asked.await?;
     let took = cluster.sim.now() - began;
+    let is_follower = cluster.leader_among(&[server]).is_none();
+    if let Err(why @ (ChangeError::Busy | ChangeError::Behind { .. })) = answer
+        && is_follower
+    {
+        return Err(unmet(
+            "§6",
+            format!("{server} was asked {what}, and answered `{why:?}`."),
+            "It should have answered `NotLeader`. Otherwise the caller keeps retrying the same server.",
+            cluster.last_records(&[server]),
+        ));
+    }
     if answer.is_err() && took <= Duration::from_millis(MAX_REFUSAL_MS) {
         return Ok(());
     }

@@ -153,13 +153,15 @@ A leader of an older term that has not heard of the new term yet is legal, becau
 A leader that steps down must stop sending heartbeats at once; otherwise they prevent the other servers from
 electing a new leader.",
     example: include_str!("../examples/E6.jsonl"),
-    wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry]),
+    wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail]),
     make: || Box::new(OneLeader::default()),
 };
 
 #[derive(Default)]
 struct OneLeader {
     elected: BTreeMap<Term, (Server, Stamp)>,
+    /// The election timeout that ended a term's leadership on the leader itself.
+    own_timeouts: BTreeMap<(Server, Term), Stamp>,
 }
 
 /// Checks that an AppendEntries was sent by the leader. The sender may step down in the same step.
@@ -168,6 +170,7 @@ fn check_sender_is_leader(
     server: Server,
     to: Server,
     term: Term,
+    own_timeout: Option<Stamp>,
     record: &Record,
     tally: &mut Tally,
 ) {
@@ -175,6 +178,17 @@ fn check_sender_is_leader(
     let leads = |state: Option<State>| state.is_none_or(|state| state.role == Role::Leader);
     if !cx.is_judged(server) || leads(record.state) || leads(before) {
         return;
+    }
+    if let Some(timeout) = own_timeout {
+        let failure = Failure::new(
+            format!(
+                "{server}'s election timer fired while it was the leader of term {term}. It gave up its leadership, \
+                 and then sent {to} an AppendEntries RPC."
+            ),
+            format!("{server} should have stopped its election timer when it became the leader."),
+        );
+        let failure = failure.shown_by(timeout, "the leader's own timer");
+        return tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
     }
     let failure = Failure::new(
         format!("{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the leader."),
@@ -191,7 +205,12 @@ impl Rule for OneLeader {
         let term = match record.event {
             Event::CoordElected { term, .. } => term,
             Event::AppendEntry { to, term, .. } => {
-                return check_sender_is_leader(cx, server, to, term, record, tally);
+                let own_timeout = self.own_timeouts.get(&(server, term)).copied();
+                return check_sender_is_leader(cx, server, to, term, own_timeout, record, tally);
+            }
+            Event::CoordFail { .. } => {
+                let led = cx.step(server).before.filter(|(state, _)| state.role == Role::Leader);
+                return self.own_timeouts.extend(led.map(|(state, _)| ((server, state.term), record.at)));
             }
             _ => return,
         };

@@ -1,0 +1,46 @@
+//! The section of `grading/POWER.md` that says how many points each planted bug costs.
+
+use crate::results::MutantResult;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+/// Each lab is worth 100 points, so a bug that costs more than this costs most of it.
+const HALF_A_LAB: u32 = 50;
+
+const INTRODUCTION: &str = "
+## What a bug costs
+
+Each lab is worth 100 points. A bug is listed under the first part in which a test fails, with the points of all tests of that lab
+that it fails. A bug that keeps the cluster from working at all fails most tests, and an instructor can release that part's solution
+so that the student can continue.
+
+| part | bugs | median cost | bugs that cost more than half of the lab |
+|---|---:|---:|---:|
+";
+
+/// Returns the section, or an empty string if no cost is known.
+pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
+    let mut parts: BTreeMap<&str, Vec<(u32, &str)>> = BTreeMap::new();
+    for mutant in mutants {
+        let Some(first) = mutant.costs.keys().next() else { continue };
+        let in_lab = mutant.costs.iter().filter(|(part, _)| lab(part) == lab(first));
+        parts.entry(first).or_default().push((in_lab.map(|(_, points)| points).sum(), &mutant.id));
+    }
+    if parts.is_empty() {
+        return String::new();
+    }
+    let (mut table, mut lists) = (INTRODUCTION.to_owned(), String::new());
+    for (part, bugs) in &mut parts {
+        bugs.sort_unstable();
+        let expensive = bugs.iter().filter(|(cost, _)| *cost > HALF_A_LAB).count();
+        let _ = writeln!(table, "| {part} | {} | {} | {expensive} |", bugs.len(), bugs[bugs.len() / 2].0);
+        let costs: Vec<String> = bugs.iter().map(|(cost, id)| format!("`{id}` {cost}")).collect();
+        let _ = writeln!(lists, "- **{part}:** {}", costs.join(", "));
+    }
+    format!("{table}\n<details><summary>The cost of each bug</summary>\n\n{lists}\n</details>\n")
+}
+
+/// Returns the lab that a part belongs to: `lab2` for `lab2b`.
+fn lab(part: &str) -> &str {
+    part.trim_end_matches(|letter: char| letter.is_ascii_lowercase())
+}

@@ -1,0 +1,52 @@
+//! Checks that the cost of recovery is proportional to the length of the log. Real logs have millions of batches.
+
+use super::disk::Disk;
+use raft::core::Server;
+use raft_wal::recover::recover;
+use raft_wal::recovery::Recovery;
+use raft_wal::segment::{Batch, Segment, batches_read};
+use raft_wal::specimen::long_log;
+use scenario::{ScenarioResult, total_allocated, unmet};
+
+/// How many times recovery may read or copy the log. One pass is enough; a quadratic recovery needs about a hundred.
+const MAX_PASSES: u64 = 20;
+
+/// Recovers one long segment, and then many short ones.
+pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
+    for (count, per_segment, shape) in [(1, 400, "in one segment"), (200, 2, "in 200 segments")] {
+        let segments = long_log(count, per_segment);
+        let (batches, bytes) =
+            (count * per_segment, segments.iter().map(|one| one.bytes.len() as u64).sum::<u64>());
+        let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
+        let mut log = Recovery::new(&mut accept);
+        let measure = async {
+            let before = (batches_read(), total_allocated());
+            // Other checks cover the result.
+            let _ = recover(segments.into_iter(), &mut log);
+            (batches_read() - before.0, total_allocated() - before.1)
+        };
+        let (read, allocated) = disk.sim.on(Server(1).into(), measure).await;
+        let (cost, remedy) = if read > MAX_PASSES * batches {
+            (
+                format!("read a batch {read} times"),
+                "Read each batch where the last one ends, without searching for it.",
+            )
+        } else if allocated > MAX_PASSES * bytes {
+            (
+                format!("allocated {allocated} bytes for {bytes} bytes of log"),
+                "Borrow the segments instead of copying them.",
+            )
+        } else {
+            continue;
+        };
+        return Err(unmet(
+            "Lab 5",
+            format!("To recover an intact log of {batches} batches {shape}, recovery {cost}."),
+            format!(
+                "Its cost should be proportional to the length of the log, not to the square of it. {remedy}"
+            ),
+            Vec::new(),
+        ));
+    }
+    Ok(())
+}
