@@ -12,7 +12,7 @@ use kv_cluster::protocol::NodeStatus;
 use kv_cluster::{Cluster, NodeClient, Options};
 use labrpc::context;
 use raftlab_types::{Role, Server as Id};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 use tracecheck::linear::{Budget, Verdict, check};
@@ -151,11 +151,11 @@ impl Disaster {
 
 impl Recovery {
     /// Checks that everything the server had applied still exists. Each unapplied entry in its log may have changed one
-    /// key.
+    /// key, or both keys of a transaction.
     fn check_data_kept(&self, left: &BTreeMap<String, String>) -> Finding {
         let Recovery { from, survivor_state: ((index, had), more), .. } = self;
         let changed: Vec<&String> = had.keys().filter(|key| left.get(*key) != had.get(*key)).collect();
-        if changed.len() as u64 <= *more {
+        if fewest_writes(&changed) <= *more {
             Finding::passed(format!(
                 "all of {from}'s data was recovered: {} keys as of entry {index}",
                 had.len()
@@ -202,6 +202,16 @@ impl Recovery {
             (id, Some(what)) => Finding::failed(format!("{id} came back with its old disk, and {what}"), ""),
         }
     }
+}
+
+/// Returns how many log entries the clients need at least to change these keys. A transaction writes `txn-…/a` and
+/// `txn-…/b` together.
+fn fewest_writes(keys: &[&String]) -> u64 {
+    let writes = keys.iter().map(|key| match key.rsplit_once('/') {
+        Some((pair, "a" | "b")) if key.starts_with("txn-") => pair,
+        _ => key.as_str(),
+    });
+    writes.collect::<BTreeSet<_>>().len() as u64
 }
 
 /// Sends a request to the server in a slot, from the clients' host.
@@ -261,4 +271,16 @@ fn try_rejoin(
         }
     }
     Ok((id, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::fewest_writes;
+
+    #[test]
+    fn only_the_keys_of_one_transaction_count_as_one_write() {
+        let writes = |keys: [&str; 4]| fewest_writes(&Vec::from_iter(&keys.map(str::to_owned)));
+        assert_eq!(writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
+        assert_eq!(writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
+    }
 }
