@@ -72,7 +72,6 @@ fn unmet() -> Ending {
 
 fn run(seed: u64, ending: Ending) -> Run {
     let header = Header {
-        points: Default::default(),
         schema: SCHEMA,
         run: RunId { name: "made up".to_owned(), seed },
         kit: "0".to_owned(),

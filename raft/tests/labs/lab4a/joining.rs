@@ -32,7 +32,8 @@ async fn transfer_leadership(cluster: &Cluster, all: &[Server], to: Server) -> S
 }
 
 pub(super) fn new_leaders(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_21_new_leaders", 3, 5), async |cluster| {
+    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_21_new_leaders", 3, 5) };
+    simulate(seed, setup, async |cluster| {
         let three = voters(1..=3);
         cluster.agree_many("before ", 5, &three).await?;
         cluster.change(&three, voters_only(3..=5)).await?;
