@@ -1,6 +1,7 @@
 //! Lab 3A: which servers clients choose, and how many messages clients and servers send.
 
 use crate::check::ok;
+use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -9,6 +10,7 @@ use kvclient::protocol::{KvCall, SERVICE};
 use kvserver::Limits;
 use labrpc::schema::Node;
 use labrpc_sim::Link;
+use raft::core::Server;
 use scenario::{Run, ScenarioResult, unmet};
 use std::cell::Cell;
 
@@ -296,7 +298,7 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
     cluster.heal_all();
     let all = cluster.all();
     let mut client = cluster.client(cluster.await_coordinator(&all).await?);
-    for outage_ms in OUTAGES_MS {
+    for (round, outage_ms) in OUTAGES_MS.into_iter().enumerate() {
         ok("put a 6", client.put("a", "6").await)?;
         let cut = cluster.counts.last_target.get().unwrap_or(all[0]);
         cluster.counts.unavailable.take();
@@ -324,7 +326,36 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
             cluster.sleep_ms(100).await;
             waited_ms += 100;
         }
+        if round == 0 {
+            check_server_is_used_again(cluster, &mut client, cut).await?;
+        }
     }
     client.stop();
     Ok(())
+}
+
+/// Lets the client reach only a server that it once found unavailable.
+async fn check_server_is_used_again(
+    cluster: &Cluster,
+    client: &mut Client,
+    server: Server,
+) -> ScenarioResult {
+    let node = client.host.recorder().node();
+    let set_cut = |cut| {
+        cluster
+            .others(&[server])
+            .into_iter()
+            .for_each(|other| cluster.sim.link(node, other.into(), |link| link.cut = cut));
+    };
+    set_cut(true);
+    let result = client.put("a", "8").await;
+    set_cut(false);
+    result.map_err(|why| {
+        unmet(
+            "the course's design, ServerRejoin",
+            format!("{server} had been unavailable and was back, but a client that could reach no other server failed: {why}."),
+            format!("When it recorded {server} as available, it should also have stopped skipping that server."),
+            cluster.witnesses(&[server]),
+        )
+    })
 }
