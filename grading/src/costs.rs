@@ -11,8 +11,8 @@ const INTRODUCTION: &str = "
 ## What a bug costs
 
 Each lab is worth 100 points. A bug is listed under the first part in which a test fails, with the points of all tests of that lab
-that it fails. A bug that keeps the cluster from working at all fails most tests, and an instructor can release that part's solution
-so that the student can continue.
+that it fails. These are lower bounds: each bug ran with as many seeds as it took to catch it, usually one. A bug that breaks every
+election or every read fails most tests, and so does one in the kit's own code, where a few are planted to test the judge.
 
 | part | bugs | median cost | bugs that cost more than half of the lab |
 |---|---:|---:|---:|

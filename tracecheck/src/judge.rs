@@ -66,6 +66,17 @@ impl Judge {
         self
     }
 
+    /// Stops checking the events that code records only for the trace (K1 to K3), except for the rules in `required`.
+    /// Recorded responses are still checked, because other rules rely on them.
+    pub fn without_bookkeeping(mut self, required: &[&str]) -> Judge {
+        if let Some(active) =
+            self.active.iter_mut().find(|active| active.info.id == "K3" && !required.contains(&"K3"))
+        {
+            active.rule = crate::rules::handling::results_only();
+        }
+        ["K1", "K2"].into_iter().filter(|id| !required.contains(id)).fold(self, Judge::without)
+    }
+
     fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
         let active: Vec<ActiveRule> =
             infos.map(|info| ActiveRule { info, rule: (info.make)(), tally: Tally::default() }).collect();

@@ -13,6 +13,7 @@ mod sentences;
 use crate::attempt::Limits;
 use crate::bench::{self, Course};
 use crate::cli::ReportsArguments;
+use crate::combined;
 use crate::corpus::{self, Mutant};
 use crate::edit;
 use crate::parallel;
@@ -55,15 +56,34 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     let mutants = selected_mutants(&course.files, arguments)?;
     let root = &course.workspace.root;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
-    let tree = Mutex::new(Tree::open(root, &course.files)?);
-    let work = |job: usize, mutant: &Mutant| {
-        let suites = build(&tree, job, mutant)?;
+    let mut tree = Tree::open(root, &course.files)?;
+    let (changes, mut programs) = (Vec::from_iter(mutants.iter().map(Mutant::change)), Vec::new());
+    for package in corpus::packages(mutants.iter().map(|mutant| &mutant.package)) {
+        programs.extend(combined::build(&mut tree, &course.files, &package, &changes)?);
+    }
+    let traces = tree.root().with_file_name("traces");
+    let tree = Mutex::new(tree);
+    let reports = |job: usize, mutant: &Mutant, suites: &[Suite]| {
+        // Two mutants may fail the same run of a scenario, so each job has its own directory for traces.
+        let traces = format!("{}-{job}", traces.display());
+        let suites =
+            Vec::from_iter(suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)));
         let texts =
             selected_reports(&course.files, mutant, arguments.scenario.as_deref()).into_iter().map(|text| {
                 let report = report(&suites, mutant, select_run(&text, arguments.check))?;
                 Ok((text, format!("{}\n{report}", header(mutant))))
             });
         texts.collect::<Result<Vec<(ReportFile, String)>, CliError>>()
+    };
+    let work = |job: usize, mutant: &Mutant| {
+        if let Some((suites, _)) = programs.iter().find_map(|program| program.mutant(&mutant.id)) {
+            let texts = reports(job, mutant, &suites)?;
+            // A combined program has the wrong line numbers.
+            if !texts.iter().any(|(_, text)| text.contains(".rs:")) {
+                return Ok(texts);
+            }
+        }
+        reports(job, mutant, &build(&tree, job, mutant)?)
     };
     let (mut changed, mut failed) = (Vec::new(), None);
     parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "reports"), work, |texts| {
@@ -172,11 +192,7 @@ fn select_run(text: &ReportFile, check: bool) -> RunSelector<'_> {
 fn build(tree: &Mutex<Tree<'_>>, job: usize, mutant: &Mutant) -> Result<Vec<Suite>, CliError> {
     let mut tree = tree.lock().expect("building does not panic");
     match edit::build(&mut tree, &mutant.edits, &mutant.package, &format!("job-{job}"))? {
-        BuildOutcome::Suites(suites) => {
-            // Two mutants may fail the same run of a scenario, so each job has its own directory for traces.
-            let traces = tree.root().with_file_name(format!("traces-{job}")).display().to_string();
-            Ok(suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)).collect())
-        }
+        BuildOutcome::Suites(suites) => Ok(suites),
         BuildOutcome::CompileError(said) => {
             Err(CliError::failed(format!("{} does not compile:\n{said}", mutant.id)))
         }

@@ -90,7 +90,7 @@ pub struct MutantResult {
     /// Whether it was caught by something other than the expected rules or scenarios.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unexpected: bool,
-    /// The points that it costs in each part. Known only if every scenario ran with all seeds.
+    /// The points that it costs in each part. More seeds may reveal more failures.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub costs: BTreeMap<String, u32>,
 }
@@ -115,9 +115,7 @@ impl MutantResult {
 
     /// Adds the points that the mutant costs, given the points of each scenario.
     pub fn with_costs(mut self, line: &MutantLine, points: &BTreeMap<String, u32>) -> MutantResult {
-        for Finding { scenario, .. } in
-            line.findings.iter().filter(|one| one.kills() && line.spared.is_none())
-        {
+        for Finding { scenario, .. } in line.findings.iter().filter(|one| one.kills()) {
             if let Some((points, (part, _))) = points.get(scenario).zip(scenario.split_once('_')) {
                 *self.costs.entry(part.to_owned()).or_default() += points;
             }

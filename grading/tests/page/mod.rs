@@ -214,17 +214,16 @@ fn unrelated_files_are_rejected() {
 }
 
 #[test]
-fn a_bug_costs_the_points_of_the_failed_tests_only_if_all_tests_ran() {
+fn a_bug_costs_the_points_of_the_failed_tests() {
     let page = |mutant: MutantLine| {
         let all = with_lines(ResultsByPackage::new(), [Line::Matrix(head()), Line::Mutant(mutant)]);
         page::render(&all, &Summary::default())
     };
-    let [killed, _] = mutants();
-    let complete = page(killed.clone());
+    let [killed, survived] = mutants();
+    let complete = page(killed);
     assert!(
         complete.contains("| lab2a | 1 | 7 | 0 |") && complete.contains("`01-votes-twice` 7"),
         "{complete}"
     );
-    let spared = Some(grading::json_lines::SkippedRuns { seeds: 1, not_run: Vec::new() });
-    assert!(!page(MutantLine { spared, ..killed }).contains("What a bug costs"));
+    assert!(!page(survived).contains("What a bug costs"));
 }

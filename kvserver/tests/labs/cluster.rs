@@ -2,6 +2,7 @@
 
 use crate::client::{Client, connect};
 use crate::setup::Setup;
+use crate::snapshot_history::SnapshotHistory;
 use crate::unanswered::Unanswered;
 use kvclient::Patience;
 use kvclient::protocol::{
@@ -49,12 +50,14 @@ pub(crate) struct Counts {
     pub(crate) available: Rc<RefCell<Vec<Server>>>,
     /// The number of snapshots that services passed to Raft.
     pub(crate) snapshots: Rc<Cell<u64>>,
+    pub(crate) snapshot_history: Rc<RefCell<SnapshotHistory>>,
     pub(crate) unanswered: Rc<RefCell<Unanswered>>,
 }
 
 impl Counts {
     pub(crate) fn count(&self, record: &Record) {
         self.unanswered.borrow_mut().observe(record);
+        self.snapshot_history.borrow_mut().observe(record);
         match &record.event {
             Event::KvSend { kind: KvKind::Forward, op, .. } => {
                 *self.forwards.borrow_mut().entry(*op).or_default() += 1;

@@ -36,7 +36,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
              exactly once.", true, unreliable),
         scenario("lab3a_04_one_key", 2, "the course's design", &["K4", "K5", "K6"],
             "Five clients append to and read a single key on a lossy network.", true, one_key),
-        scenario("lab3a_05_unavailable", 3, "the course's design", &["K4", "K6"],
+        scenario("lab3a_05_unavailable", 3, "the course's design", &["K2", "K4", "K6"],
             "A client's server is cut off from the other servers, and reports that within 4 s. The client switches \
              to another server, and notices when the first one is back, even after a long or repeated outage.", true, waiting::unavailable),
         scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
@@ -240,6 +240,8 @@ fn joins(seed: u64) -> Run {
                 ok("append a", client.append("a", &format!("{n} ")).await)?;
             }
             cluster.sleep_ms(waits.draw(100..=300)).await;
+            let calls = || cluster.sim.sent_by(late.into(), kvclient::protocol::SERVICE).rpcs;
+            let before = calls();
             cluster.start_server(late);
             cluster.sleep_ms(JOIN_MS).await;
             let commit =
@@ -250,9 +252,10 @@ fn joins(seed: u64) -> Run {
                     "the course's design, server_join",
                     format!(
                         "{JOIN_MS} ms after its restart, {late} has commit index {}, but the coordinator \
-                         {coordinator} has {}.",
+                         {coordinator} has {}. {late} has {} itself.",
                         commit(late),
-                        commit(coordinator)
+                        commit(coordinator),
+                        if calls() > before { "announced" } else { "not announced" }
                     ),
                     "A server should announce itself on startup, and the coordinator should send it the missing \
                      entries immediately rather than on its next retry.",

@@ -90,11 +90,14 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     if bytes <= 8 * LOG_BYTES {
         return Ok(());
     }
+    let commit = cluster.server(server).map_or(0, |it| it.raft().state().commit_index);
+    let history = cluster.counts.snapshot_history.borrow().describe(server, commit);
     Err(unmet(
         "§7",
-        format!("{server}'s log is {bytes} bytes."),
+        format!("{server}'s log is {bytes} bytes. {history}"),
         format!(
-            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes.",
+            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes, even while later entries are \
+             waiting to be executed.",
             8 * LOG_BYTES
         ),
         cluster.witnesses(&[server]),

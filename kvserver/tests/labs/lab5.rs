@@ -30,7 +30,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "The power fails at an arbitrary point, possibly in the middle of a write. Recovery returns every \
              acknowledged batch and no partial batches.", cut),
         scenario("lab5_03_sectors", 15,
-            "The power fails, and only some sectors of the last write have reached the disk.", sectors),
+            "The power fails, and only some sectors of the last writes have reached the disk. An intact batch \
+             after a torn one does not always mean damage.", sectors),
         scenario("lab5_04_used_before", 10,
             "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", used_before),
         scenario("lab5_05_missing_segment", 10,
@@ -96,15 +97,20 @@ fn cut(seed: u64) -> Run {
 
 fn sectors(seed: u64) -> Run {
     run_disk_scenario("lab5_03_sectors", seed, async move |disk| {
-        let (mut log, mut chance) = (specimen(seed, true), disk.sim.stream("log"));
-        write_batches(&mut log, &mut chance, 30);
-        for_each_crash_point(&disk, &log, async |moment| {
-            let left = log.power_cut(moment, random_sectors(&mut chance));
-            disk.recover(&left)
-                .await
-                .check_crash_recovery(&left, "A power failure interrupted the last write")
-        })
-        .await
+        let mut chance = disk.sim.stream("log");
+        // Without a sync after each batch, an intact batch can follow a torn one.
+        for fsync in [true, false] {
+            let mut log = specimen(seed, fsync);
+            write_batches(&mut log, &mut chance, 20);
+            for_each_crash_point(&disk, &log, async |moment| {
+                let left = log.power_cut(moment, random_sectors(&mut chance));
+                disk.recover(&left)
+                    .await
+                    .check_crash_recovery(&left, "A power failure interrupted the last writes")
+            })
+            .await?;
+        }
+        Ok(())
     })
 }
 

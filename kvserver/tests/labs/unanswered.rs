@@ -18,6 +18,8 @@ struct PendingOp {
     waits_at: Vec<(Server, Stamp)>,
     /// The log index at which each server executed it.
     executed: BTreeMap<Server, Index>,
+    /// The record in which the client received a response, unless it has sent the request again since.
+    response: Option<Stamp>,
 }
 
 impl Unanswered {
@@ -26,7 +28,14 @@ impl Unanswered {
             self.0.remove(op);
             return;
         }
-        let Some(server) = record.server() else { return };
+        let Some(server) = record.server() else {
+            if let Event::KvRecv { op, .. } | Event::KvSend { op, .. } = &record.event
+                && let Some(asked) = self.0.get_mut(op)
+            {
+                asked.response = matches!(record.event, Event::KvRecv { .. }).then_some(record.at);
+            }
+            return;
+        };
         match &record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, op, .. } => {
                 self.0.entry(*op).or_default().waits_at.push((server, record.at));
@@ -44,6 +53,18 @@ impl Unanswered {
             }
             _ => {}
         }
+    }
+
+    /// Describes the failure if all waiting clients have received a response, but neither return it nor retry.
+    pub(crate) fn ignored_response(&self) -> Option<Expectation> {
+        let (op, asked) =
+            self.0.iter().next().filter(|_| self.0.values().all(|one| one.response.is_some()))?;
+        Some(unmet(
+            "the course's design",
+            format!("The client of {op} has received a response, but has neither returned nor retried."),
+            "It should return as soon as a server reports that the operation was executed.",
+            vec![Witness { at: asked.response?, note: "the response".to_owned() }],
+        ))
     }
 
     /// Describes the failure if a server has not responded to an operation. Blames the last server that received the

@@ -122,7 +122,8 @@ impl Workload {
             }
             self.sim.sleep(Duration::from_millis(10)).await;
         }
-        if let Some(owed) = self.unanswered.borrow().missing_response(within_ms) {
+        let unanswered = self.unanswered.borrow();
+        if let Some(owed) = unanswered.missing_response(within_ms).or_else(|| unanswered.ignored_response()) {
             return Err(owed);
         }
         Err(unmet(

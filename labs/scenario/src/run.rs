@@ -2,7 +2,7 @@
 
 use crate::guard::{self, GuardError};
 use crate::scenario::{Ending, Run, Scenario};
-use crate::{output, thread_plan};
+use crate::{output, thread_plan, world};
 use labrpc_interpose::Stuck;
 use std::sync::{PoisonError, RwLock};
 
@@ -34,7 +34,9 @@ fn hit_real_time_limit(run: &Result<Run, GuardError>) -> bool {
 
 fn attempt(scenario: &Scenario, seed: u64, full_limits: bool) -> Result<Run, GuardError> {
     let (plan, repeats, run) = (thread_plan::current(), output::is_repeating(), scenario.run);
+    let rules = scenario.rules;
     guard::guard_run(scenario.name, seed, full_limits, move || {
+        world::REQUIRED_RULES.set(Some(rules));
         thread_plan::set(plan);
         output::set_repeating(repeats);
         run(seed)

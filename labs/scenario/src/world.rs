@@ -3,7 +3,7 @@
 use crate::scenario::{Ending, Expectation, Run};
 use crate::{guard, output, process, thread_plan, watchdog};
 use labrpc_sim::{Link, Options, Outcome, Sim};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::rc::Rc;
 use tracecheck::{End, Judge, Violation};
@@ -25,6 +25,12 @@ pub struct Setting {
     pub without: &'static [&'static str],
 }
 
+thread_local! {
+    /// The rules that this thread's scenario is about. A forgotten trace event fails only the scenarios that name its rule;
+    /// otherwise it would cost nearly all points of a lab whose service works.
+    pub(crate) static REQUIRED_RULES: Cell<Option<&'static [&'static str]>> = const { Cell::new(None) };
+}
+
 /// Runs `main` in a world that a judge observes. `count` receives every record before the judge does.
 ///
 /// # Panics
@@ -36,6 +42,10 @@ where
 {
     let Setting { header, link, options, without } = setting;
     let judge = without.iter().fold(Judge::new(&header), |judge, id| judge.without(id));
+    let judge = match REQUIRED_RULES.get() {
+        Some(required) => judge.without_bookkeeping(required),
+        None => judge,
+    };
     let judge = Rc::new(RefCell::new(judge));
     let violation: Rc<RefCell<Option<Violation>>> = Rc::default();
     let limit = options.limit.min(watchdog::max_virtual_time());

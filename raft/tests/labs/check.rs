@@ -71,7 +71,8 @@ impl Cluster {
             Some((state.term, *server))
         };
         let terms = among.iter().filter_map(|server| self.state(*server)).map(|state| state.term);
-        let seconds = within_ms / 1000;
+        let waited =
+            if within_ms < 1_000 { format!("{within_ms} ms") } else { format!("{} s", within_ms / 1_000) };
         // If there are several leaders, the one with the highest term is the current one.
         let leader = among.iter().filter_map(leads).max();
         let unheard = |(term, leader): &(Term, Server)| {
@@ -83,7 +84,7 @@ impl Cluster {
             return unmet(
                 "§5.2",
                 format!(
-                    "After {seconds} s, {leader} is the leader in term {term}, but has not sent {other} any \
+                    "After {waited}, {leader} is the leader in term {term}, but has not sent {other} any \
                      AppendEntries in that term."
                 ),
                 format!(
@@ -95,13 +96,14 @@ impl Cluster {
         }
         let what = match leader {
             None => format!(
-                "None of {} is the leader after {seconds} s without faults; the highest term is {}.",
+                "None of {} is the leader after {waited} without faults; the highest term is {}.{}",
                 list(among),
-                terms.max().unwrap_or(0)
+                terms.max().unwrap_or(0),
+                self.latest_ballot(among).map_or_else(String::new, |replies| format!(" {replies}"))
             ),
             Some((_, leader)) => {
                 format!(
-                    "{leader} is the leader, but after {seconds} s {}.",
+                    "{leader} is the leader, but after {waited} {}.",
                     self.describe_disagreement(among, leader)
                 )
             }

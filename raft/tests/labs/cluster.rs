@@ -1,12 +1,13 @@
 //! A scenario's servers: a cluster in a simulated world.
 
+use crate::ballots::Ballots;
 use crate::chunks::Chunks;
 use crate::deliveries::Deliveries;
 use crate::heartbeats::Heartbeats;
 use crate::record;
 use crate::rejections::Rejections;
 use crate::setup::Setup;
-use labrpc::schema::{Event, Kind, Node, Record};
+use labrpc::schema::{Event, Kind, Node, Record, Says};
 use labrpc::{End, Recorder, Served};
 use labrpc_sim::Sim;
 use raft::core::{Durability, Index, Role, Server, State, Term};
@@ -172,6 +173,23 @@ impl Cluster {
         self.tally.rejections.borrow().positions(follower)
     }
 
+    /// Describes the replies to the most successful recent attempt by one of these servers to be elected.
+    pub(crate) fn latest_ballot(&self, among: &[Server]) -> Option<String> {
+        self.tally.ballots.borrow().describe_latest(among)
+    }
+
+    /// Describes what a server was last sent besides heartbeats, if that was over a second ago.
+    pub(crate) fn neglect(&self, server: Server) -> Option<String> {
+        let (at_ns, what) = self.tally.last_sent.borrow().get(&server).copied()?;
+        let seconds = (self.sim.now().as_nanos() as u64 - at_ns) / 1_000_000_000;
+        (seconds > 0).then(|| format!("After {what}, it has sent {server} only heartbeats for {seconds} s."))
+    }
+
+    /// Returns whether most hints in this follower's rejections pointed at the rejected position itself.
+    pub(crate) fn gives_useless_hints(&self, follower: Server) -> bool {
+        self.tally.rejections.borrow().gives_useless_hints(follower)
+    }
+
     /// Returns the follower that rejected the most AppendEntries messages in one term, and how many it rejected. Only
     /// rejections that the leader could have avoided are counted.
     pub(crate) fn max_rejections(&self) -> Option<(Server, u64)> {
@@ -217,6 +235,11 @@ impl Cluster {
         self.tally.first_sent.take();
     }
 
+    /// Counts a request to change the membership or to transfer leadership, and returns how many preceded it.
+    pub(crate) fn count_request(&self) -> u64 {
+        self.tally.admin_requests.replace(self.tally.admin_requests.get() + 1)
+    }
+
     /// Returns the number of InstallSnapshot messages.
     pub(crate) fn installs(&self) -> u64 {
         self.tally.installs.get()
@@ -248,9 +271,14 @@ pub(crate) struct Tally {
     rejections: RefCell<Rejections>,
     heartbeats: RefCell<Heartbeats>,
     chunks: RefCell<Chunks>,
+    ballots: RefCell<Ballots>,
+    /// When each server was last sent entries or a snapshot chunk, in virtual nanoseconds, and which of the two.
+    last_sent: RefCell<BTreeMap<Server, (u64, &'static str)>>,
     /// The number of AppendEntries messages with entries and the number without.
     appends: Cell<(u64, u64)>,
     installs: Cell<u64>,
+    /// The number of requests to change the membership or to transfer leadership.
+    admin_requests: Cell<u64>,
     /// The lowest index of an entry that was sent to each server in each term.
     first_sent: RefCell<BTreeMap<(Server, Term), Index>>,
     /// The lines that servers have printed since the last call to `take_printed`.
@@ -271,6 +299,7 @@ impl Tally {
         self.rejections.borrow_mut().observe(server, record);
         self.heartbeats.borrow_mut().observe(server, record);
         self.chunks.borrow_mut().observe(server, record);
+        self.ballots.borrow_mut().observe(server, record);
         let mut requests = self.requests.borrow_mut();
         match record.event {
             // An attempt starts when the election timer fires.
@@ -283,9 +312,18 @@ impl Tally {
                 *now += 1;
                 *most = (*most).max(*now);
             }
-            Event::Send { kind: Kind::InstallRequest, .. } => self.installs.set(self.installs.get() + 1),
+            Event::Send { kind: Kind::InstallRequest, to, says, .. } => {
+                self.installs.set(self.installs.get() + 1);
+                let chunk = match says {
+                    Some(Says::Chunk { done: true, .. }) => "the last chunk of a snapshot",
+                    Some(Says::Chunk { offset: 0, .. }) => "the first chunk of a snapshot",
+                    _ => "a snapshot chunk",
+                };
+                self.last_sent.borrow_mut().insert(to, (record.t_ns, chunk));
+            }
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 if !entries.is_empty() {
+                    self.last_sent.borrow_mut().insert(to, (record.t_ns, "entries"));
                     let mut sent = self.first_sent.borrow_mut();
                     let first = sent.entry((to, term)).or_insert(Index::MAX);
                     *first = prev_index.saturating_add(1).min(*first);

@@ -34,7 +34,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2b", "lab2b_05_figure8", "figure8", 1, "§5.4.2", &["L3", "L5"],
             "An entry from an earlier term is committed only together with an entry from the leader's own term."),
         script!("lab2b", "lab2b_20_old_acknowledgements", "old_acknowledgements", 1, "Figure 2", &["L2", "L11"],
-            "A leader ignores acknowledgements from an earlier term in which it was also the leader."),
+            "A re-elected leader starts again with matchIndex 0, and ignores late acknowledgements from its earlier term."),
         script!("lab2b", "lab2b_21_late_acknowledgement", "late_acknowledgement", 1, "Figure 2", &["L3"],
             "An entry that a follower has acknowledged stays acknowledged, even if an older reply arrives \
              later."),
@@ -101,6 +101,11 @@ fn bytes(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_06_bytes", 3), async |cluster| {
         let all = cluster.all();
         cluster.agree(b"first", &all).await?;
+        // If a command reaches the followers only with the next one, `agree` proposes it twice, which doubles the bytes.
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+        cluster.propose(leader, b"second").await;
+        cluster.sleep_ms(100).await;
+        cluster.await_convergence(&all, 1_000).await?;
         let before = cluster.sim.counters().bytes;
         for n in 0..10u8 {
             cluster.agree(&[b'a' + n; 5_000], &all).await?;

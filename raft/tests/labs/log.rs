@@ -108,7 +108,8 @@ impl Cluster {
                      of them, but it repeatedly reports fewer bytes than before."
                 ));
             }
-            format!("{leader} should send {other} the missing entries up to index {last}.")
+            let should = format!("{leader} should send {other} the missing entries up to index {last}.");
+            self.neglect(other).map_or(should.clone(), |neglect| format!("{should} {neglect}"))
         } else if committed < last {
             format!(
                 "{leader} should commit its entries up to index {last}, because all of {} have them.",

@@ -79,7 +79,7 @@ impl Cluster {
         ask: impl AsyncFnOnce(Raft) -> Result<(), ChangeError>,
     ) -> Answer {
         let Some(raft) = self.raft(server) else { return Ok(Err(ChangeError::Busy)) };
-        let before = raft.members();
+        let (before, number) = (raft.members(), self.count_request());
         let (mut answer, mut late) = (pin!(ask(raft.clone())), pin!(self.sleep_ms(ANSWER_TIMEOUT_MS)));
         let first = poll_fn(|cx| match answer.as_mut().poll(cx) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
@@ -101,13 +101,18 @@ impl Cluster {
             ));
         }
         first.ok_or_else(|| {
+            let overlap = if self.count_request() > number + 1 {
+                " Another request arrived in the meantime."
+            } else {
+                ""
+            };
             unmet(
                 "§6",
                 format!(
-                    "{server} was asked {what}, but did not answer within {} s.",
+                    "{server} was asked {what}, but did not answer within {} s.{overlap}",
                     ANSWER_TIMEOUT_MS / 1000
                 ),
-                "It should have answered with `Effect::Settled`, to report success or an error.",
+                "It should answer every request with `Effect::Settled`, to report success or an error.",
                 self.last_records(&[server]),
             )
         })
@@ -129,11 +134,17 @@ impl Cluster {
             self.sleep_ms(RETRY_INTERVAL_MS).await;
         }
         let wanted: Vec<Server> = members.voters().iter().copied().collect();
+        let leader = self.leader_among(via);
+        let end = |server| self.state(server).map(|state| state.last_index);
+        let mut behind = wanted.iter().filter(|server| end(**server) < leader.and_then(end));
+        let neglect = behind
+            .find_map(|server| self.neglect(*server))
+            .map_or_else(String::new, |text| format!(" {text}"));
         Err(unmet(
             "§6",
             format!(
                 "{} s after the first request to make {} the voters, the change was not complete; most \
-                 recently, {last}.",
+                 recently, {last}.{neglect}",
                 CHANGE_TIMEOUT_MS / 1000,
                 list(&wanted)
             ),

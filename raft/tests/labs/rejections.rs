@@ -8,7 +8,7 @@
 //! A server records AppendEntry in the step that creates the message, and Send when the message is sent. The two kinds
 //! of record appear in the same order.
 
-use labrpc::schema::{EntryId, Event, Kind, Record, Stamp};
+use labrpc::schema::{EntryId, Event, Kind, Record, Says, Stamp};
 use raft::core::{Index, Server, Term};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,6 +21,8 @@ pub(crate) struct Rejections {
     handling: BTreeMap<Server, Option<Index>>,
     /// The guesses that each follower rejected in each term.
     rejected: BTreeMap<(Server, Term), Vec<Index>>,
+    /// For each follower, how many of its hints allowed the leader to skip entries, and how many did not.
+    hints: BTreeMap<Server, (u64, u64)>,
 }
 
 #[derive(Default)]
@@ -56,6 +58,11 @@ impl Rejections {
                     link.zip(record.cause).and_then(|(link, cause)| link.guesses.get(&cause).copied());
                 self.handling.insert(server, guess);
             }
+            Event::Send { says: Some(Says::Differ { from, .. }), .. } => {
+                let Some(Some(guess)) = self.handling.get(&server) else { return };
+                let (useful, useless) = self.hints.entry(server).or_default();
+                *if from < *guess { useful } else { useless } += 1;
+            }
             // A rejection caused by a stale term says nothing about the logs.
             Event::AppendReject { term, .. } if record.state.is_some_and(|state| state.term == term) => {
                 let guess = self.handling.get(&server).copied().flatten();
@@ -79,6 +86,11 @@ impl Rejections {
     pub(crate) fn worst_follower(&self) -> Option<(Server, u64)> {
         let worst = self.rejected.iter().max_by_key(|(_, guesses)| guesses.len());
         worst.map(|((server, _), guesses)| (*server, guesses.len() as u64))
+    }
+
+    /// Returns whether few of this follower's hints allowed the leader to skip entries.
+    pub(crate) fn gives_useless_hints(&self, follower: Server) -> bool {
+        self.hints.get(&follower).is_none_or(|(useful, useless)| useful < useless)
     }
 
     /// Returns the number of different guesses in the term in which this follower rejected the most.

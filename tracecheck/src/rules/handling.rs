@@ -39,10 +39,17 @@ forwarded requests as well; omitting PutResult on one of several code paths, or 
 
 #[derive(Default)]
 struct RequestHandling {
+    /// Whether the records of arrivals and forwarded requests go unchecked.
+    only_results: bool,
     servers: PerServer<Incarnation>,
     /// The distinct responses recorded for each operation since it was invoked, or since it returned. Late responses
     /// stay in the map unused. The map is never iterated.
     responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
+}
+
+/// Returns the part of K3 that K4 relies on: every response is recorded, and recorded truthfully.
+pub(crate) fn results_only() -> Box<dyn Rule> {
+    Box::new(RequestHandling { only_results: true, ..RequestHandling::default() })
 }
 
 /// What one incarnation of a server did. The map is never iterated.
@@ -124,7 +131,6 @@ impl Step<'_> {
     /// Judges an outgoing response: the request and the result must have been recorded.
     fn check_response(&self, handled: &mut OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
-        let has_result = handled.has_result;
         let requests = handled.requests(to);
         requests.answered += 1;
         let arrival = requests.last_arrival.map(|at| (at, "the request arrives"));
@@ -137,7 +143,14 @@ impl Step<'_> {
             );
             return Some(failure.shown_by_all(arrival));
         }
-        (!has_result).then(|| {
+        self.check_result_recorded(handled, to)
+    }
+
+    /// Judges an outgoing response: a result must have been recorded.
+    fn check_result_recorded(&self, handled: &mut OperationState, to: Node) -> Option<Failure> {
+        let Step { server, op, name, .. } = self;
+        let arrival = handled.requests(to).last_arrival.map(|at| (at, "the request arrives"));
+        (!handled.has_result).then(|| {
             let failure = Failure::new(
                 format!("{server} responded to {to} for {op} without recording {name}Result."),
                 format!("{server} should have recorded {name}Result before sending the response."),
@@ -218,11 +231,14 @@ impl RequestHandling {
             }
             Event::KvSend { kind: KvKind::Forward, to, .. } => step.check_forward(handled, to),
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, to, .. } => {
+                if self.only_results {
+                    return (true, step.check_result_recorded(handled, to));
+                }
                 step.check_response(handled, to)
             }
             _ => return (false, None),
         };
-        (true, failure)
+        (true, failure.filter(|_| !self.only_results))
     }
 
     /// Notes a response that a server recorded.

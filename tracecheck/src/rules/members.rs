@@ -193,6 +193,8 @@ struct UsesLatestConfiguration {
 struct ReportedConfiguration {
     /// The configuration that it uses, and the record that shows it; `None` for the initial configuration.
     last: Option<(Configuration, Stamp)>,
+    /// The index of the configuration that it last used correctly; 0 for the initial one.
+    index: u64,
     /// Whether it has completed a step. Until then, it is not required to report anything.
     stepped: bool,
 }
@@ -221,6 +223,7 @@ impl Rule for UsesLatestConfiguration {
         let (index, latest) = cx.members.configuration_of(server);
         let counts = reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
         if counts == latest {
+            reported.index = index;
             if says {
                 tally.met();
             }
@@ -243,6 +246,15 @@ impl Rule for UsesLatestConfiguration {
             }
         };
         let stands = if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
+        let expected = match reported.last {
+            Some(_) if !says && index < reported.index => format!(
+                "Entry {} has been removed from its log, so {server} should have returned to the previous configuration.",
+                reported.index
+            ),
+            _ => format!(
+                "{server} should have used the latest configuration in its log, whether committed or not."
+            ),
+        };
         let failure = Failure::new(
             format!(
                 "{server} uses a configuration with the voters {}, but the latest one in its log is \
@@ -250,9 +262,7 @@ impl Rule for UsesLatestConfiguration {
                 shown(counts),
                 shown(latest)
             ),
-            format!(
-                "{server} should have used the latest configuration in its log, whether committed or not."
-            ),
+            expected,
         );
         let failure = failure.shown_by_all(
             reported.last.iter().filter(|_| !says).map(|(_, at)| (*at, "the configuration in use")),

@@ -8,7 +8,7 @@ mod durability;
 mod elections;
 mod execution;
 mod failed_writes;
-mod handling;
+pub(crate) mod handling;
 mod identity;
 mod integrity;
 mod linearizability;

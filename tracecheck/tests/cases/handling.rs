@@ -161,3 +161,17 @@ fn legal() -> Cases {
         .unknown("the message is missing", invoked().skip(s(1), 1).received(1, OP, &call).closed(),
             "may include an event on s1 for c1/1")
 }
+
+#[test]
+fn without_bookkeeping_only_responses_must_be_recorded() {
+    let fails = |script: Script, required: &[&str]| {
+        let judge = tracecheck::Judge::with_rules(&script.header, &["K3"]).expect("the rule exists");
+        let mut judge = judge.without_bookkeeping(required);
+        script.records.iter().any(|record| judge.observe(record).is_some())
+    };
+    let no_arrival = || arrived().result(1, OP, &call(), done()).answer(1, OP).closed();
+    let no_forward = || received().kv_send(s(1), KvKind::Forward, s(2), OP).closed();
+    assert!(!fails(no_arrival(), &[]) && !fails(no_forward(), &["K1"]));
+    assert!(fails(no_arrival(), &["K3"]) && fails(no_forward(), &["K3"]));
+    assert!(fails(received().answer(1, OP).closed(), &[]), "a response without a recorded result");
+}

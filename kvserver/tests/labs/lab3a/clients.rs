@@ -13,6 +13,7 @@ use labrpc_sim::Link;
 use raft::core::Server;
 use scenario::{Run, ScenarioResult, unmet};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 /// The maximum number of announcements per second once three servers know their coordinator. A few may still be in
 /// flight.
@@ -45,8 +46,9 @@ pub(super) fn no_flood(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design",
                 format!(
-                    "No server had a quorum for 10 s, and a client gave up on its put after {waited} ms: \
-                     {why}."
+                    "No server had a quorum for 10 s, and a client gave up on its put after {waited} ms, having been refused by {} of \
+                     the 3 servers: {why}.",
+                    BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len()
                 ),
                 "It should keep retrying until its 60 s timeout expires, because the servers regain a quorum after \
                  10 s.",
@@ -316,8 +318,15 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
                 return Err(unmet(
                     "the course's design, ServerRejoin",
                     format!(
-                        "{cut} was reconnected {} s ago, but its client has not recorded it as available.",
-                        limit_ms / 1_000
+                        "{cut} was reconnected {} s ago, but its client has not recorded it as available. {}",
+                        limit_ms / 1_000,
+                        match outage_ms {
+                            0 => format!("This was the client's outage number {}.", round + 1),
+                            _ => format!(
+                                "The outage lasted {} s; after shorter ones, the client did notice.",
+                                outage_ms / 1_000
+                            ),
+                        }
                     ),
                     "A client should keep polling an unavailable server, however long and however often it is gone.",
                     cluster.witnesses(&[cut]),

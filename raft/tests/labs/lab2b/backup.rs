@@ -80,8 +80,13 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
                  their logs match."
             ),
             format!(
-                "The follower's hint should let the leader skip a whole term: at most {MAX_REJECTIONS} rejections, \
-                 not counting messages that were already in flight."
+                "{}: at most {MAX_REJECTIONS} rejections, not counting messages that were already in flight.",
+                if cluster.gives_useless_hints(server) {
+                    "The follower's hint should name the first index of the conflicting term, but its hints let the \
+                     leader skip nothing"
+                } else {
+                    "The leader should follow the follower's hints, which would have let it skip a whole term"
+                }
             ),
             cluster.last_records(&[server]),
         )),

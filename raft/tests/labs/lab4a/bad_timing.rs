@@ -1,10 +1,10 @@
 //! Lab 4A: the last phases of several scenarios. Each one creates timing that random faults almost never do.
 
-use super::MAX_ELECTION_MS;
+use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS};
 use crate::cluster::Cluster;
 use crate::members::{voters, voters_only};
 use labrpc_sim::Link;
-use raft::core::Server;
+use raft::core::{Role, Server};
 use scenario::{ScenarioResult, unmet};
 use std::cell::Cell;
 
@@ -36,6 +36,40 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
         set(Link::reliable());
     }
     cluster.agree(b"after the late TimeoutNow", &all).await
+}
+
+/// Asks a new leader to choose a successor before any follower has replied to it, so that all of them look equally far
+/// behind.
+pub(super) async fn transfer_right_after_election(cluster: &Cluster) -> ScenarioResult {
+    let all = cluster.all();
+    cluster.sim.links(&Link::reliable().with_fixed_delay(10));
+    for next in [all[0], all[all.len() - 1], all[0]] {
+        let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
+        let pass_on = async {
+            for _ in 0..MAX_TRANSFER_MS {
+                if let Some(state) = cluster.state(next).filter(|state| state.role == Role::Leader) {
+                    return Some((cluster.transfer_to_any(next).await, state.term));
+                }
+                cluster.sleep_ms(1).await;
+            }
+            None
+        };
+        let (_, passed_on) = tokio::join!(cluster.transfer_at(leader, next), pass_on);
+        let Some((answer, term)) = passed_on else { continue };
+        cluster.sleep_ms(MAX_TRANSFER_MS).await;
+        if answer?.is_ok() && cluster.agreed_leader(&all) == Some((next, term)) {
+            return Err(unmet(
+                "thesis §3.10",
+                format!(
+                    "{next} had just been elected, and was asked to choose a successor. It reported success, but is \
+                     still the leader."
+                ),
+                "It should have chosen another voter, not itself.",
+                cluster.last_records(&[next]),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Lets several commands wait for a transfer that fails, so that one step appends all of them. The judge checks that

@@ -143,7 +143,8 @@ pub(super) fn to_anybody(seed: u64) -> Run {
             cluster.start_server(down);
         }
         cluster.agree(b"after", &all).await?;
-        bad_timing::commands_released_together(&cluster).await
+        bad_timing::commands_released_together(&cluster).await?;
+        bad_timing::transfer_right_after_election(&cluster).await
     })
 }
 

@@ -131,7 +131,10 @@ impl Refusal<'_> {
     }
 
     fn missing_reason_failure(&self) -> Failure {
-        let vote = match self.own.voted_for.filter(|to| *to != self.candidate) {
+        let before =
+            self.cx.step(self.voter).before.map(|(state, _)| state).filter(|state| state.term < self.term);
+        let earlier_vote = self.own.voted_for.or(before.and_then(|state| state.voted_for));
+        let vote = match earlier_vote.filter(|to| *to != self.candidate) {
             Some(to) => format!("its vote for {} was in an earlier term", candidate_name(self.voter, to)),
             None => "it had not voted in that term".to_owned(),
         };

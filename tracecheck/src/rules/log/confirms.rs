@@ -2,7 +2,7 @@
 
 use crate::context::{Context, EntryLookup, RequestLookup};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Record};
+use tracecheck_schema::{Action, Event, Record, State};
 
 pub(crate) const L2: RuleInfo = RuleInfo {
     id: "L2",
@@ -44,9 +44,12 @@ impl Rule for ValidConfirms {
         let (last, theirs) = (request.last(), request.term_at(matched));
         let own = cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
-        if cx.real_disks
-            && record.state.is_some_and(|state| state.last_index >= matched && state.last_index != end)
-        {
+        let is_unwritten = |state: State| {
+            let has_replaced = matches!(own, EntryLookup::Entry(slot) if slot.term != state.last_term);
+            state.last_index >= matched && state.last_index != end
+                || state.last_index == matched && Some(state.last_term) == theirs && has_replaced
+        };
+        if cx.real_disks && record.state.is_some_and(is_unwritten) {
             // The server has the entries, but has not written them to disk yet. D1 covers that case.
             return;
         }

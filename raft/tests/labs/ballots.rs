@@ -1,0 +1,77 @@
+//! Records the replies to each server's latest attempt to be elected, to explain why a cluster has no leader.
+
+use labrpc::schema::{Event, Kind, Record, RejectReason};
+use raft::core::{Server, Term};
+use scenario::list;
+use std::collections::BTreeMap;
+
+/// The latest attempt of each server that has received a reply.
+#[derive(Default)]
+pub(crate) struct Ballots(BTreeMap<Server, Ballot>);
+
+#[derive(Default)]
+struct Ballot {
+    is_pre_vote: bool,
+    term: Term,
+    granted: Vec<Server>,
+    refused: Vec<(Server, Option<RejectReason>)>,
+    /// When the last reply was sent, in virtual nanoseconds.
+    replied_ns: u64,
+}
+
+impl Ballots {
+    pub(crate) fn observe(&mut self, server: Server, record: &Record) {
+        let (candidate, is_pre_vote, term, refusal) = match record.event {
+            Event::PreVoteConfirm { candidate_server_id, term, .. } => {
+                (candidate_server_id, true, term, None)
+            }
+            Event::VoteConfirm { candidate_server_id, term, .. } => (candidate_server_id, false, term, None),
+            Event::PreVoteReject { candidate_server_id, term, reason, .. } => {
+                (candidate_server_id, true, term, Some(reason))
+            }
+            Event::VoteReject { candidate_server_id, term, reason, .. } => {
+                (candidate_server_id, false, term, Some(reason))
+            }
+            Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
+                self.0.remove(&server);
+                return;
+            }
+            _ => return,
+        };
+        if candidate == server {
+            return;
+        }
+        let ballot = self.0.entry(candidate).or_default();
+        (ballot.is_pre_vote, ballot.term, ballot.replied_ns) = (is_pre_vote, term, record.t_ns);
+        match refusal {
+            None => ballot.granted.push(server),
+            Some(reason) => ballot.refused.push((server, reason)),
+        }
+    }
+
+    /// Describes the latest attempt by one of these servers, as a sentence.
+    pub(crate) fn describe_latest(&self, among: &[Server]) -> Option<String> {
+        let attempts = self.0.iter().filter(|(candidate, _)| among.contains(candidate));
+        let (candidate, ballot) =
+            attempts.max_by_key(|(_, ballot)| (ballot.granted.len(), ballot.replied_ns))?;
+        let granted = (!ballot.granted.is_empty()).then(|| format!("{} granted it", list(&ballot.granted)));
+        let refused = ballot.refused.iter().map(|(voter, reason)| {
+            let why = match reason {
+                Some(RejectReason::HigherTerm) => "because of its term",
+                Some(RejectReason::OtherVote) => "because it had voted for another server",
+                Some(RejectReason::LogBehind) => "because of its log",
+                Some(RejectReason::LiveLeader) => "because it still followed a leader",
+                Some(RejectReason::NotVoter) => "because it is not a voter",
+                None => "although it knew no leader and its log was not more up to date",
+            };
+            format!("{voter} refused {why}")
+        });
+        let replies: Vec<String> = granted.into_iter().chain(refused).collect();
+        let kind = if ballot.is_pre_vote { "pre-vote" } else { "vote" };
+        Some(format!(
+            "When {candidate} last asked for a {kind} in term {}, {}.",
+            ballot.term,
+            replies.join(", and ")
+        ))
+    }
+}
