@@ -104,7 +104,8 @@ fn results() -> Cases {
             ]),
             "s1 executed c1/2 (`append x += \"b\"`) twice, as entries 3 and 5: c1/4 (`get x`) then returned \
              \"abcbc\" instead of \"abc\".",
-            &["s1#4 c1/2 is first executed", "s1#6 c1/2 is executed again", "s1#8 executed"])
+            &["s1#4 c1/2 is first executed", "s1#5 in between: `append x += \"c\"` from the same client",
+                "s1#6 c1/2 is executed again", "s1#8 executed"])
         .fail("a repeated get returns the result of a repeated write",
             executed(&[
                 (1, 1, append("x", "a"), done()),
@@ -114,7 +115,8 @@ fn results() -> Cases {
             ]),
             "s1 executed c1/1 (`append x += \"a\"`) twice, as entries 1 and 3: c1/2 (`get x`) then returned \
              \"aa\" instead of \"a\".",
-            &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#5 executed"])
+            &["s1#2 c1/1 is first executed", "s1#3 in between: `get x` from the same client",
+                "s1#4 c1/1 is executed again", "s1#5 executed"])
         .fail("a compare-and-swap fails because a put was executed again",
             executed(&[
                 (1, 1, put("x", "a"), done()),
@@ -124,7 +126,8 @@ fn results() -> Cases {
             ]),
             "s1 executed c1/1 (`put x = \"a\"`) twice, as entries 1 and 3: c1/3 (`cas x \"b\" -> \"c\"`) \
              then returned not swapped instead of swapped.",
-            &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#5 executed"])
+            &["s1#2 c1/1 is first executed", "s1#3 in between: `put x = \"b\"` from the same client",
+                "s1#4 c1/1 is executed again", "s1#5 executed"])
         .pass("two servers, every operation, retries and a repeated get", every_operation(), 26)
 }
 

@@ -83,6 +83,13 @@ fn one_leader() -> Cases {
         .fail("one leader twice", elected().elected(1, 3).end(),
             "s1 was elected twice in term 3.",
             &["s1#9 elected first", "s1#10 elected second"])
+        .fail("a leader's own election timer fires",
+            elected().set(1, |state| (state.role, state.leader_id) = (Role::PreCandidate, None)).timeout(1)
+                .send(2, Kind::AppendReply, 1, 3).recv(1, 2)
+                .append_record(1, 2, 3, (0, 0), &[]).end(),
+            "s1's election timer fired while it was the leader of term 3. It gave up its leadership, and then sent s2 an \
+             AppendEntries RPC.",
+            &["s1#10 the leader's own timer", "s1#12 sent by a non-leader"])
         .fail("a former leader keeps sending",
             elected().set(1, |state| (state.role, state.leader_id) = (Role::Follower, None)).timeout(1)
                 .send(2, Kind::AppendReply, 1, 3).recv(1, 2)

@@ -209,7 +209,8 @@ impl Rule for OneLeader {
                 return check_sender_is_leader(cx, server, to, term, own_timeout, record, tally);
             }
             Event::CoordFail { .. } => {
-                let led = cx.step(server).before.filter(|(state, _)| state.role == Role::Leader);
+                let campaigns = record.state.is_some_and(|state| state.role != Role::Follower);
+                let led = cx.step(server).before.filter(|(state, _)| campaigns && state.role == Role::Leader);
                 return self.own_timeouts.extend(led.map(|(state, _)| ((server, state.term), record.at)));
             }
             _ => return,
