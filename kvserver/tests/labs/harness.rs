@@ -34,11 +34,13 @@ where
     T: Future<Output = ScenarioResult>,
 {
     let setting = setup.setting(seed, Durability::Assumed, &["K4"]);
+    let Counts { unanswered, .. } = Counts::default();
+    let observer = unanswered.clone();
     scenario::judged(
         setting,
-        |_| {},
+        move |record| observer.borrow_mut().observe(record),
         move |sim| {
-            let lone = LoneWorld::start(sim);
+            let lone = LoneWorld::start(sim, unanswered);
             async move { main(lone).await }
         },
     )

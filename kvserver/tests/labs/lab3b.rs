@@ -92,12 +92,13 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     }
     let commit = cluster.server(server).map_or(0, |it| it.raft().state().commit_index);
     let history = cluster.counts.snapshot_history.borrow().describe(server, commit);
+    let is_regular = cluster.counts.snapshot_history.borrow().is_regular(server);
+    let even = if is_regular { ", even while later entries are waiting to be executed" } else { "" };
     Err(unmet(
         "§7",
         format!("{server}'s log is {bytes} bytes. {history}"),
         format!(
-            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes, even while later entries are \
-             waiting to be executed.",
+            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes{even}.",
             8 * LOG_BYTES
         ),
         cluster.witnesses(&[server]),

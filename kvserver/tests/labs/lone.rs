@@ -1,6 +1,7 @@
 //! The simulated single server of lab 1, and its clients.
 
 use crate::client::Client;
+use crate::unanswered::Unanswered;
 use kvclient::Patience;
 use kvclient::protocol::{KvOutcome, KvRpc, Refusal, Request, Response, SERVICE, Status};
 use kvclient::remote::{Handlers, Recorded};
@@ -9,7 +10,7 @@ use labrpc::schema::{Event, Node, Stamp};
 use labrpc::{Host, Served};
 use labrpc_sim::{Link, Sim};
 use raft::core::Server;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -23,13 +24,14 @@ pub(crate) struct LoneWorld {
     host: Rc<dyn Host>,
     pub(crate) server: LoneServer,
     clients: Rc<Cell<u32>>,
+    pub(crate) unanswered: Rc<RefCell<Unanswered>>,
 }
 
 impl LoneWorld {
-    pub(crate) fn start(sim: Sim) -> Self {
+    pub(crate) fn start(sim: Sim, unanswered: Rc<RefCell<Unanswered>>) -> Self {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
-        let lone = LoneWorld { sim, host, server, clients: Rc::default() };
+        let lone = LoneWorld { sim, host, server, clients: Rc::default(), unanswered };
         lone.set_handlers(lone.server.clone());
         lone
     }

@@ -19,6 +19,11 @@ impl SnapshotHistory {
         }
     }
 
+    /// Returns whether a server takes snapshots regularly: its last two are its own.
+    pub(crate) fn is_regular(&self, server: Server) -> bool {
+        self.0.get(&server).is_some_and(|all| matches!(all[..], [.., (_, true), (_, true)]))
+    }
+
     /// Describes a server's snapshots, as a sentence. `commit` is its commit index.
     pub(crate) fn describe(&self, server: Server, commit: Index) -> String {
         let all = self.0.get(&server).map_or(&[][..], Vec::as_slice);

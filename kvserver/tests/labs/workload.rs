@@ -41,7 +41,6 @@ pub(crate) struct Workload {
     going: Rc<Cell<bool>>,
     working: Rc<Cell<u32>>,
     done: Rc<Cell<u32>>,
-    /// Empty for the single server of lab 1.
     unanswered: Rc<RefCell<Unanswered>>,
 }
 
@@ -59,7 +58,7 @@ impl Workload {
 
     /// Starts clients for the single server of lab 1.
     pub(crate) fn start_lone(lone: &LoneWorld, clients: u32, mix: Mix) -> Self {
-        let workload = Workload::new(&lone.sim);
+        let workload = Workload { unanswered: lone.unanswered.clone(), ..Workload::new(&lone.sim) };
         for n in 0..clients {
             workload.spawn_client(lone.client(Patience::default()), n, mix);
         }

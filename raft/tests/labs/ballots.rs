@@ -53,18 +53,18 @@ impl Ballots {
     pub(crate) fn describe_latest(&self, among: &[Server]) -> Option<String> {
         let attempts = self.0.iter().filter(|(candidate, _)| among.contains(candidate));
         let (candidate, ballot) =
-            attempts.max_by_key(|(_, ballot)| (ballot.granted.len(), ballot.replied_ns))?;
+            attempts.max_by_key(|(_, ballot)| (ballot.term, ballot.granted.len(), ballot.replied_ns))?;
         let granted = (!ballot.granted.is_empty()).then(|| format!("{} granted it", list(&ballot.granted)));
-        let refused = ballot.refused.iter().map(|(voter, reason)| {
-            let why = match reason {
-                Some(RejectReason::HigherTerm) => "because of its term",
-                Some(RejectReason::OtherVote) => "because it had voted for another server",
-                Some(RejectReason::LogBehind) => "because of its log",
-                Some(RejectReason::LiveLeader) => "because it still followed a leader",
-                Some(RejectReason::NotVoter) => "because it is not a voter",
-                None => "although it knew no leader and its log was not more up to date",
+        let refused = ballot.refused.chunk_by(|one, next| one.1 == next.1).map(|same| {
+            let why = match same[0].1 {
+                Some(RejectReason::HigherTerm) => "because of a higher term",
+                Some(RejectReason::OtherVote) => "because of a vote for another server",
+                Some(RejectReason::LogBehind) => "because of a more up-to-date log",
+                Some(RejectReason::LiveLeader) => "because the leader was still alive",
+                Some(RejectReason::NotVoter) => "for not being a voter",
+                None => "although no leader was known and the log was up to date",
             };
-            format!("{voter} refused {why}")
+            format!("{} refused {why}", list(&Vec::from_iter(same.iter().map(|(voter, _)| *voter))))
         });
         let replies: Vec<String> = granted.into_iter().chain(refused).collect();
         let kind = if ballot.is_pre_vote { "pre-vote" } else { "vote" };

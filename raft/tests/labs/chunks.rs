@@ -21,16 +21,21 @@ struct Incoming {
     received: u64,
     /// How many times the reported byte count has decreased.
     regressions: u64,
+    /// How many times the first chunk arrived although the server had reported more.
+    restarts: u64,
 }
 
 impl Chunks {
     pub(crate) fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
-            Event::Recv { kind: Kind::InstallRequest, says: Some(Says::Chunk { upto, .. }), .. } => {
+            Event::Recv {
+                kind: Kind::InstallRequest, says: Some(Says::Chunk { upto, offset, .. }), ..
+            } => {
                 let incoming = self.0.entry(server).or_default();
                 if incoming.upto != upto {
                     *incoming = Incoming { upto, ..Incoming::default() };
                 }
+                incoming.restarts += u64::from(offset == 0 && incoming.received > 0);
             }
             Event::Send { kind: Kind::InstallReply, says: Some(Says::Received(bytes)), .. } => {
                 let incoming = self.0.entry(server).or_default();
@@ -39,6 +44,11 @@ impl Chunks {
             }
             _ => {}
         }
+    }
+
+    /// Returns whether the leader repeatedly starts over although this server has reported progress.
+    pub(crate) fn is_restarted_by_leader(&self, server: Server) -> bool {
+        self.0.get(&server).is_some_and(|incoming| incoming.restarts >= MIN_REGRESSIONS)
     }
 
     /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there is one.

@@ -182,7 +182,10 @@ impl Cluster {
     pub(crate) fn neglect(&self, server: Server) -> Option<String> {
         let (at_ns, what) = self.tally.last_sent.borrow().get(&server).copied()?;
         let seconds = (self.sim.now().as_nanos() as u64 - at_ns) / 1_000_000_000;
-        (seconds > 0).then(|| format!("After {what}, it has sent {server} only heartbeats for {seconds} s."))
+        let is_learner = self.raft(server).is_some_and(|raft| raft.members().learners().contains(&server));
+        let learner = if is_learner { ", a learner," } else { "" };
+        (seconds > 0)
+            .then(|| format!("After {what}, it has sent {server}{learner} only heartbeats for {seconds} s."))
     }
 
     /// Returns whether most hints in this follower's rejections pointed at the rejected position itself.
@@ -250,6 +253,16 @@ impl Cluster {
         self.tally.chunks.borrow().forgotten_by(server)
     }
 
+    /// Returns whether the leader repeatedly restarts the transfer of a snapshot to this server.
+    pub(crate) fn is_restarted_by_leader(&self, server: Server) -> bool {
+        self.tally.chunks.borrow().is_restarted_by_leader(server)
+    }
+
+    /// Returns the last index of the snapshot that the server found on its disk when it last started.
+    pub(crate) fn restarted_from(&self, server: Server) -> Option<Index> {
+        self.tally.restored.borrow().get(&server).copied()
+    }
+
     pub(crate) async fn sleep_ms(&self, ms: u64) {
         self.sim.sleep(Duration::from_millis(ms)).await;
     }
@@ -277,6 +290,8 @@ pub(crate) struct Tally {
     /// The number of AppendEntries messages with entries and the number without.
     appends: Cell<(u64, u64)>,
     installs: Cell<u64>,
+    /// The last index of the snapshot from which each server last started.
+    restored: RefCell<BTreeMap<Server, Index>>,
     /// The number of requests to change the membership or to transfer leadership.
     admin_requests: Cell<u64>,
     /// The lowest index of an entry that was sent to each server in each term.
@@ -320,6 +335,9 @@ impl Tally {
                     _ => "a snapshot chunk",
                 };
                 self.last_sent.borrow_mut().insert(to, (record.t_ns, chunk));
+            }
+            Event::Restored { snap_index, .. } => {
+                self.restored.borrow_mut().insert(server, snap_index);
             }
             Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
                 if !entries.is_empty() {

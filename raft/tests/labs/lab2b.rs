@@ -11,7 +11,7 @@ use crate::setup::Setup;
 use backup::{backup, unknown_term};
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Run, Scenario, ScenarioResult, list, unmet};
+use scenario::{Expectation, Run, Scenario, ScenarioResult, list, unmet};
 use std::time::Duration;
 
 const MAX_ELECTION_MS: u64 = 5_000;
@@ -191,7 +191,17 @@ fn catch_up(seed: u64) -> Run {
         cluster.sleep_ms(200).await;
         cluster.rejoin(away);
         // The leader must resend it promptly, without waiting for its next quorum check.
-        cluster.await_convergence(&all, 300).await
+        cluster.await_convergence(&all, 300).await.map_err(|failure| Expectation {
+            sentence: format!(
+                "The messages to {away} were lost for 200 ms, just after a commit. {}",
+                failure.sentence
+            ),
+            expected: format!(
+                "{} After a failed call, it should send that message's content again.",
+                failure.expected
+            ),
+            ..failure
+        })
     })
 }
 

@@ -105,10 +105,25 @@ impl Cluster {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
                     "{other} should keep the chunks it has received for the snapshot up to {upto} until it has all \
-                     of them, but it repeatedly reports fewer bytes than before."
+                     of them, but it repeatedly reports fewer bytes than before{}.",
+                    if self.is_restarted_by_leader(other) {
+                        format!(": {leader} keeps going back to byte 0 instead of resending the lost chunk")
+                    } else {
+                        String::new()
+                    }
                 ));
             }
-            let should = format!("{leader} should send {other} the missing entries up to index {last}.");
+            let snapshot = self.raft(leader).map_or(0, |raft| raft.snapshot_index());
+            let should = if self.state(other).is_some_and(|state| state.last_index < snapshot) {
+                let origin = if self.restarted_from(leader) == Some(snapshot) {
+                    ", which it read from its disk when it restarted"
+                } else {
+                    ""
+                };
+                format!("{leader} should send {other} its snapshot up to index {snapshot}{origin}.")
+            } else {
+                format!("{leader} should send {other} the missing entries up to index {last}.")
+            };
             self.neglect(other).map_or(should.clone(), |neglect| format!("{should} {neglect}"))
         } else if committed < last {
             format!(

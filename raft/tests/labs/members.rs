@@ -126,6 +126,13 @@ impl Cluster {
             if let Some(leader) = self.leader_among(via) {
                 match self.change_at(leader, members.clone()).await? {
                     Ok(()) => return Ok(()),
+                    Err(ChangeError::Busy)
+                        if self.state(leader).is_some_and(|state| state.commit_index == state.last_index) =>
+                    {
+                        last = format!(
+                            "{leader} answered `Busy`, although it had answered all earlier requests, and committed its whole log"
+                        );
+                    }
                     Err(why) => last = format!("{leader} answered: {why}"),
                 }
             } else if self.was_completed(&members, &mut seen) {

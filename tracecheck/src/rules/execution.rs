@@ -223,10 +223,11 @@ fn repeated_write_failure(
     // Whatever overwrote the client's session was executed in between.
     let between = first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..again);
     let others = between.filter_map(|index| replay.entry(index)).filter(|entry| entry.op != op);
-    let suspect = others.max_by_key(|entry| entry.op.client_id == op.client_id).map(|entry| {
-        let whose = if entry.op.client_id == op.client_id { "the same client" } else { "another client" };
-        (entry.at, format!("in between: `{}` from {whose}", format_call(&entry.call)))
-    });
+    let suspect =
+        others.max_by_key(|entry| (entry.op.client_id == op.client_id, !entry.call.is_get())).map(|entry| {
+            let whose = if entry.op.client_id == op.client_id { "the same client" } else { "another client" };
+            (entry.at, format!("in between: `{}` from {whose}", format_call(&entry.call)))
+        });
     Failure::new(sentence, expected)
         .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
         .shown_by_all(suspect)

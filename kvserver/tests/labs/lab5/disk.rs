@@ -208,8 +208,9 @@ impl RecoveryResult {
         let proves = |one: &&WrittenBatch| intact_batch(left, one).is_some_and(|one| one.durable >= *number);
         let why = if let Some(later) = left.written.iter().find(proves) {
             format!(
-                "{} records that batch {number} was durable, so this is damage rather than an incomplete write.",
-                describe_batch(later)
+                "{} records that all batches up to {} were durable, so this is damage rather than an incomplete write.",
+                describe_batch(later),
+                intact_batch(left, later).map_or(*number, |later| later.durable)
             )
         } else if left.written.first() == Some(batch) {
             "A log's first batch is always written before the server does anything else, so this is damage rather \

@@ -91,9 +91,17 @@ impl World {
                 "{leader} repeatedly sends {follower} the entries after index {index}, and {follower} \
                  rejects them each time."
             );
-            let should = format!(
-                "After a rejection, {leader} should back up until it finds an entry that both logs contain (§5.3)."
-            );
+            let log = self.real.get(&follower).map(|real| &real.disk.log);
+            let should = match log.filter(|log| log.base().0 > 0 && log.entries().is_empty()) {
+                Some(log) => format!(
+                    "{follower} has acknowledged only the snapshot up to {}. {leader} should set matchIndex to that \
+                     index, even if it has a newer snapshot, and be able to back up to it (Figure 13).",
+                    log.base().0
+                ),
+                None => format!(
+                    "After a rejection, {leader} should back up until it finds an entry that both logs contain (§5.3)."
+                ),
+            };
             return self.unmet(sentence, &should, leader, "here");
         }
         let real: Vec<Server> = self.real.keys().copied().collect();

@@ -2,7 +2,7 @@
 
 use crate::context::{Context, EntryLookup, RequestLookup};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, Record, State};
+use tracecheck_schema::{Action, Event, Record};
 
 pub(crate) const L2: RuleInfo = RuleInfo {
     id: "L2",
@@ -44,18 +44,24 @@ impl Rule for ValidConfirms {
         let (last, theirs) = (request.last(), request.term_at(matched));
         let own = cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
-        let is_unwritten = |state: State| {
-            let has_replaced = matches!(own, EntryLookup::Entry(slot) if slot.term != state.last_term);
-            state.last_index >= matched && state.last_index != end
-                || state.last_index == matched && Some(state.last_term) == theirs && has_replaced
-        };
-        if cx.real_disks && record.state.is_some_and(is_unwritten) {
+        if cx.real_disks
+            && record.state.is_some_and(|state| state.last_index >= matched && state.last_index != end)
+        {
             // The server has the entries, but has not written them to disk yet. D1 covers that case.
             return;
         }
+        // The log in memory ends with the right entry, so only the write is missing.
+        let is_late_write = cx.real_disks
+            && matched <= last
+            && record
+                .state
+                .is_some_and(|state| state.last_index == matched && Some(state.last_term) == theirs);
         let wrong = match (theirs, own) {
             _ if matched > last => format!("but the request that it answered ended at entry {last}"),
             (_, EntryLookup::Beyond) => format!("but its own log ended at entry {end}"),
+            (Some(theirs), EntryLookup::Entry(slot)) if slot.term != theirs && is_late_write => {
+                format!("but had not yet requested the write that replaces its entry of term {}", slot.term)
+            }
             (Some(theirs), EntryLookup::Entry(slot)) if slot.term != theirs => {
                 format!("but its entry {matched} has term {}, while {to}'s has term {theirs}", slot.term)
             }
@@ -67,6 +73,10 @@ impl Rule for ValidConfirms {
         };
         let expected = if matched > last {
             format!("{server} should have acknowledged entries only up to {last}.")
+        } else if is_late_write {
+            format!(
+                "{server} should have put the write before the reply, because a reply waits only for earlier writes."
+            )
         } else {
             format!("{server} should have acknowledged only entries that match {to}'s log.")
         };
