@@ -112,6 +112,15 @@ const COMMANDS: &str = "
 that forbids or permits it. `cargo tracecheck explain E3` explains a rule and shows a run that breaks it.
 ";
 
+/// Measured by hand, so it is not in the results.
+const REPORTS: &str = "
+## Do the reports name the cause?
+
+Language models that knew Raft but had not seen the code read the first report of each of 270 planted bugs, and named the cause. Another
+model compared their answers with the bugs (model-labelled). Two rounds with different readers got 246 and 239 right, 91 % and 89 %.
+Most wrong answers name another bug with the same symptom. `cargo kit mutants --format json` prints these reports.
+";
+
 /// Returns the whole page.
 pub fn render(all: &ResultsByPackage, generated: &Summary) -> String {
     let first = all.get_key_value(DEFAULT_PACKAGE).into_iter();
@@ -135,6 +144,7 @@ pub fn render(all: &ResultsByPackage, generated: &Summary) -> String {
     }
     page.push_str(COMMANDS);
     page.push_str(&generated.section());
+    page.push_str(REPORTS);
     page.push_str(&costs::section(all.values().flat_map(|results| flatten_batches(&results.mutants))));
     packages
         .into_iter()
@@ -191,29 +201,19 @@ fn count_found(results: &Results) -> (usize, usize) {
     (killed.count(), real.count())
 }
 
-/// Returns the bugs grouped by what detects them, with an example of each kind.
+/// Returns how many bugs each rule or scenario detects.
 fn bugs_section(results: &Results) -> String {
     let (found, all) = count_found(results);
-    let mut mutants = flatten_batches(&results.mutants);
-    // Sorted by number rather than by run order, so that the examples stay the same.
-    mutants.sort_by_key(|one| one.id.split('-').next().and_then(|number| number.parse::<u32>().ok()));
+    let mutants = flatten_batches(&results.mutants);
     let at_once = mutants.iter().filter(|one| one.seeds == Some(1)).count();
-    let mut out = format!(
-        "### Bugs caught\n\n{found} of {all} planted bugs, {at_once} of them with the first seed. {}\n\n| an \
-         example of each kind | bugs | caught by |\n|---|---:|---|\n",
-        commits(&results.mutants)
-    );
-    let mut kinds: BTreeMap<(usize, String), Vec<&MutantResult>> = BTreeMap::new();
-    for mutant in mutants {
-        if let Some(kind) = main_detector(mutant) {
-            kinds.entry(kind).or_default().push(mutant);
-        }
-    }
-    for ((_, who), mutants) in kinds {
-        let first = mutants[0];
-        let _ = writeln!(out, "| {} (`{}`) | {} | {who} |", first.mistake, first.id, mutants.len());
-    }
-    out
+    let mut kinds: BTreeMap<(usize, String), usize> = BTreeMap::new();
+    mutants.into_iter().filter_map(main_detector).for_each(|kind| *kinds.entry(kind).or_default() += 1);
+    let kinds: Vec<String> = kinds.into_iter().map(|((_, who), count)| format!("{who} ({count})")).collect();
+    format!(
+        "### Bugs caught\n\n{found} of {all} planted bugs, {at_once} of them with the first seed. {}\n\n{}\n",
+        commits(&results.mutants),
+        textwrap::fill(&format!("What catches them: {}.", kinds.join("; ")), WIDTH)
+    )
 }
 
 /// Returns the detector that catches a bug in the most scenarios, along with its sort position. The judge's rules come

@@ -140,7 +140,7 @@ fn failures_and_survivors_are_listed() {
         page::render(&with_lines(all, [Line::Variants(head()), Line::Variant(failed)]), &Summary::default());
     for part in [
         "1 of 2 planted bugs",
-        " | 1 | rule E3 |",
+        "What catches them: rule E3 (1).",
         "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. **No scenario catches it.**",
         "- **`small-chunks` does not pass** (lab2d_05_install_unreliable): ",
         "(Commit c0ffee1.)",
