@@ -43,7 +43,8 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
 pub(super) async fn transfer_right_after_election(cluster: &Cluster) -> ScenarioResult {
     let all = cluster.all();
     cluster.sim.links(&Link::reliable().with_fixed_delay(10));
-    for next in [all[0], all[all.len() - 1], all[0]] {
+    // Ties go to the lowest or the highest ID. The first round of each pair ensures that another server leads.
+    for next in [all[0], all[0], all[all.len() - 1], all[all.len() - 1]] {
         let (leader, _) = cluster.await_leader(&all, MAX_ELECTION_MS).await?;
         let pass_on = async {
             for _ in 0..MAX_TRANSFER_MS {
