@@ -15,7 +15,7 @@ mod lab5;
 pub(crate) mod lone;
 pub(crate) mod setup;
 pub(crate) mod snapshot_history;
-mod unanswered;
+pub(crate) mod unanswered;
 pub(crate) mod workload;
 
 use std::process::ExitCode;

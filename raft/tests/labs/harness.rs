@@ -30,12 +30,12 @@ where
     explain_early_win(scenario::judged(setup.setting(seed), observe, move |sim| main(sim, tally)))
 }
 
-/// Reports the bug instead of the stub if `become_leader` is reached before any vote has been requested. Students write
-/// that function after the ones that count votes.
+/// Reports the bug instead of the stub if a server wins before any vote has been requested. Students write the
+/// function that makes a server the leader after the ones that count votes; it is recognized by its instructions.
 fn explain_early_win(run: Run) -> Run {
     let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending else { return run };
     let asks = |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
-    if !stub.what.contains(": become_leader") || run.header.voters.len() < 2 || run.records.iter().any(asks) {
+    if !stub.what.contains(": become leader") || run.header.voters.len() < 2 || run.records.iter().any(asks) {
         return run;
     }
     let failure = unmet(

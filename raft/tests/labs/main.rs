@@ -3,7 +3,7 @@
 // The benchmarks include this program as a module.
 pub(crate) mod attack_scripts;
 pub(crate) mod ballots;
-mod check;
+pub(crate) mod check;
 pub(crate) mod chunks;
 pub(crate) mod clients;
 pub(crate) mod cluster;
