@@ -10,8 +10,7 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Timeout for a response, long enough for a busy machine.
@@ -71,16 +70,23 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 /// Ports outside the operating systems' ephemeral ranges, so they stay free until a server binds them.
 const PORTS: Range<u16> = 10_000..32_768;
 /// A counter for the ports tried by this process, starting at a random value. No port is returned twice.
-static PORTS_TRIED: LazyLock<AtomicU64> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
+static PORTS_TRIED: LazyLock<Mutex<u64>> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
 
-/// Returns `count` free addresses on this machine.
+/// Returns `count` free addresses on this machine. No other call returns a port between two of them, so the caller may pass
+/// the first to a program that searches upwards for free ports.
 ///
 /// # Errors
 /// Returns an error if there are not enough free ports.
 pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
-    let next = || {
-        let looked = PORTS_TRIED.fetch_add(1, Ordering::Relaxed) % PORTS.len() as u64;
-        TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + looked as u16))
+    let mut tried = PORTS_TRIED.lock().unwrap_or_else(PoisonError::into_inner);
+    // Start over early rather than wrap around in the middle of a range.
+    if *tried % PORTS.len() as u64 + 2 * count as u64 > PORTS.len() as u64 {
+        *tried = 0;
+    }
+    let mut next = || {
+        let offset = *tried % PORTS.len() as u64;
+        *tried += 1;
+        TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16))
     };
     // Hold all sockets until enough have been found.
     let held: Vec<_> = PORTS.filter_map(|_| next().ok()).take(count).collect();
@@ -101,4 +107,23 @@ pub fn http(port: u16, method: &str, path: &str, body: &str) -> Option<(u16, Str
     stream.read_to_string(&mut answer).ok()?;
     let (head, body) = answer.split_once("\r\n\r\n")?;
     Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::free_addresses;
+    use std::thread;
+
+    #[test]
+    fn concurrent_calls_get_separate_ranges() {
+        let reserve = || (0..50).map(|_| free_addresses(20).expect("ports")).collect::<Vec<_>>();
+        let reserved = thread::scope(|scope| {
+            let threads = [scope.spawn(reserve), scope.spawn(reserve), scope.spawn(reserve)];
+            threads.map(|thread| thread.join().expect("no panic")).concat()
+        });
+        let mut ranges: Vec<_> = reserved.iter().map(|free| (free[0].port(), free[19].port())).collect();
+        ranges.sort_unstable();
+        assert!(ranges.iter().all(|(first, last)| first < last), "{ranges:?}");
+        assert!(ranges.windows(2).all(|pair| pair[0].1 < pair[1].0), "{ranges:?}");
+    }
 }

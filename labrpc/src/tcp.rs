@@ -20,7 +20,7 @@ mod exchange;
 mod frames;
 mod server;
 
-pub use client::{Connection, Unreachable};
+pub use client::{Connection, MAX_BACKOFF, Unreachable};
 pub use server::{Listener, Server, answer, serve, serve_sockets};
 
 use crate::LocalBoxFuture;

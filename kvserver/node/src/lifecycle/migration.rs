@@ -38,8 +38,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The timeout for a response from another server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Longer than the maximum backoff of a connection (`labrpc::tcp::Connection`).
-const RECONNECT_DELAY: Duration = Duration::from_millis(550);
+/// After this delay, a connection's backoff has ended.
+const RECONNECT_DELAY: Duration = labrpc::tcp::MAX_BACKOFF.saturating_add(Duration::from_millis(50));
 /// The interval at which a server without a leader checks whether the others run the store.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a server keeps running after it learns that the migration entry is committed, so that the other servers
