@@ -24,6 +24,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, timeout};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
+/// The longest time that a connection waits before it tries to connect again.
 pub const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A request was not sent because there is no connection. Wrapped in [`RpcError::Send`].
