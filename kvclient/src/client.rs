@@ -131,13 +131,17 @@ impl KvClient {
         let recorder = self.host.recorder();
         recorder.record(Event::Invoke { op, call: Box::new(request.call.clone()) }, None, None);
         let result = self.clerk.operate(request).await;
-        let outcome = match &result {
-            Ok(outcome) => outcome.clone(),
-            Err(KvError::NoQuorum { .. } | KvError::TooLarge(_)) => KvOutcome::Failed {},
-            Err(KvError::Unknown { .. } | KvError::Nonsense { .. }) => KvOutcome::Unknown {},
-        };
-        recorder.record(Event::Return { op, outcome }, None, None);
+        recorder.record(Event::Return { op, outcome: outcome(&result) }, None, None);
         result
+    }
+}
+
+/// Returns the outcome that is recorded for an operation with this result.
+pub(crate) fn outcome(result: &Result<KvOutcome, KvError>) -> KvOutcome {
+    match result {
+        Ok(outcome) => outcome.clone(),
+        Err(KvError::NoQuorum { .. } | KvError::TooLarge(_)) => KvOutcome::Failed {},
+        Err(KvError::Unknown { .. } | KvError::Nonsense { .. }) => KvOutcome::Unknown {},
     }
 }
 

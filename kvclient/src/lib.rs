@@ -26,6 +26,7 @@ mod deprecated;
 mod patience;
 pub mod protocol;
 pub mod remote;
+pub mod shards;
 
 pub use client::{KvClient, KvError, Patience};
 

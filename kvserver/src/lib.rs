@@ -23,10 +23,12 @@ mod alone;
 mod coordinator;
 mod deprecated;
 mod limits;
+mod live_machine;
 mod machine;
 mod replica;
 mod server;
 mod service;
+pub mod shards;
 mod snapshot;
 mod start;
 

@@ -5,6 +5,7 @@
 //! which may be newer than a snapshot that was encoded earlier; checking at the next restart, which may never happen.
 
 use crate::machine::Machine;
+use crate::shards::GroupState;
 use kvclient::protocol::Request;
 use labrpc::schema::{Event, state_digest};
 use labrpc::{Host, decode};
@@ -17,12 +18,18 @@ use std::rc::Rc;
 pub struct Replica {
     pub(crate) raft: Raft,
     pub(crate) host: Rc<dyn Host>,
+    pub(crate) group: Option<Rc<GroupState>>,
 }
 
 impl Replica {
     /// Passes Raft the service's state as of `index`, which must have been delivered. Raft then deletes the log up to
     /// that index.
     pub fn snapshot(&self, index: Index, data: Vec<u8>) {
+        if let Some(group) = &self.group {
+            // In lab 6, the lab 3 code decides when to take a snapshot, and the group decides what it contains.
+            let (index, data) = group.save();
+            return self.raft.snapshot(index, data);
+        }
         // Without a trace, decoding the snapshot would be wasted work.
         if self.host.recorder().is_enabled() {
             let digest = state_digest(Machine::restore(&data).keys());

@@ -6,13 +6,16 @@
 //! any entry that executes the operation on this server completes the request. Rejected: waiting on the index that the
 //! proposal returns, because the entry may already have been executed by then.
 
+use crate::live_machine::LiveMachine;
 use crate::machine::Machine;
+use crate::shards::GroupState;
 use kvclient::protocol::{KvOutcome, Op, Request};
-use labrpc::schema::{Event, state_digest};
+use labrpc::schema::{Event, shard_of, state_digest};
 use labrpc::{Recorder, decode, encode};
 use raft::Delivery;
 use raft::core::{Index, Snap, Term};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -43,7 +46,7 @@ impl MachineHooks for NoHooks {
 }
 
 pub(crate) struct Service {
-    pub(crate) machine: Machine,
+    pub(crate) machine: LiveMachine,
     /// The index of the last executed entry. Starts at 0; never decreases.
     pub(crate) applied: Index,
     /// The term of that entry.
@@ -64,19 +67,33 @@ impl Service {
         Service { machine, applied, term, waiting, tidy_at: MIN_CLEANUP, hooks }
     }
 
+    /// Makes the log drive a group's shards instead of a single machine.
+    pub(crate) fn for_group(mut self, group: Rc<GroupState>) -> Service {
+        self.machine.group = Some(group);
+        self
+    }
+
     /// Processes a delivery. Returns true if it was a command, which means that the log has grown.
     pub(crate) fn deliver(&mut self, delivery: Delivery, recorder: &Recorder) -> bool {
         match delivery {
             Delivery::Command { index, term, command } => {
                 self.term = term;
-                // These servers only ever propose requests, so decoding cannot fail.
+                if self.machine.group.as_ref().is_some_and(|group| group.execute_command(index, &command)) {
+                    self.applied = index;
+                    return true;
+                }
+                // Every other entry is a request, so decoding cannot fail.
                 let Ok(request) = decode::<Request>(&command) else { return false };
                 self.execute(index, &command, request, recorder);
                 true
             }
             Delivery::Snapshot(snap) => {
-                self.machine = self.hooks.restore(&snap);
                 (self.applied, self.term) = (snap.index, snap.term);
+                if let Some(group) = &self.machine.group {
+                    group.restore(snap.index, &snap.data);
+                    return false;
+                }
+                self.machine.unsharded = self.hooks.restore(&snap);
                 if recorder.is_enabled() {
                     let digest = state_digest(self.machine.keys());
                     recorder.record(Event::StateRestored { index: snap.index, digest }, None, None);
@@ -87,12 +104,19 @@ impl Service {
     }
 
     fn execute(&mut self, index: Index, command: &[u8], request: Request, recorder: &Recorder) {
-        let outcome = self.hooks.execute(&mut self.machine, index, &request);
+        let outcome = match &self.machine.group {
+            Some(group) => group.execute(&request),
+            None => self.hooks.execute(&mut self.machine, index, &request),
+        };
         let Request { op, call } = request;
+        let shard = shard_of(call.key());
         self.applied = index;
         if recorder.is_enabled() {
             let (operation, call, told) = (xxh3_64(command), Box::new(call), outcome.clone());
             recorder.record(Event::Executed { index, operation, op, call, outcome: told }, None, None);
+        }
+        if let Some(group) = &self.machine.group {
+            group.record_entry(index, shard);
         }
         for waiter in self.waiting.remove(&op).unwrap_or_default() {
             // Sending fails if the request was abandoned, in which case it needs no response.

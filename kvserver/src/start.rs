@@ -73,7 +73,8 @@ impl KvServer {
         config: Config,
         limits: Limits,
     ) -> Result<KvServer, StartError> {
-        KvServer::start_with_raft(host.clone(), me, peers, limits, Box::new(NoHooks), |ends, deliver| {
+        let service = Service::new(Box::new(NoHooks));
+        KvServer::start_with_raft(host.clone(), me, peers, limits, service, |ends, deliver| {
             Raft::start(host, me, ends, config, deliver)
         })
     }
@@ -92,27 +93,28 @@ impl KvServer {
         store: Box<dyn Store>,
         hooks: Box<dyn MachineHooks>,
     ) -> Result<KvServer, StartError> {
-        KvServer::start_with_raft(host.clone(), me, peers, limits, hooks, |ends, deliver| {
+        KvServer::start_with_raft(host.clone(), me, peers, limits, Service::new(hooks), |ends, deliver| {
             Raft::start_from(host, me, ends, config, store, deliver)
         })
     }
 
-    fn start_with_raft(
+    pub(crate) fn start_with_raft(
         host: Rc<dyn Host>,
         me: Server,
         peers: Vec<PeerEnds>,
         limits: Limits,
-        hooks: Box<dyn MachineHooks>,
+        service: Service,
         start: impl FnOnce(Vec<(Server, RaftEnd)>, Deliver) -> Result<Raft, StartError>,
     ) -> Result<KvServer, StartError> {
         let remote = |peer: &PeerEnds| (peer.server, Remote::new(host.clone(), peer.server, peer.kv.clone()));
+        let group = service.machine.group.clone();
         let server = KvServer(Rc::new(Shared {
             me,
             host: host.clone(),
             limits,
             peers: peers.iter().map(remote).collect(),
             raft: OnceCell::new(),
-            service: SharedCell::new(Service::new(hooks)),
+            service: SharedCell::new(service),
             waiting: Cell::new(0),
             snapshot_at: Cell::new(0),
         }));
@@ -125,7 +127,7 @@ impl KvServer {
         });
         let raft = start(peers.into_iter().map(|peer| (peer.server, peer.raft)).collect(), deliver)?;
         // Cannot fail: nothing else sets it.
-        let _ = server.raft.set(Replica { raft, host: host.clone() });
+        let _ = server.raft.set(Replica { raft, host: host.clone(), group });
         let announcing = server.clone();
         host.spawn(Box::pin(async move { announcing.announce().await }));
         Ok(server)

@@ -66,7 +66,7 @@ pub enum Command {
     Play(PlayArguments),
     /// Control your own Raft servers in the browser, one message, timer or crash at a time.
     #[command(
-        after_help = "Examples:\n  cargo labs step\n  cargo labs step lab2b_09_catch_up 3\n  cargo labs step figure8\n  cargo labs step my.script"
+        after_help = "Examples:\n  cargo labs step\n  cargo labs step lab2b_09_catch_up 3\n  cargo labs step figure8\n  cargo labs step my.script\n  cargo labs step lab6    (moves shards, in the terminal)"
     )]
     Step(StepArguments),
     /// Answer questions about your own code: what does it do next, and what if one line were different?

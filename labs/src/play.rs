@@ -5,8 +5,9 @@ use crate::cli::PlayArguments;
 use crate::error::CliError;
 use crate::explore;
 use crate::replay::{trace_rows, writable_file};
+use crate::step::shards;
 use crate::table;
-use crate::targets::Binary;
+use crate::targets::{Binary, Workspace};
 use scenario::line::{Line, RunLine, RunVerdict};
 use std::path::Path;
 use std::process::ExitCode;
@@ -18,7 +19,10 @@ pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     let script =
         script.map_err(|why| CliError::usage(format!("cannot open the script {}: {why}", path.display())))?;
     let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
-    let (program, _) = explore::build_explorer()?;
+    let program = match shards::read_script(&script) {
+        Some(_) => shards::build(&Workspace::current()?)?,
+        None => explore::build_explorer()?.0,
+    };
     let played = program.play(&script, trace.as_deref())?;
     if played.verdict != RunVerdict::Pass {
         println!("{}", played.report.as_deref().unwrap_or_default().trim_end());

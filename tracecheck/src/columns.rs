@@ -177,7 +177,7 @@ impl<'a> Table<'a> {
 }
 
 /// Formats a time in seconds, with as many decimal places as fit in seven characters.
-fn format_seconds(t_ns: u64) -> String {
+pub(crate) fn format_seconds(t_ns: u64) -> String {
     let (whole, rest) = (t_ns / 1_000_000_000, t_ns % 1_000_000_000);
     if whole < 1_000 {
         format!("{whole}.{:04}", rest / 100_000)

@@ -3,6 +3,7 @@
 //! The judge adds each record to the context before any rule sees it. The context itself performs no checks.
 
 mod clients;
+mod clusters;
 mod commits;
 mod links;
 mod log;
@@ -10,6 +11,7 @@ mod members;
 mod per_server;
 mod replica;
 mod server;
+pub(crate) mod shards;
 
 pub(crate) use clients::{Clients, Invocation, LastOperation, is_client, op_of};
 pub(crate) use commits::Commit;
@@ -23,11 +25,13 @@ pub(crate) use server::{DiskState, ServerView, Step, Trigger};
 use crate::order::{Admission, Order, StampError};
 use crate::quorum::ServerSet;
 use crate::wording::pluralize;
+use clusters::Parked;
 use commits::Commits;
 use links::Links;
 use replica::Moment;
+use shards::Shards;
 use std::collections::BTreeMap;
-use tracecheck_schema::{Durability, Event, Header, Kind, Node, Record, Server, Stamp, State, Term};
+use tracecheck_schema::{Durability, Event, GroupId, Header, Kind, Node, Record, Server, Stamp, State, Term};
 
 /// A VoteRequest record.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +75,10 @@ pub(crate) struct Context {
     pub(crate) run_end: Option<RunEnd>,
     pub(crate) commits: Commits,
     pub(crate) clients: Clients,
+    pub(crate) shards: Shards,
+    /// The group that the current record is about. Members, commits, logs and votes are those of this group.
+    pub(crate) group: Option<GroupId>,
+    parked: BTreeMap<GroupId, Parked>,
     /// All servers in the run, including those that start later.
     pub(crate) all_servers: Vec<Server>,
     /// The servers simulated by the test.
@@ -103,6 +111,9 @@ impl Context {
             run_end: None,
             commits: Commits::default(),
             clients: Clients::default(),
+            shards: Shards::default(),
+            group: None,
+            parked: BTreeMap::new(),
             all_servers: header.servers.clone(),
             scripted: ServerSet::from_slice(&header.scripted),
             servers: PerServer::default(),
@@ -133,6 +144,11 @@ impl Context {
             return false;
         }
         self.clients.observe(record);
+        self.shards.observe(record);
+        if let Event::GroupFormed { group, servers } = &record.event {
+            self.parked.entry(*group).or_insert_with(|| Parked::new(servers));
+        }
+        self.select(self.shards.group_of(record));
         if let Some(server) = record.server() {
             let begins_step = self.update_server(server, record);
             self.update_replica(server, record, begins_step);

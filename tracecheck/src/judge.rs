@@ -1,11 +1,12 @@
 //! Judges one run: passes each record to the rules that need it, and turns their reports into verdicts.
 
 use crate::context::Context;
-use crate::rule::{End, Rule, RuleInfo, Tally, Wants};
+use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
 use crate::rules::{UnknownRule, rules};
 use crate::verdict::{Verdict, Verdicts, Violation};
 use crate::wording::pluralize;
-use tracecheck_schema::{Action, Header, Record};
+use std::collections::BTreeMap;
+use tracecheck_schema::{Action, GroupId, Header, Record};
 
 /// The judge of one run.
 ///
@@ -31,11 +32,38 @@ pub struct Judge {
 
 struct ActiveRule {
     info: &'static RuleInfo,
+    scope: Scope,
     rule: Box<dyn Rule>,
+    /// The rule's state for each group, if its scope is a cluster.
+    groups: BTreeMap<GroupId, Box<dyn Rule>>,
     tally: Tally,
 }
 
 impl ActiveRule {
+    fn new(info: &'static RuleInfo) -> ActiveRule {
+        let (scope, rule) = (Scope::of(info.id), (info.make)());
+        ActiveRule { info, scope, rule, groups: BTreeMap::new(), tally: Tally::default() }
+    }
+
+    fn observe(&mut self, cx: &Context, record: &Record) {
+        let rule = match (cx.group, self.scope) {
+            (None, _) | (_, Scope::Run) => &mut self.rule,
+            (Some(group), Scope::Cluster) => self.groups.entry(group).or_insert_with(self.info.make),
+            (Some(_), Scope::Unsharded) => return,
+        };
+        rule.observe(cx, record, &mut self.tally);
+    }
+
+    fn finish(&mut self, cx: &mut Context, end: End) {
+        let groups = self.groups.iter_mut().map(|(group, rule)| (Some(*group), rule));
+        for (group, rule) in std::iter::once((None, &mut self.rule)).chain(groups) {
+            if self.tally.failure.is_none() {
+                cx.select(group);
+                rule.finish(cx, end, &mut self.tally);
+            }
+        }
+    }
+
     fn violation(&self) -> Option<Violation> {
         self.tally.failure.as_ref().map(|failure| Violation::new(self.info, failure))
     }
@@ -78,8 +106,7 @@ impl Judge {
     }
 
     fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
-        let active: Vec<ActiveRule> =
-            infos.map(|info| ActiveRule { info, rule: (info.make)(), tally: Tally::default() }).collect();
+        let active: Vec<ActiveRule> = infos.map(ActiveRule::new).collect();
         Judge { cx: Context::new(header), rules_by_action: index_by_action(&active), active }
     }
 
@@ -105,7 +132,7 @@ impl Judge {
             if active.tally.failure.is_some() || !(in_sequence || active.rule.sees_repeats()) {
                 continue;
             }
-            active.rule.observe(&self.cx, record, &mut active.tally);
+            active.observe(&self.cx, record);
             if active.tally.failure.is_some() && first.is_none() {
                 first = Some(usize::from(place));
             }
@@ -126,9 +153,7 @@ impl Judge {
     pub fn finish(mut self, end: End) -> Verdicts {
         let mut verdicts = Vec::with_capacity(self.active.len());
         for mut active in self.active.drain(..) {
-            if active.tally.failure.is_none() {
-                active.rule.finish(&self.cx, end, &mut active.tally);
-            }
+            active.finish(&mut self.cx, end);
             verdicts.push((active.info, verdict(&self.cx, end, &active)));
         }
         Verdicts(verdicts)

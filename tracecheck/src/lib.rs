@@ -30,6 +30,7 @@ pub mod read;
 pub mod sequence;
 pub mod shiviz;
 pub mod stats;
+pub mod story;
 pub mod view;
 
 pub use columns::{ColumnOptions, columns};

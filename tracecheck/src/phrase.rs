@@ -1,7 +1,9 @@
 //! A short phrase for each event, for tables and columns.
 
 use crate::wording::{ellipsize, escape_control, server_or_none, timer_name};
-use tracecheck_schema::{EntryId, Event, Index, Record, RejectReason, Says, Server};
+use tracecheck_schema::{
+    EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus,
+};
 
 /// The default width of a phrase, in characters. Phrases wrap in narrower columns.
 const DEFAULT_WIDTH: usize = 60;
@@ -43,6 +45,7 @@ pub(crate) fn phrase_within(record: &Record, room: usize) -> String {
         Event::TimerFired { timer: fired } => format!("{} fires", timer_name(*fired)),
         other => log_phrase(other)
             .or_else(|| service_phrase(other, room.max(DEFAULT_WIDTH)))
+            .or_else(|| shard_phrase(other).map(|text| escape_control(&text)))
             .unwrap_or_else(|| network_phrase(other)),
     }
 }
@@ -95,6 +98,57 @@ fn service_phrase(event: &Event, room: usize) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+/// Describes the events of a sharded store.
+fn shard_phrase(event: &Event) -> Option<String> {
+    Some(match event {
+        Event::GroupFormed { group, servers } => {
+            format!(
+                "{group} consists of{}",
+                servers.iter().map(|server| format!(" {server}")).collect::<String>()
+            )
+        }
+        Event::LayoutStored { by, layout } => {
+            let which = if layout.next.is_some() { "next" } else { "current" };
+            format!("stores configuration {} as {which}, for {by}", layout.latest().number)
+        }
+        Event::LayoutRead { current, next: None } => format!("reads configuration {current}"),
+        Event::LayoutRead { current, next: Some(next) } => {
+            format!("reads configurations {current} and {next}")
+        }
+        Event::ControllerStart { task } => format!("controller starts: {task}"),
+        Event::ControllerCrash {} => "✗ controller crashes".to_owned(),
+        Event::ControllerCut { is_cut: true } => "✗ controller is cut off".to_owned(),
+        Event::ControllerCut { is_cut: false } => "controller is reconnected".to_owned(),
+        Event::ShardCommand { index, shard, config, step, reply, .. } => {
+            format!("executes {index}: {step} shard {shard} for configuration {config}: {reply}")
+        }
+        Event::ShardState { shard, holding, .. } => format!("shard {shard} is {holding}"),
+        Event::ShardsSaved { index, shards } => format!("saves up to {index}: {}", format_shards(shards)),
+        Event::ShardsRestored { index: 0, shards } => format!("initially {}", format_shards(shards)),
+        Event::ShardsRestored { index, shards } => {
+            format!("restores up to {index}: {}", format_shards(shards))
+        }
+        Event::WrongGroup { op, shard, group } => {
+            format!("{group} refuses {op}: does not serve shard {shard}")
+        }
+        Event::ShardsSettled {} => "old shards must be deleted by now".to_owned(),
+        Event::ShardSend { to, shard, what } => format!("→ {to} shard {shard}: {what}"),
+        Event::ShardRecv { from, shard, what } => format!("← {from} shard {shard}: {what}"),
+        _ => return None,
+    })
+}
+
+/// Formats what a server has: `serves 0 1 2, frozen 3`.
+pub(crate) fn format_shards(shards: &[(Shard, Holding)]) -> String {
+    let with = |status: ShardStatus| -> String {
+        let found = shards.iter().filter(|(_, holding)| holding.status == status);
+        found.map(|(shard, _)| format!(" {shard}")).collect()
+    };
+    let (served, frozen) = (with(ShardStatus::Serving), with(ShardStatus::Frozen));
+    let served = if served.is_empty() { " no shard" } else { &served };
+    format!("serves{served}{}{frozen}", if frozen.is_empty() { "" } else { ", frozen" })
 }
 
 /// Describes log, disk and snapshot events.

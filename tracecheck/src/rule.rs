@@ -57,6 +57,29 @@ pub(crate) enum Wants {
     Only(&'static [Action]),
 }
 
+/// What a rule judges in a run with several groups.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Scope {
+    /// The run as a whole.
+    Run,
+    /// Each group separately.
+    Cluster,
+    /// Only the servers that belong to no group.
+    Unsharded,
+}
+
+impl Scope {
+    pub(crate) fn of(id: &str) -> Scope {
+        match id {
+            "T1" | "T2" | "T3" | "K1" | "K2" | "K3" | "K6" | "K7" => Scope::Run,
+            "G1" | "G2" | "G3" | "G4" | "G5" | "G6" => Scope::Run,
+            // One group's log does not determine its results, because shards arrive with data. G2 and G5 judge them.
+            "K5" => Scope::Unsharded,
+            _ => Scope::Cluster,
+        }
+    }
+}
+
 /// The state of a rule during one run.
 pub(crate) trait Rule {
     /// Judges a record. The context already includes it.
@@ -129,9 +152,9 @@ impl Tally {
 
 /// The rules that protect acknowledged data. Violations of the other rules only waste time or messages, or make the
 /// trace harder to read.
-const DATA_SAFETY_RULES: [&str; 26] = [
+const DATA_SAFETY_RULES: [&str; 30] = [
     "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10", "L11",
-    "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7",
+    "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7", "G1", "G2", "G4", "G5",
 ];
 
 /// Whether a cluster that violates this rule can lose or corrupt acknowledged data.

@@ -12,6 +12,7 @@ fn every_event() -> Vec<Event> {
     let (server_id, candidate_server_id, term) = (s(1), s(2), 3);
     let entries = vec![EntryId(1, 2, u64::MAX), EntryId(2, 2, 0)];
     let mut events = service_events();
+    events.extend(shard_events());
     events.extend([
         Event::ServerStart { server_id },
         Event::ServerJoining { server_id },
@@ -82,6 +83,23 @@ fn every_event() -> Vec<Event> {
         Event::RunEnd { records: u64::MAX, completed: true },
     ]);
     events
+}
+
+/// Returns the events of a sharded store.
+fn shard_events() -> Vec<Event> {
+    let (what, op) = (|| "\"Freeze\"".to_owned(), Op { client_id: 1, op_id: 2 });
+    let script = Script::sharded().moves("a").saves(11, 3, crate::script::frozen("a")).clone();
+    let others = [
+        Event::LayoutRead { current: 1, next: Some(2) },
+        Event::ControllerStart { task: what() },
+        Event::ControllerCrash {},
+        Event::ControllerCut { is_cut: true },
+        Event::WrongGroup { op, shard: 9, group: tracecheck::schema::GroupId(255) },
+        Event::ShardsSettled {},
+        Event::ShardSend { to: s(1).into(), shard: 0, what: what() },
+        Event::ShardRecv { from: Node::Client(3), shard: 0, what: what() },
+    ];
+    script.records.into_iter().map(|record| record.event).chain(others).collect()
 }
 
 /// Returns client and service events that cover every call, outcome and kind of message.

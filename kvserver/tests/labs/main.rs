@@ -1,4 +1,4 @@
-//! The graded tests of labs 1, 3 and 5, in one test binary. `cargo test -p kvserver lab1` runs the tests for a single
+//! The graded tests of labs 1, 3, 5 and 6, in one test binary. `cargo test -p kvserver lab1` runs the tests for a single
 //! part.
 
 // The benchmark includes this program as a module.
@@ -12,6 +12,7 @@ mod lab1;
 mod lab3a;
 mod lab3b;
 mod lab5;
+mod lab6;
 pub(crate) mod lone;
 pub(crate) mod setup;
 pub(crate) mod snapshot_history;
@@ -21,10 +22,10 @@ pub(crate) mod workload;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    scenario::main(&scenarios(), lab5::with_processes(kit::tests()))
+    scenario::main_with_scripts(&scenarios(), lab5::with_processes(kit::tests()), lab6::play)
 }
 
-/// All scenarios of labs 1, 3 and 5, grouped by part and ordered by difficulty.
+/// All scenarios of labs 1, 3, 5 and 6, grouped by part and ordered by difficulty.
 fn scenarios() -> Vec<scenario::Scenario> {
-    [lab1::scenarios(), lab3a::scenarios(), lab3b::scenarios(), lab5::scenarios()].concat()
+    [lab1::scenarios(), lab3a::scenarios(), lab3b::scenarios(), lab5::scenarios(), lab6::scenarios()].concat()
 }

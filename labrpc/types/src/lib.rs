@@ -5,6 +5,8 @@
 
 mod kv;
 mod raft;
+mod shards;
 
 pub use kv::{KvCall, KvOutcome, Op, client_ids};
 pub use raft::{Durability, Index, ParseServerError, Role, Server, Term, Timer};
+pub use shards::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};

@@ -1,11 +1,12 @@
 //! Selects the few events that a report shows, and renders them as a table with a column for each node.
 
-use crate::judge::Focus;
+use crate::judge::{Failure, Focus};
 use crate::scenario::Run;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use tracecheck::story::{Story, shard_of_failure};
 use tracecheck::{ColumnOptions, Witness, columns};
-use tracecheck_schema::{Event, Node, Record, Stamp, Trace};
+use tracecheck_schema::{Event, Node, Record, Shard, Stamp, Trace};
 
 /// Maximum number of lines in the table, so that a report fits on one screen.
 const MAX_LINES: usize = 22;
@@ -27,6 +28,24 @@ const ROWS_BEFORE: usize = 3;
 /// Maximum age of a change that [`Focus::LastChanges`] shows, in virtual nanoseconds. This spans many election
 /// timeouts.
 const MAX_AGE_NS: u64 = 4_000_000_000;
+
+/// Number of events in the story of a shard.
+const STORY_EVENTS: usize = 13;
+
+/// Returns the shard that the failure is about, if there is one.
+pub(crate) fn shard(run: &Run, failure: &Failure) -> Option<Shard> {
+    shard_of_failure(&run.records, failure.witnesses()?, failure.sentence())
+}
+
+/// Renders the story of that shard.
+pub(crate) fn story(run: &Run, failure: &Failure, width: usize) -> Option<String> {
+    let (shard, witnesses) = (shard(run, failure)?, failure.witnesses()?);
+    let printed = prints(&run.records).rev().take(MAX_PRINTS);
+    let printed: Vec<Stamp> = printed.map(|place| run.records[place].at).collect();
+    let mut story = Story::new(shard, witnesses).including(printed);
+    run.records.iter().for_each(|record| story.push(record));
+    Some(story.render(width, STORY_EVENTS))
+}
 
 /// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing to show.
 pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {

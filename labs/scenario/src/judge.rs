@@ -44,6 +44,14 @@ impl Failure {
         self.lines.first().map_or("", |(_, sentence)| sentence)
     }
 
+    /// Returns the records that show the failure, if it is of a kind that has any.
+    pub(crate) fn witnesses(&self) -> Option<&[Witness]> {
+        match &self.focus {
+            Focus::Witnesses(witnesses) | Focus::LastChanges(witnesses) => Some(witnesses),
+            Focus::Nothing | Focus::LastEvents(_) => None,
+        }
+    }
+
     /// Returns the source location if this failure is a panic.
     pub(crate) fn place(&self) -> Option<&str> {
         self.lines.iter().find(|(label, _)| *label == "location").map(|(_, place)| place.as_str())

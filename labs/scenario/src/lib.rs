@@ -65,7 +65,7 @@ pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
 pub use shrink::ddmin;
 pub use text::{list, shell_word};
 pub use thread_errors::{StuckThread, run_unsimulated};
-pub use tools::{Exploration, ExplorationOutcome, Explore, Preset, Tools};
+pub use tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 pub use trials::ExtraTest;
 pub use world::{ScenarioResult, Setting, judged};
 
@@ -100,6 +100,12 @@ const STUDENT_FILES: &str = include_str!("../../student-files.toml");
 /// Like [`main`], for a test target that also offers `tools` to `cargo labs`.
 pub fn main_with(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Option<&Tools>) -> ExitCode {
     initialize_and_run(|| run_command_line(scenarios, others, tools))
+}
+
+/// Like [`main`], for a test target that can play scripts but has no other [`Tools`].
+pub fn main_with_scripts(scenarios: &[Scenario], others: Vec<ExtraTest>, play: Play) -> ExitCode {
+    tool_commands::PLAY.get_or_init(|| play);
+    main(scenarios, others)
 }
 
 /// The `main` of a program that only supports `--raftlab cores SOCKET`.

@@ -50,7 +50,9 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     for (label, text) in &failure.lines {
         append_row(&mut out, label, text);
     }
-    let events = event_table::render(run, &failure.focus, WIDTH - INDENT.len());
+    let width = WIDTH - INDENT.len();
+    let events = event_table::story(run, failure, width)
+        .unwrap_or_else(|| event_table::render(run, &failure.focus, width));
     if !events.is_empty() {
         out.push_str(&format!("\n{}\n", textwrap::indent(events.trim_end_matches('\n'), INDENT)));
     }
@@ -78,6 +80,13 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
+        if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
+            append_unwrapped_row(
+                &mut out,
+                "story",
+                &format!("cargo tracecheck shard {} {shard}", shell_word(path)),
+            );
+        }
     }
     out
 }

@@ -6,9 +6,13 @@ use crate::judge::Focus;
 use crate::scenario::Run;
 use tracecheck_schema::{Event, Record, Role, Server, State};
 
-/// Returns one line per server, or no lines if no server recorded a state.
+/// Returns one line per server, or per group in a sharded run. Returns no lines if no server recorded a state.
 pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
     let records = &run.records[..records_until_failure(run, focus)];
+    let groups = tracecheck::story::group_states(records);
+    if !groups.is_empty() {
+        return groups.into_iter().map(|(group, state)| format!("{group}  {state}")).collect();
+    }
     let (played, real): (Vec<Server>, Vec<Server>) =
         run.header.servers.iter().partition(|server| run.header.scripted.contains(server));
     let states: Vec<(Server, Option<State>)> =

@@ -7,15 +7,18 @@ use crate::output::print;
 use crate::scenario::{Ending, Run, Scenario};
 use crate::text::shell_word;
 use crate::thread_errors::StuckThread;
-use crate::tools::{Exploration, ExplorationOutcome, Explore, Preset, Tools};
+use crate::tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 use crate::{moment, process, trace_file};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// The start of a counterexample's script.
 const COUNTEREXAMPLE: &str = "# A shortest history that breaks ";
 /// The source cited for every script's implicit expectation that its next step is possible.
 const STEP_SOURCE: &str = "the script";
+
+/// Plays the scripts of a test target without [`Tools`].
+pub(crate) static PLAY: OnceLock<Play> = OnceLock::new();
 
 /// Prints an error as an output line, which `cargo labs` shows.
 pub(crate) fn print_error(served: Result<(), String>) -> Result<(), String> {
@@ -24,7 +27,10 @@ pub(crate) fn print_error(served: Result<(), String>) -> Result<(), String> {
 
 /// Executes `play --script FILE [--trace-file FILE] [--cores SOCKET] [--moments-after COUNT]`.
 pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> Result<(), String> {
-    let play = tools.ok_or("this test target cannot play scripts")?.play;
+    let play = tools
+        .map(|tools| tools.play)
+        .or(PLAY.get().copied())
+        .ok_or("this test target cannot play scripts")?;
     let (mut file, mut trace, mut cores) = (None, None, None);
     parse_options(arguments, |option, value| match option {
         "--script" => set(&mut file, value),

@@ -8,7 +8,7 @@ use crate::scenario::Run;
 #[derive(Clone, Copy, Debug)]
 pub struct Tools {
     /// Plays a script, given as text. Returns an error message if the script is invalid.
-    pub play: fn(text: &str) -> Result<Run, String>,
+    pub play: Play,
     /// Returns the named sets of bounds.
     pub presets: fn() -> Vec<Preset>,
     /// Explores all runs within the given bounds.
@@ -18,6 +18,9 @@ pub struct Tools {
     /// Starts a server in a separate process.
     pub answer: fn() -> RequestHandler,
 }
+
+/// Plays a script, given as text.
+pub type Play = fn(text: &str) -> Result<Run, String>;
 
 /// Explores all runs within the bounds, which are given as text. Returns an error message if the text is invalid. With
 /// `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress` periodically.

@@ -4,7 +4,7 @@
 //! report's summary first. Rejected: storing the reason in a separate file, because trace files are shared on their
 //! own.
 
-use crate::judge::{Failure, Focus};
+use crate::judge::Failure;
 use crate::line::CauseKind;
 use crate::scenario::Run;
 use labrpc::JsonLines;
@@ -66,10 +66,7 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
 /// Returns why the run failed, or `None` for a rule violation, which can be rediscovered by judging the trace.
 fn failure_reason(failure: &Failure) -> Option<Failed> {
     let (sentence, rest) = (failure.sentence(), failure.lines.get(1..)?);
-    let witnesses = match &failure.focus {
-        Focus::Witnesses(witnesses) | Focus::LastChanges(witnesses) => &witnesses[..],
-        Focus::Nothing | Focus::LastEvents(_) => &[],
-    };
+    let witnesses = failure.witnesses().unwrap_or_default();
     let (sentence, expected) = match failure.kind {
         CauseKind::Rule => return None,
         // The location of a panic is more useful than the second sentence.

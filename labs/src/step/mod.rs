@@ -11,6 +11,7 @@
 
 mod http;
 mod session;
+pub(crate) mod shards;
 
 use crate::cli::StepArguments;
 use crate::error::CliError;
@@ -69,6 +70,17 @@ struct Shared {
 /// Runs the command until the user stops it.
 pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
+    let sharded =
+        |what: &String| shards::read_script(Path::new(what)).or(what.starts_with("lab6").then(Vec::new));
+    if let Some(steps) = arguments.what.as_ref().and_then(sharded) {
+        if arguments.export.is_some() || arguments.seed.is_some() {
+            return Err(CliError::usage(
+                "lab 6 is stepped in the terminal, from a fresh store: run `cargo labs step lab6`. To inspect a test's \
+                 run, use `cargo labs replay`",
+            ));
+        }
+        return shards::main(&workspace, steps);
+    }
     let program = match &arguments.binary {
         Some(path) => {
             let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());

@@ -3,9 +3,9 @@
 //! To add an event, add a line with its trace, name and fields to the list at the end of this file. The macro above the
 //! list generates the enum, the names, and the JSON serialization code.
 
+use crate::{GroupId, Holding, Kind, KvKind, Layout, RejectReason, Says, Shard};
 use crate::{Index, KvCall, KvOutcome, Node, Op, Server, Stamp, Term, Timer};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::marker::PhantomData;
 
 /// Which of the course's traces an event belongs to.
@@ -48,141 +48,6 @@ pub struct Failed {
     pub expected: Option<String>,
     /// The records that demonstrate the failure, each with a note.
     pub witnesses: Vec<(Stamp, String)>,
-}
-
-/// The kind of a Raft message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Kind {
-    /// PreVote: asks whether the receiver would vote for the sender in the next term.
-    PreVoteRequest,
-    /// The reply to a PreVote.
-    PreVoteReply,
-    /// RequestVote (Figure 2).
-    VoteRequest,
-    /// The reply to a RequestVote.
-    VoteReply,
-    /// AppendEntries (Figure 2), with or without entries.
-    AppendRequest,
-    /// The reply to an AppendEntries.
-    AppendReply,
-    /// InstallSnapshot (Figure 13).
-    InstallRequest,
-    /// The reply to an InstallSnapshot.
-    InstallReply,
-    /// TimeoutNow: a leader transfers leadership, and the receiver starts an election immediately (thesis §3.10).
-    TimeoutNowRequest,
-    /// The reply to a TimeoutNow.
-    TimeoutNowReply,
-}
-
-impl Kind {
-    /// Returns the paper's name for the message, preceded by "a" or "an".
-    pub fn phrase(self) -> &'static str {
-        match self {
-            Kind::PreVoteRequest => "a PreVote request",
-            Kind::PreVoteReply => "a PreVote reply",
-            Kind::VoteRequest => "a RequestVote RPC",
-            Kind::VoteReply => "a RequestVote reply",
-            Kind::AppendRequest => "an AppendEntries RPC",
-            Kind::AppendReply => "an AppendEntries reply",
-            Kind::InstallRequest => "an InstallSnapshot RPC",
-            Kind::InstallReply => "an InstallSnapshot reply",
-            Kind::TimeoutNowRequest => "a TimeoutNow request",
-            Kind::TimeoutNowReply => "a TimeoutNow reply",
-        }
-    }
-
-    /// Whether this is a reply.
-    pub fn is_reply(self) -> bool {
-        matches!(
-            self,
-            Kind::PreVoteReply
-                | Kind::VoteReply
-                | Kind::AppendReply
-                | Kind::InstallReply
-                | Kind::TimeoutNowReply
-        )
-    }
-}
-
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
-}
-
-/// The kind of a key/value service message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum KvKind {
-    /// A client's request to a server.
-    Request,
-    /// The server's response to a client.
-    Reply,
-    /// A client's request that one server forwards to another.
-    Forward,
-    /// The response to a forwarded request.
-    ForwardReply,
-}
-
-impl KvKind {
-    /// Whether this is a response.
-    pub fn is_reply(self) -> bool {
-        matches!(self, KvKind::Reply | KvKind::ForwardReply)
-    }
-}
-
-/// The reason a vote was refused. Rule E10 checks that the reason is valid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RejectReason {
-    /// The voter's own term is higher.
-    HigherTerm,
-    /// The voter has voted for another candidate in that term.
-    OtherVote,
-    /// The candidate's log is less up to date than the voter's (§5.4.1).
-    LogBehind,
-    /// The voter is still hearing from a live leader (thesis §4.2.3).
-    LiveLeader,
-    /// The server is not a voter.
-    NotVoter,
-}
-
-/// The details of a message beyond its kind and term. Vote requests and AppendEntries have separate events instead.
-///
-/// These details are only for human readers. No rule uses them, so correct code is free to send more than the paper
-/// requires. Complete messages are not recorded, because traces would be ten times as long.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Says {
-    /// Whether the vote, or the pre-vote, is granted.
-    Granted(bool),
-    /// The logs match up to this index.
-    Agree(Index),
-    /// AppendEntries is rejected, without a hint.
-    Refused,
-    /// AppendEntries is rejected, with a hint (end of §5.3).
-    Differ {
-        /// The term of the follower's entry at prevLogIndex; 0 if its log ends before it.
-        term: Term,
-        /// The follower's first index in that term, or the index after its last entry.
-        from: Index,
-    },
-    /// A chunk of a snapshot.
-    Chunk {
-        /// The last index that the snapshot covers.
-        upto: Index,
-        /// The byte offset of the chunk.
-        offset: u64,
-        /// Whether this is the last chunk.
-        done: bool,
-    },
-    /// The number of snapshot bytes received so far.
-    Received(u64),
-    /// The whole snapshot has arrived.
-    Installed,
-    /// The leader is transferring leadership to this candidate, so the request is valid even though there is a live
-    /// leader.
-    Successor,
 }
 
 /// A log entry as it appears in a trace.
@@ -422,4 +287,35 @@ events! {
     Ntrace RunFailed { why: Box<Failed> }
     /// The run ended after `records` records, not counting this one. A trace without this record is truncated.
     Ntrace RunEnd { records: u64, completed: bool }
+
+    /// These servers form a Raft cluster of their own. Recorded by the test before they start.
+    Strace GroupFormed { group: GroupId, servers: Vec<Server> }
+    /// The configuration server stored a layout at the request of `by`.
+    Ctrace LayoutStored { by: Node, layout: Box<Layout> }
+    /// A client or controller read the layout, whose configurations have these numbers.
+    Ktrace LayoutRead { current: u64, next: Option<u64> }
+    /// A shard controller starts to work on a task, such as `join g2`.
+    Ctrace ControllerStart { task: String }
+    /// A shard controller crashes.
+    Ctrace ControllerCrash {}
+    /// A shard controller is cut off from all servers, or reconnected. Its messages wait in the network meanwhile.
+    Ctrace ControllerCut { is_cut: bool }
+    /// A server executed a command that Raft applied at `index` and that moves a shard. `step` and `reply` are the names
+    /// that the student's code gave them; no verdict depends on them.
+    Ktrace ShardCommand { index: Index, from: Node, shard: Shard, config: u64, step: String, reply: String }
+    /// What a server has of a shard after the entry at `index`. Recorded for the shard that the entry refers to, and for
+    /// any other shard that changed.
+    Ktrace ShardState { index: Index, shard: Shard, holding: Holding }
+    /// The shards in a snapshot that a server created for `index`. The others are absent.
+    Ltrace ShardsSaved { index: Index, shards: Vec<(Shard, Holding)> }
+    /// The shards that a server has after it restored a snapshot, or at startup if `index` is 0. The others are absent.
+    Ktrace ShardsRestored { index: Index, shards: Vec<(Shard, Holding)> }
+    /// A group told the client that it does not serve the operation's shard.
+    Ktrace WrongGroup { op: Op, shard: Shard, group: GroupId }
+    /// The groups have had enough time to delete the shards that they gave away. Recorded by the test.
+    Ctrace ShardsSettled {}
+    /// A command that moves a shard, or the reply to one, is sent.
+    Ntrace ShardSend { to: Node, shard: Shard, what: String }
+    /// A command that moves a shard, or the reply to one, was delivered.
+    Ntrace ShardRecv { from: Node, shard: Shard, what: String }
 }

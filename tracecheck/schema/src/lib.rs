@@ -11,16 +11,21 @@
 
 mod digest;
 mod event;
+mod holding;
 mod id;
 mod line;
+mod message;
 mod record;
 pub mod text;
 
 pub use digest::state_digest;
-pub use event::{Action, EntryId, Event, Failed, Kind, KvKind, RejectReason, Says, Trace};
+pub use event::{Action, EntryId, Event, Failed, Trace};
+pub use holding::{Holding, ShardStatus};
 pub use id::{Node, ParseNodeError, Stamp};
 pub use line::{Line, LineError, read_line, write_header, write_record};
+pub use message::{Kind, KvKind, RejectReason, Says};
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};
+pub use raftlab_types::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};
 pub use raftlab_types::{KvCall, KvOutcome, Op, client_ids};
 pub use record::{Header, Record, RunId, State};
 

@@ -15,6 +15,7 @@ const CLIENT_EVENTS: Wants = Wants::Only(&[
     Action::Available,
     Action::KvSend,
     Action::KvRecv,
+    Action::ControllerCrash,
 ]);
 
 /// Reports a node that recorded another client's start or stop.
@@ -120,7 +121,7 @@ impl Rule for ClientStops {
             Event::KvslibStop { client_id } if node != Node::Client(client_id) => {
                 return tally.fail(wrong_client_failure(record, client_id));
             }
-            Event::KvslibStop { .. } => true,
+            Event::KvslibStop { .. } | Event::ControllerCrash {} => true,
             Event::KvRecv { kind: KvKind::Reply, .. } => return,
             _ => false,
         };

@@ -18,12 +18,13 @@ mod reads;
 mod replay;
 mod restarts;
 mod servers;
+mod shards;
 mod snapshots;
 mod system;
 
 use crate::rule::RuleInfo;
 
-static CATALOGUE: [RuleInfo; 42] = [
+static CATALOGUE: [RuleInfo; 48] = [
     integrity::T1,
     integrity::T2,
     integrity::T3,
@@ -66,6 +67,12 @@ static CATALOGUE: [RuleInfo; 42] = [
     execution::K5,
     linearizability::K6,
     identity::K7,
+    shards::serving::G1,
+    shards::data::G2,
+    shards::deletion::G3,
+    shards::layouts::G4,
+    shards::replicas::G5,
+    shards::serving::G6,
 ];
 
 /// Returns every rule, in the order they are judged and displayed.

@@ -70,7 +70,7 @@ pub(super) struct Replay {
 }
 
 /// Applies a call to a map and returns the result. A key with an empty value is not stored.
-fn perform(keys: &mut BTreeMap<String, String>, call: &KvCall) -> KvOutcome {
+pub(super) fn perform(keys: &mut BTreeMap<String, String>, call: &KvCall) -> KvOutcome {
     let done = || KvOutcome::Done {};
     match call {
         KvCall::Get { key } => KvOutcome::Value { value: keys.get(key).cloned().unwrap_or_default() },

@@ -6,7 +6,9 @@ use super::columns::{Columns, Nodes, causes};
 use super::faults::FaultPeriod;
 use super::logs::Change;
 use super::messages::{LostMessage, lost_messages};
+use super::shards::ShardData;
 use super::summary::Summary;
+use crate::story::shard_of_failure;
 use serde::Serialize;
 use tracecheck_schema::{Action, Durability, Index, Node, Record, Term};
 
@@ -45,12 +47,23 @@ pub(super) struct Data {
     runs: Vec<Vec<(Index, Term)>>,
     faults: Vec<(usize, FaultPeriod)>,
     clients: ClientData,
+    shards: ShardData,
 }
 
 impl Data {
     pub(super) fn new(view: View, file: &str, cut: Option<&str>) -> Data {
-        let View { header, verdicts, violations, records, left_out, mut servers, clients, options, .. } =
-            view;
+        let View {
+            header,
+            verdicts,
+            violations,
+            records,
+            left_out,
+            mut servers,
+            clients,
+            shards,
+            options,
+            ..
+        } = view;
         let records: Vec<Record> = records.into();
         let nodes = Nodes::new(&records, &header.servers);
         for (place, record) in records.iter().enumerate() {
@@ -65,7 +78,11 @@ impl Data {
         let (mut logs, runs) = servers.logs.finish();
         let log = |node: &Node| node.server().and_then(|server| logs.remove(&server)).unwrap_or_default();
         let fault = |period: FaultPeriod| Some((nodes.lane(period.server.into())?, period));
+        let focus = violations
+            .first()
+            .and_then(|first| shard_of_failure(&records, &first.witnesses, &first.sentence));
         Data {
+            shards: shards.data(&nodes, (left_out.0, records.len() as u64), focus),
             file: file.to_owned(),
             run: header.run.name,
             // A string, because seeds can exceed JavaScript's safe integer range.

@@ -20,12 +20,14 @@ pub mod history;
 mod logs;
 mod messages;
 pub mod page;
+mod shards;
 mod summary;
 
 use crate::verdict::{Verdicts, Violation};
 use clients::Clients;
 use faults::Faults;
 use logs::Logs;
+use shards::ShardChanges;
 use std::collections::{BTreeMap, VecDeque};
 use tracecheck_schema::{Header, Node, Record, RunId, Stamp, State};
 
@@ -70,6 +72,7 @@ pub struct View {
     left_out: (u64, u64),
     servers: Servers,
     clients: Clients,
+    shards: ShardChanges,
 }
 
 /// The logs and faults of all servers: their state at the first record on the page, and the changes after it.
@@ -105,12 +108,14 @@ impl View {
             left_out: (0, 0),
             servers: Servers { logs, faults, states: BTreeMap::new() },
             clients: Clients::default(),
+            shards: ShardChanges::default(),
         }
     }
 
     /// Adds the next record.
     pub fn push(&mut self, record: Record) {
         self.clients.add(&record.event);
+        self.shards.add(&record);
         let limit = self.options.limit;
         if self.records.is_empty() && self.options.from.is_some_and(|from| record.t_ns < from) {
             return self.omit(&record);

@@ -25,6 +25,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/draw.js"),
     include_str!("page/events.js"),
     include_str!("page/panels.js"),
+    include_str!("page/shards.js"),
     include_str!("page/main.js"),
     include_str!("page/input.js"),
 );

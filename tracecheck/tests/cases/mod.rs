@@ -17,6 +17,7 @@ mod logs;
 mod members;
 mod restarts;
 mod servers;
+mod shards;
 mod snapshots;
 mod system;
 mod terms;
@@ -106,6 +107,7 @@ pub(crate) fn all() -> Vec<Case> {
         restarts::cases(),
         snapshots::cases(),
         members::cases(),
+        shards::cases(),
         system::cases(),
         clients::cases(),
         handling::cases(),

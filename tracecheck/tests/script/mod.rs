@@ -5,9 +5,11 @@
 
 mod clients;
 mod logs;
+mod shards;
 
 pub(crate) use clients::{append, c, cas, done, get, op, put, swapped, value};
 pub(crate) use logs::Entry;
+pub(crate) use shards::{absent, frozen, served};
 
 use std::collections::BTreeMap;
 use tracecheck::schema::{

@@ -4,6 +4,7 @@ mod browser;
 mod clients;
 mod command;
 mod page;
+mod shards;
 mod shiviz;
 
 use crate::cases::violating_trace;

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 const RAFT_DIR: &str = "raft/src/";
 
 /// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
-pub const OPTIONAL_PARTS: [&str; 3] = ["lab4a", "lab4b", "lab5"];
+pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b", "lab6c"];
 
 /// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has no solution to
 /// generate a starter from.

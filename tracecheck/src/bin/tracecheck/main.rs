@@ -1,4 +1,4 @@
-//! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `stats`, `export`, `rules` and
+//! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `shard`, `stats`, `export`, `rules` and
 //! `explain`.
 //!
 //! Exit codes: 0 if every rule held; 1 if a rule was violated; 2 if an input could not be read or the usage is invalid;
@@ -11,6 +11,7 @@ mod input;
 mod linearizable;
 mod log;
 mod output;
+mod shard;
 mod stats;
 mod trace;
 mod view;
@@ -56,6 +57,8 @@ enum Command {
     Linearizable(linearizable::Args),
     /// Show a trace as a table with one column per server.
     Log(log::Args),
+    /// Show the story of one shard across all groups: its owners, its moves and the requests for it.
+    Shard(shard::Args),
     /// Show trace statistics. Exit codes: 0 success, 2 unreadable input, 3 truncated trace.
     Stats(stats::Args),
     /// Export a trace for ShiViz or as OpenTelemetry spans. Exit codes: 0 success, 2 unreadable input,
@@ -123,6 +126,7 @@ fn main() -> ExitCode {
         Command::View(args) => view::run(args, &mut out),
         Command::Linearizable(args) => linearizable::run(args, &mut out),
         Command::Log(args) => log::run(args, &mut out),
+        Command::Shard(args) => shard::run(args, &mut out),
         Command::Stats(args) => stats::run(args, &mut out),
         Command::Export(args) => view::export(args, &mut out),
         Command::Rules => explain::list(&mut out),

@@ -178,7 +178,8 @@ impl Rule for OneVote {
             return tally.fail(failure);
         }
         let Some((candidate, term, how)) = binding_vote(cx, record) else {
-            if matches!(record.event, Event::ServerStart { .. }) && cx.real_disks && record.state.is_none() {
+            let starts = matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
+            if starts && cx.real_disks && record.state.is_none() {
                 tally.unknown(|| stateless(record));
             }
             return;

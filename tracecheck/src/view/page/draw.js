@@ -80,6 +80,7 @@ function draw() {
   pen.fillRect(0, 0, sight.width, sight.height);
   const places = lanesInSight();
   const first = rowAt(sight.top), last = rowAt(toRow(sight.height));
+  drawGroups(places);
   drawServerLines(places);
   drawBands(places);
   drawCursor();

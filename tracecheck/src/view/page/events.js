@@ -17,10 +17,11 @@ function drawRow(row, places, legible) {
   }
   drawMark(i, x, y, witness);
   if (!legible) return;
-  const loud = witness >= 0 || EMPHASIZED.has(action(i));
+  const loud = witness >= 0 || EMPHASIZED.has(action(i)) || isHighlighted(i);
   pen.font = `${loud ? "600 " : ""}12.5px ${FONT}`;
   const text = lane[i] < 0 || place.sharers > 1 ? `${nodes[node[i]]}: ${phrase(i)}` : phrase(i);
-  const left = label(text, x, y, isArrow(i) ? colours.soft : colours.text, marks.has(i) || witness >= 0 ? 18 : 8);
+  const colour = isHighlighted(i) ? colours.accent : isArrow(i) ? colours.soft : colours.text;
+  const left = label(text, x, y, colour, marks.has(i) || witness >= 0 ? 18 : 8);
   if (witness < 0) return;
   const note = broken.witnesses.filter(([other]) => other === i).map(([, , words]) => words).join("; ");
   pen.font = `600 12px ${FONT}`;
@@ -106,7 +107,7 @@ function drawHeaders(places) {
     const { x, width, sharers } = place, now = belief(of, sight.cursor), left = Math.max(AXIS, x - 8);
     pen.font = `700 14px ${FONT}`;
     pen.fillStyle = colours.text;
-    pen.fillText(sharers > 1 ? `${sharers} clients` : lanes[of], left, 13);
+    pen.fillText(sharers > 1 ? `${sharers} clients` : laneTitle(of, places), left, 13);
     if (!now || !hasBegun(of, sight.cursor)) continue;
     const down = faultAt(of, "down", sight.cursor);
     const long = down ? "down" : `${ROLES[now.role]} t${now.term}`;

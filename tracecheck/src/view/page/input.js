@@ -134,13 +134,14 @@ function showFilters() {
   const traces = [...new Set(data.actions.map(([, trace]) => trace))];
   const fade = make("input", { type: "checkbox", checked: chosen.fade, onchange: (event) => { chosen.fade = event.target.checked; refresh(); } });
   const clear = () => {
-    Object.assign(chosen, { hidden: new Set(), traces: new Set(), term: "", key: "", client: "" });
+    Object.assign(chosen, { hidden: new Set(), traces: new Set(), term: "", key: "", client: "", shard: "" });
     showFilters();
     updateRows();
   };
   fill(byId("filters"), checkboxes("Lanes", lanes.map((name, of) => [name, of]), chosen.hidden),
     checkboxes("Traces", traces.map((name) => [name, name]), chosen.traces),
-    make("fieldset", {}, make("legend", {}, "Only"), selection("term", terms, "term"), selection("key", keys, "key"), selection("client", clients, "client")),
+    make("fieldset", {}, make("legend", {}, "Only"), selection("term", terms, "term"), selection("key", keys, "key"), selection("client", clients, "client"),
+      selection("shard", groups.length ? SHARDS : [], "shard")),
     broken ? make("fieldset", {}, make("legend", {}, "Display"),
       make("label", {}, fade, " fade events that cannot have led to the violation")) : null,
     make("button", { onclick: clear }, "Clear filters"));

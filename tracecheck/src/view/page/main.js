@@ -73,6 +73,7 @@ function choose(i, { centre = false } = {}) {
   if (centre || y < HEAD + 30 || y > sight.height - 50) sight.top = at[i] - (sight.height - HEAD) / sight.pitch / 2;
   showStory();
   showEvent();
+  showShards();
   showBeliefs();
   showOperations();
   showList();

@@ -19,8 +19,8 @@ const firstEffect = new Int32Array(count).fill(-1), nextEffect = new Int32Array(
 /** Per lane: all its records, and those that contain the state of its server. */
 const inLane = lanes.map(() => []), recordsWithBelief = lanes.map(() => []);
 
-const RECEIVES = data.actions.map(([name]) => name === "Recv" || name === "KvRecv");
-const SENDS = data.actions.map(([name]) => name === "Send" || name === "KvSend");
+const RECEIVES = data.actions.map(([name]) => ["Recv", "KvRecv", "ShardRecv"].includes(name));
+const SENDS = data.actions.map(([name]) => ["Send", "KvSend", "ShardSend"].includes(name));
 
 (function decode() {
   let now = data.start;

@@ -5,7 +5,7 @@
 const chosen = {
   /** story: events that led to the violation; events: all except heartbeats and messages; all: every record. */
   mode: "events",
-  hidden: new Set(), traces: new Set(), term: "", key: "", client: "",
+  hidden: new Set(), traces: new Set(), term: "", key: "", client: "", shard: "",
   fade: true,
 };
 
@@ -28,7 +28,8 @@ let opened = [];
 const GAP = 10e6;
 
 function isFiltered() {
-  return chosen.hidden.size + chosen.traces.size > 0 || chosen.term !== "" || chosen.key !== "" || chosen.client !== "";
+  return chosen.hidden.size + chosen.traces.size > 0 || chosen.term !== "" || chosen.key !== "" || chosen.client !== ""
+    || chosen.shard !== "";
 }
 
 function passes(i) {
@@ -36,6 +37,7 @@ function passes(i) {
   if (chosen.traces.has(traceOf(i))) return false;
   if (chosen.term !== "" && termOf(i) !== Number(chosen.term)) return false;
   if (chosen.key !== "" && !about(i).some((op) => op.key === chosen.key)) return false;
+  if (chosen.shard !== "" && !isAboutShard(i, Number(chosen.shard))) return false;
   return chosen.client === "" || nodes[node[i]] === chosen.client
     || about(i).some((op) => `c${op.client}` === chosen.client);
 }
@@ -74,8 +76,9 @@ function storyOf(broken) {
       keepStep(i, i);
     }
   }
-  const landmarks = [];
-  for (let i = 0; i <= last; i++) if (isLandmark(i)) landmarks.push(i);
+  const landmarks = [], moves = new Set(movesOfShard());
+  const isKey = (i) => moves.size ? moves.has(i) || action(i) === "LayoutStored" : isLandmark(i);
+  for (let i = 0; i <= last; i++) if (isKey(i)) landmarks.push(i);
   landmarks.slice(-MAX_LANDMARKS).forEach((i) => kept.add(i));
   for (const quiet of [false, true]) {
     for (let i = last; i >= 0 && kept.size < MIN_IN_STORY; i--) {

@@ -1,0 +1,58 @@
+//! Sends commands to groups.
+
+use super::protocol::{GROUP_SERVICE, GroupRpcRequest, GroupRpcResponse, variant_name};
+use super::{Command, GroupId, Network, Reply};
+use crate::protocol::Server;
+use crate::remote::until;
+use labrpc::schema::Event;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a server has to reply. It may have to call another group first.
+const ATTEMPT: Duration = Duration::from_millis(700);
+/// The delay after no server of a group has replied.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// A node's connections to all groups.
+pub struct Groups {
+    network: Network,
+    /// The position of the server that replied last in each group.
+    leaders: RefCell<BTreeMap<GroupId, usize>>,
+}
+
+impl Groups {
+    /// Creates the connections.
+    pub fn new(network: &Network) -> Groups {
+        Groups { network: network.clone(), leaders: RefCell::default() }
+    }
+
+    /// Sends a command to one server of the group after another, until one replies. If none does, pauses and returns
+    /// `None`; the group may have executed the command anyway, or may execute it later.
+    pub async fn send(&self, group: GroupId, command: &Command) -> Option<Reply> {
+        let Network { host, directory, .. } = &self.network;
+        let servers = directory.groups.get(&group).map_or(&[][..], Vec::as_slice);
+        let first = self.leaders.borrow().get(&group).copied().unwrap_or(0);
+        for place in (first..servers.len()).chain(0..first) {
+            if let Some(reply) = self.call(servers[place], command).await {
+                self.leaders.borrow_mut().insert(group, place);
+                return Some(reply);
+            }
+        }
+        host.sleep_until(host.now() + PAUSE).await;
+        None
+    }
+
+    async fn call(&self, server: Server, command: &Command) -> Option<Reply> {
+        let (host, shard) = (&self.network.host, command.shard);
+        let what = variant_name(&command.step);
+        let stamp = host.recorder().record(Event::ShardSend { to: server.into(), shard, what }, None, None);
+        let end = self.network.connect(server, GROUP_SERVICE);
+        let call = end.call_stamped(Some(stamp), GroupRpcRequest::Command { command: command.clone() });
+        let (cause, GroupRpcResponse::Command(reply)) =
+            until(&**host, host.now() + ATTEMPT, call).await?.ok()?;
+        let what = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);
+        host.recorder().record(Event::ShardRecv { from: server.into(), shard, what }, None, cause);
+        reply
+    }
+}

@@ -1,0 +1,81 @@
+//! The calls of the sharded store, in addition to those of the key/value service.
+
+use super::{GroupId, Layout, Reply, Shard, Step};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fmt::{self, Debug, Write};
+
+/// The service name for [`GroupRpc`].
+pub const GROUP_SERVICE: &str = "group";
+/// The service name for [`LayoutRpc`].
+pub const LAYOUT_SERVICE: &str = "layout";
+/// The key under which the configuration server stores the layout, as JSON.
+pub const LAYOUT_KEY: &str = "layout";
+
+/// One step of a shard's move, sent to a group.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Command {
+    /// The shard.
+    pub shard: Shard,
+    /// The number of the configuration in which the shard has its new owner.
+    pub config: u64,
+    /// What the group should do.
+    pub step: Step,
+}
+
+/// A request to change the set of groups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Adds these groups.
+    Join(Vec<GroupId>),
+    /// Removes these groups. At least one other group must remain.
+    Leave(Vec<GroupId>),
+}
+
+impl Change {
+    /// Returns the groups after this change.
+    pub fn apply(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
+        match self {
+            Change::Join(new) => groups.iter().chain(new).copied().collect(),
+            Change::Leave(gone) => groups.iter().filter(|group| !gone.contains(group)).copied().collect(),
+        }
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Change::Join(groups) | Change::Leave(groups)) = self;
+        f.write_str(if matches!(self, Change::Join(_)) { "join" } else { "leave" })?;
+        groups.iter().try_for_each(|group| write!(f, " {group}"))
+    }
+}
+
+/// Returns the name of an enum's variant, for the trace. Steps and replies belong to the student, who can add variants.
+pub fn variant_name(value: &impl Debug) -> String {
+    /// Stops the formatter at the end of the name, so that it does not format a whole shard.
+    struct Name(String);
+    impl Write for Name {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            let end = text.find(|letter: char| !letter.is_alphanumeric());
+            self.0.push_str(&text[..end.unwrap_or(text.len())]);
+            end.map_or(Ok(()), |_| Err(fmt::Error))
+        }
+    }
+    let mut name = Name(String::new());
+    let _ = write!(name, "{value:?}");
+    name.0
+}
+
+/// The calls that a group's servers accept from controllers and from other groups.
+#[tarpc::service]
+pub trait GroupRpc {
+    /// Executes a command. `None` means that this server is not the leader, or does not know the outcome.
+    async fn command(command: Command) -> Option<Reply>;
+}
+
+/// The calls that the configuration server accepts in addition to key/value requests.
+#[tarpc::service]
+pub trait LayoutRpc {
+    /// Returns the stored layout, if there is one.
+    async fn layout() -> Option<Layout>;
+}

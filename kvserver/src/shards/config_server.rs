@@ -1,0 +1,73 @@
+//! The configuration server: a lab 1 server that stores the layout under one key.
+//!
+//! Decision: the kit keeps a copy of the last layout that the lab 1 server accepted, and serves reads from it. Rejected:
+//! reading with a get, because a client reads the layout in the middle of an operation, and may have only one in
+//! progress.
+
+use crate::alone::LoneServer;
+use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response, Server, Status};
+use kvclient::remote::Handlers;
+use kvclient::shards::Layout;
+use kvclient::shards::protocol::{LAYOUT_KEY, LayoutRpc};
+use labrpc::Host;
+use labrpc::schema::{Event, Node};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use tarpc::context::Context;
+
+/// The configuration server. Clones are handles to the same server.
+#[derive(Clone)]
+pub struct ConfigServer {
+    host: Rc<dyn Host>,
+    server: LoneServer,
+    layout: Rc<RefCell<Option<Layout>>>,
+    /// The writes that have succeeded. Their retries succeed too, but change nothing.
+    written: Rc<RefCell<BTreeSet<Op>>>,
+}
+
+impl ConfigServer {
+    /// Starts server `me` on `host`, without a layout.
+    pub fn start(host: Rc<dyn Host>, me: Server) -> ConfigServer {
+        let server = LoneServer::start(host.clone(), me);
+        ConfigServer { host, server, layout: Rc::default(), written: Rc::default() }
+    }
+
+    /// Returns the stored layout.
+    pub fn stored(&self) -> Option<Layout> {
+        self.layout.borrow().clone()
+    }
+}
+
+impl Handlers for ConfigServer {
+    async fn request(&self, request: Request) -> Response {
+        let response = Handlers::request(&self.server, request.clone()).await;
+        if let KvCall::Put { key, value } | KvCall::Cas { key, to: value, .. } = &request.call
+            && key == LAYOUT_KEY
+            && matches!(response, Response::Done(KvOutcome::Done {} | KvOutcome::Swapped { swapped: true }))
+            && self.written.borrow_mut().insert(request.op)
+            && let Ok(layout) = serde_json::from_str::<Layout>(value)
+        {
+            self.layout.replace(Some(layout.clone()));
+            let by = Node::Client(request.op.client_id);
+            self.host.recorder().record(Event::LayoutStored { by, layout: Box::new(layout) }, None, None);
+        }
+        response
+    }
+
+    async fn forward(&self, from: Server, request: Request) -> Response {
+        Handlers::forward(&self.server, from, request).await
+    }
+
+    fn server_join(&self, _: Server) {}
+
+    fn status(&self) -> Status {
+        Handlers::status(&self.server)
+    }
+}
+
+impl LayoutRpc for ConfigServer {
+    async fn layout(self, _: Context) -> Option<Layout> {
+        self.stored()
+    }
+}

@@ -1,0 +1,152 @@
+//! Applies the log to the student's `Group`, and records what the group serves and holds after each entry.
+//!
+//! Decision: the kit finds out whether a shard is served by reading one of its keys. Rejected: asking for a flag, which
+//! could differ from what clients see.
+
+use super::group::Group;
+use kvclient::protocol::{KvOutcome, Request};
+use kvclient::shards::protocol::variant_name;
+use kvclient::shards::{Command, GroupId, Reply, SHARDS, Shard, ShardConfig};
+use labrpc::schema::{Event, Holding, Node, ShardStatus, state_digest};
+use labrpc::{Recorder, decode, encode};
+use raft::core::Index;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use tokio::sync::oneshot;
+
+/// The start of a log entry that contains a command. No encoded request starts like this.
+const PREFIX: &[u8] = b"\xff\xff\xff\xff\xffshard";
+
+/// One server's copy of its group's state.
+pub(crate) struct GroupState {
+    me: GroupId,
+    first: ShardConfig,
+    recorder: Recorder,
+    group: RefCell<Group>,
+    /// The index of the last executed entry.
+    applied: Cell<Index>,
+    /// What was last recorded for each shard.
+    recorded: RefCell<[Holding; SHARDS]>,
+    /// The handlers that are waiting for a command, with its log entry.
+    waiting: RefCell<Vec<(Vec<u8>, oneshot::Sender<Reply>)>>,
+}
+
+/// Returns what a group has of a shard.
+fn observe(group: &Group, shard: Shard) -> Holding {
+    let held = group.held(shard).map(|machine| machine.keys());
+    let status = match (group.serve_get(&format!("k{shard}")), held) {
+        (Some(_), _) => ShardStatus::Serving,
+        (None, Some(_)) => ShardStatus::Frozen,
+        (None, None) => return Holding::default(),
+    };
+    let empty = BTreeMap::new();
+    let keys = held.unwrap_or(&empty);
+    Holding {
+        status,
+        keys: keys.values().filter(|value| !value.is_empty()).count() as u32,
+        digest: state_digest(keys),
+    }
+}
+
+/// Returns what a group has of each shard, and the same as a list without the absent shards.
+fn observe_all(group: &Group) -> ([Holding; SHARDS], Vec<(Shard, Holding)>) {
+    let all: [Holding; SHARDS] = std::array::from_fn(|shard| observe(group, shard));
+    (all, all.into_iter().enumerate().filter(|(_, holding)| holding.status != ShardStatus::Absent).collect())
+}
+
+impl GroupState {
+    pub(super) fn new(me: GroupId, first: ShardConfig, recorder: Recorder) -> GroupState {
+        let group = RefCell::new(Group::new(me, &first));
+        let (applied, recorded, waiting) = Default::default();
+        GroupState { me, first, recorder, group, applied, recorded, waiting }
+    }
+
+    /// Records the initial shards, unless the server has already restored a snapshot.
+    pub(super) fn record_start(&self) {
+        if self.applied.get() == 0 {
+            self.record_restored();
+        }
+    }
+
+    fn record_restored(&self) {
+        let (all, shards) = observe_all(&self.group.borrow());
+        self.recorded.replace(all);
+        self.recorder.record(Event::ShardsRestored { index: self.applied.get(), shards }, None, None);
+    }
+
+    /// Reads a key. The outcome is `Failed` if the group does not serve it.
+    pub(crate) fn read(&self, key: &str) -> KvOutcome {
+        self.group.borrow().serve_get(key).unwrap_or(KvOutcome::Failed {})
+    }
+
+    /// Executes a client's request. The outcome is `Failed` if the group does not serve its key.
+    pub(crate) fn execute(&self, Request { op, call }: &Request) -> KvOutcome {
+        if call.is_get() {
+            return self.read(call.key());
+        }
+        self.group.borrow_mut().serve_write(*op, call).unwrap_or(KvOutcome::Failed {})
+    }
+
+    /// Records the state of the shard that the entry at `index` refers to, and of any other shard that it changed.
+    pub(crate) fn record_entry(&self, index: Index, target: Shard) {
+        self.applied.set(index);
+        let (all, _) = observe_all(&self.group.borrow());
+        let before = self.recorded.replace(all);
+        let others = (0..SHARDS).filter(|shard| *shard != target && all[*shard] != before[*shard]);
+        for shard in std::iter::once(target).chain(others) {
+            self.recorder.record(Event::ShardState { index, shard, holding: all[shard] }, None, None);
+        }
+    }
+
+    /// Returns the log entry for a command, and a receiver for the reply of its next execution on this server.
+    pub(super) fn prepare(&self, from: Node, command: &Command) -> (Vec<u8>, oneshot::Receiver<Reply>) {
+        let entry = [PREFIX, &encode(&(from, command))].concat();
+        let (waiter, reply) = oneshot::channel();
+        let mut waiting = self.waiting.borrow_mut();
+        waiting.retain(|(_, waiter)| !waiter.is_closed());
+        waiting.push((entry.clone(), waiter));
+        (entry, reply)
+    }
+
+    /// Executes a log entry if it contains a command. Returns whether it did.
+    pub(crate) fn execute_command(&self, index: Index, entry: &[u8]) -> bool {
+        let Some(Ok((from, command))) = entry.strip_prefix(PREFIX).map(decode::<(Node, Command)>) else {
+            return false;
+        };
+        let (shard, config, step) = (command.shard, command.config, variant_name(&command.step));
+        let reply = self.group.borrow_mut().apply(command);
+        let event = Event::ShardCommand { index, from, shard, config, step, reply: variant_name(&reply) };
+        self.recorder.record(event, None, None);
+        self.record_entry(index, shard);
+        for (_, waiter) in self.waiting.borrow_mut().extract_if(.., |(other, _)| other == entry) {
+            // Sending fails if the handler has given up.
+            let _ = waiter.send(reply.clone());
+        }
+        true
+    }
+
+    /// Returns a snapshot and its index. It is restored once, so that the judge sees what it contains.
+    pub(crate) fn save(&self) -> (Index, Vec<u8>) {
+        let (index, bytes) = (self.applied.get(), self.group.borrow().save_shards());
+        let (_, shards) = observe_all(&self.decode(&bytes));
+        self.recorder.record(Event::ShardsSaved { index, shards }, None, None);
+        (index, bytes)
+    }
+
+    /// Returns the size that a snapshot would have.
+    pub(super) fn snapshot_bytes(&self) -> usize {
+        self.group.borrow().save_shards().len()
+    }
+
+    pub(crate) fn restore(&self, index: Index, bytes: &[u8]) {
+        self.group.replace(self.decode(bytes));
+        self.applied.set(index);
+        self.record_restored();
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Group {
+        let mut group = Group::new(self.me, &self.first);
+        group.load_snapshot(bytes);
+        group
+    }
+}

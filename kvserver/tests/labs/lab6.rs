@@ -1,0 +1,25 @@
+//! Lab 6: the sharded store.
+//!
+//! The scenarios never send a command of their own, because the steps of a move are the student's choice. To test
+//! duplicates and delays, they hold back and repeat the commands that the student's code sent.
+
+mod clients;
+mod controllers;
+mod crash_points;
+mod gate;
+mod lab6a;
+mod lab6b;
+mod lab6c;
+mod observer;
+mod script;
+mod world;
+
+use scenario::Scenario;
+pub(crate) use script::play;
+
+/// The source of this lab's requirements.
+const DESIGN: &str = "the course's design";
+
+pub(crate) fn scenarios() -> Vec<Scenario> {
+    [lab6a::scenarios(), lab6b::scenarios(), lab6c::scenarios()].concat()
+}

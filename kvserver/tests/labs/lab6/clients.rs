@@ -1,0 +1,240 @@
+//! The clients of a scenario.
+
+use super::DESIGN;
+use super::world::World;
+use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response, SERVICE};
+use kvclient::remote::{Remote, until};
+use kvclient::shards::{GroupId, Layout, Network, SHARDS, Shard, ShardClient};
+use kvclient::{KvError, Patience};
+use labrpc::Host;
+use labrpc::schema::{Event, Node};
+use scenario::{Expectation, ScenarioResult, unmet};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long a router may overrun its timeout: it may have just begun to ask two groups.
+pub(super) const GRACE: Duration = Duration::from_secs(5);
+
+pub(super) fn get(shard: Shard) -> KvCall {
+    KvCall::Get { key: format!("k{shard}") }
+}
+
+pub(super) fn append(shard: Shard, value: &str) -> KvCall {
+    KvCall::Append { key: format!("k{shard}"), value: value.to_owned() }
+}
+
+/// A client that runs the student's router.
+pub(super) struct Client {
+    world: World,
+    pub(super) host: Rc<dyn Host>,
+    timeout: Duration,
+    client: ShardClient,
+}
+
+impl World {
+    /// Starts a client that knows the stored layout.
+    pub(super) fn client(&self) -> Client {
+        self.client_with(self.layout(), Duration::from_secs(30))
+    }
+
+    pub(super) fn client_with(&self, layout: Layout, timeout: Duration) -> Client {
+        let network = self.new_client(None);
+        let patience = Patience { operation: timeout, ..Patience::default() };
+        let client = ShardClient::start(&network, client_id(&network), layout, patience);
+        Client { world: self.clone(), host: network.host, timeout, client }
+    }
+
+    pub(super) fn raw_client(&self) -> RawClient {
+        let network = self.new_client(None);
+        let client_id = client_id(&network);
+        network.host.recorder().record(Event::KvslibStart { client_id }, None, None);
+        RawClient { world: self.clone(), network, last: Op { client_id, op_id: 0 } }
+    }
+
+    /// Makes the servers' responses to a client get lost, or arrive again.
+    pub(super) fn lose_responses(&self, client: Node, are_lost: bool) {
+        for server in self.groups().into_iter().flat_map(|group| self.servers(group)) {
+            self.sim.link(server.into(), client, |link| link.lose_replies = if are_lost { 1_000 } else { 0 });
+        }
+    }
+}
+
+fn client_id(network: &Network) -> u32 {
+    let Node::Client(id) = network.host.recorder().node() else { unreachable!("the node is a client") };
+    id
+}
+
+impl Client {
+    pub(super) fn node(&self) -> Node {
+        self.host.recorder().node()
+    }
+
+    /// Runs an operation. Returns `None` if the router does not return, even after its timeout.
+    pub(super) async fn try_run(&mut self, call: KvCall) -> Option<Result<KvOutcome, KvError>> {
+        let (end, node) = (self.host.now() + self.timeout + GRACE, self.node());
+        until(&*self.host, end, self.world.sim.on(node, self.client.operate(call))).await
+    }
+
+    /// Runs an operation that must succeed. The judge checks its result.
+    pub(super) async fn run(&mut self, call: KvCall) -> Result<KvOutcome, Expectation> {
+        let began = self.host.now();
+        match self.try_run(call).await {
+            Some(Ok(outcome)) if outcome.is_ok() => Ok(outcome),
+            _ => {
+                let how = format!("had no result after {:.1} s", (self.host.now() - began).as_secs_f64());
+                Err(self.world.observer.borrow().explain_operation(self.node(), &self.world.layout(), &how))
+            }
+        }
+    }
+
+    /// Appends to a key in every shard.
+    pub(super) async fn write_all(&mut self, value: &str) -> ScenarioResult {
+        for shard in 0..SHARDS {
+            self.run(append(shard, value)).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads a key in every shard, and stops the client.
+    pub(super) async fn finish(mut self) -> ScenarioResult {
+        for shard in 0..SHARDS {
+            self.run(get(shard)).await?;
+        }
+        self.stop();
+        Ok(())
+    }
+
+    pub(super) fn stop(self) {
+        self.world.sim.on_sync(self.node(), || self.client.stop());
+    }
+}
+
+/// A client without a router: the scenario chooses the group.
+pub(super) struct RawClient {
+    world: World,
+    network: Network,
+    last: Op,
+}
+
+impl RawClient {
+    /// Sends an operation once to a group's leader. The outcome is `Failed` if the group does not serve the key.
+    pub(super) async fn send(&mut self, group: GroupId, call: KvCall) -> Result<KvOutcome, Expectation> {
+        let leader = self.world.await_leader(group).await?;
+        let host = self.network.host.clone();
+        self.last.op_id += 1;
+        let request = Request { op: self.last, call };
+        host.recorder().record(
+            Event::Invoke { op: self.last, call: Box::new(request.call.clone()) },
+            None,
+            None,
+        );
+        let remote = Remote::new(host.clone(), leader, self.network.connect(leader, SERVICE));
+        let outcome = match remote.request(&request, host.now() + GRACE).await {
+            Some(Response::Done(outcome)) => outcome,
+            _ => KvOutcome::Unknown {},
+        };
+        host.recorder().record(Event::Return { op: self.last, outcome: outcome.clone() }, None, None);
+        Ok(outcome)
+    }
+
+    /// Checks that every group except the shard's owner refuses gets and writes for each shard.
+    pub(super) async fn check_refusals(&mut self) -> ScenarioResult {
+        let owners = self.world.layout().current.owners;
+        for group in self.world.groups() {
+            for shard in (0..SHARDS).filter(|shard| owners[*shard] != group) {
+                for call in [get(shard), append(shard, "stray ")] {
+                    let outcome = self.send(group, call).await?;
+                    if outcome.is_ok() {
+                        let node = self.network.host.recorder().node();
+                        let (operation, witnesses) = self.world.observer.borrow().operation(node);
+                        return Err(unmet(
+                            DESIGN,
+                            format!(
+                                "{group} answered {operation} with {outcome}, but does not serve shard {shard}."
+                            ),
+                            "It should refuse. In lab 3's `read`, call `machine.read`, which reaches `serve_get`.",
+                            witnesses,
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn stop(self) {
+        self.network.host.recorder().record(Event::KvslibStop { client_id: self.last.client_id }, None, None);
+    }
+}
+
+/// Clients that run in the background.
+#[derive(Clone)]
+pub(super) struct Workload {
+    world: World,
+    is_stopped: Rc<Cell<bool>>,
+    running: Rc<Cell<u32>>,
+    failure: Rc<RefCell<Option<Expectation>>>,
+}
+
+impl Workload {
+    /// Starts clients that run random operations on one key per shard. Every value that they write is unique.
+    pub(super) fn random(world: &World, clients: u32) -> Workload {
+        let workload = Workload {
+            world: world.clone(),
+            is_stopped: Rc::default(),
+            running: Rc::default(),
+            failure: Rc::default(),
+        };
+        for n in 0..clients {
+            let mut chance = world.sim.stream(&format!("client {n}"));
+            let (world, is_stopped) = (world.clone(), workload.is_stopped.clone());
+            // Many clients wait longer, so that the run stays short.
+            let pause_ms = 20 * u64::from(clients);
+            workload.spawn(world.client(), async move |client| {
+                for count in (0..).take_while(|_| !is_stopped.get()) {
+                    let (shard, value) =
+                        (chance.draw(0..=SHARDS as u64 - 1) as Shard, format!("{n}.{count} "));
+                    let key = format!("k{shard}");
+                    match chance.draw(0..=4) {
+                        0 => client.run(KvCall::Put { key, value }).await?,
+                        1 | 2 => client.run(append(shard, &value)).await?,
+                        _ => match client.run(get(shard)).await? {
+                            KvOutcome::Value { value: from } if chance.chance(300) => {
+                                client.run(KvCall::Cas { key, from, to: value }).await?
+                            }
+                            other => other,
+                        },
+                    };
+                    world.sleep_ms(chance.draw(0..=pause_ms)).await;
+                }
+                Ok(())
+            });
+        }
+        workload
+    }
+
+    /// Runs `work` on the client's node, and then stops the client.
+    pub(super) fn spawn(
+        &self,
+        mut client: Client,
+        work: impl AsyncFnOnce(&mut Client) -> ScenarioResult + 'static,
+    ) {
+        self.running.set(self.running.get() + 1);
+        let this = self.clone();
+        client.host.clone().spawn(Box::pin(async move {
+            match work(&mut client).await {
+                Ok(()) => client.stop(),
+                Err(failure) => drop(this.failure.borrow_mut().get_or_insert(failure)),
+            }
+            this.running.set(this.running.get() - 1);
+        }));
+    }
+
+    /// Waits for the operations in progress, each of which has its own timeout. Returns the first failure.
+    pub(super) async fn finish(self) -> ScenarioResult {
+        self.is_stopped.set(true);
+        self.world.wait_until(120_000, || self.running.get() == 0 || self.failure.borrow().is_some()).await;
+        self.failure.take().map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,207 @@
+//! The controllers of a scenario.
+
+use super::DESIGN;
+use super::gate::{Gate, Quota};
+use super::world::World;
+use kvclient::shards::protocol::GroupRpcRequest;
+use kvclient::shards::{Change, Controller, GroupId, Groups, ShardConfig};
+use labrpc::schema::{Event, Node};
+use labrpc::{Recorder, decode};
+use scenario::{Expectation, ScenarioResult, unmet};
+use std::cell::OnceCell;
+use std::rc::Rc;
+
+/// How long a controller may take once all groups are running, in virtual milliseconds.
+const CHANGE_MS: u64 = 30_000;
+
+/// What a controller is asked to do.
+#[derive(Clone, Debug)]
+pub(super) enum Task {
+    /// Lab 6B: carry out a change as the only controller.
+    Alone(Change),
+    Reconfigure(Change),
+    TakeOver,
+}
+
+impl Task {
+    pub(super) fn change(&self) -> Option<&Change> {
+        match self {
+            Task::Alone(change) | Task::Reconfigure(change) => Some(change),
+            Task::TakeOver => None,
+        }
+    }
+}
+
+/// A controller that is working in the background.
+pub(super) struct Running {
+    world: World,
+    recorder: Recorder,
+    pub(super) task: Task,
+    pub(super) gate: Rc<Gate>,
+    /// Set when the controller returns.
+    result: Rc<OnceCell<ScenarioResult>>,
+}
+
+impl World {
+    /// Starts a controller. With a quota, only that many of its messages leave it.
+    pub(super) fn start_controller(&self, task: Task, quota: Option<Quota>) -> Running {
+        let gate = Rc::new(Gate::default());
+        gate.open(quota);
+        let network = self.new_client(Some(gate.clone()));
+        let (world, recorder) = (self.clone(), network.host.recorder().clone());
+        let running =
+            Running { world: world.clone(), recorder, task: task.clone(), gate, result: Rc::default() };
+        let result = running.result.clone();
+        network.host.clone().spawn(Box::pin(async move {
+            let pending = world.layout().latest().number;
+            let mut controller = Controller::start(&network, task.change());
+            let mut returned = None;
+            match &task {
+                Task::Alone(change) => controller.reconfigure_alone(change).await,
+                Task::Reconfigure(change) => controller.reconfigure(change).await,
+                Task::TakeOver => returned = Some(controller.take_over().await),
+            }
+            controller.stop();
+            let checked = world.check_return(network.host.recorder(), &task, pending, returned);
+            result.get_or_init(|| checked);
+        }));
+        running
+    }
+
+    /// Checks the layout when a controller returns. `pending` is the latest configuration at its start.
+    fn check_return(
+        &self,
+        by: &Recorder,
+        task: &Task,
+        pending: u64,
+        returned: Option<ShardConfig>,
+    ) -> ScenarioResult {
+        let (by, layout) = (by.node(), self.layout());
+        let is_done = |config: &ShardConfig| {
+            task.change().is_none_or(|change| change.apply(&config.groups) == config.groups)
+        };
+        let (sentence, expected) = match (&layout.next, task.change()) {
+            (Some(next), _) if next.number <= pending || (is_done(next) && !is_done(&layout.current)) => (
+                format!(
+                    "Controller {by} returned before the change to configuration {} was complete: {}.",
+                    next.number,
+                    self.observer.borrow().explain_change(next)
+                ),
+                "It should return only after that configuration has become the current one.",
+            ),
+            (_, Some(change)) if !is_done(&layout.current) && !self.was_undone(change, pending) => (
+                format!(
+                    "Controller {by} returned from `{change}`, but never stored a configuration with that change."
+                ),
+                "If another controller changes the layout first, it should start over from the new layout.",
+            ),
+            _ if returned.as_ref().is_some_and(|config| config.number < pending) => (
+                format!("Controller {by} took over and returned an outdated configuration."),
+                "It should return the configuration that is current once the change is complete.",
+            ),
+            _ => return Ok(()),
+        };
+        Err(unmet(DESIGN, sentence, expected, Vec::new()))
+    }
+
+    /// Whether a configuration after number `since` contained the change, although the current one does not.
+    fn was_undone(&self, change: &Change, since: u64) -> bool {
+        self.observer.borrow().configs.range(since + 1..).any(|(_, groups)| change.apply(groups) == *groups)
+    }
+
+    /// Runs a controller until it returns.
+    pub(super) async fn run_controller(&self, task: Task) -> ScenarioResult {
+        self.start_controller(task, None).finish().await
+    }
+
+    /// Returns the change that removes a group if it is in the latest configuration, and otherwise adds it.
+    pub(super) fn toggle(&self, group: GroupId) -> Change {
+        let is_member = self.layout().latest().groups.contains(&group);
+        if is_member { Change::Leave(vec![group]) } else { Change::Join(vec![group]) }
+    }
+
+    /// Delivers a late duplicate of every command so far, in random order.
+    pub(super) async fn repeat_commands(&self) {
+        let mut sent: Vec<_> = self.sent.borrow().iter().cloned().collect();
+        self.sim.stream(&format!("duplicates of {}", sent.len())).shuffle(&mut sent);
+        let network = self.new_client(None);
+        let task = "repeat earlier commands".to_owned();
+        network.host.recorder().record(Event::ControllerStart { task }, None, None);
+        let groups = Groups::new(&network);
+        for (group, bytes) in sent {
+            let Ok(GroupRpcRequest::Command { command }) = decode(&bytes) else { continue };
+            if self.groups().contains(&group) && !self.running(group).is_empty() {
+                self.wait_until(5_000, || self.leader(group).is_some()).await;
+                groups.send(group, &command).await;
+            }
+        }
+    }
+}
+
+impl Running {
+    pub(super) fn node(&self) -> Node {
+        self.recorder.node()
+    }
+
+    pub(super) fn has_returned(&self) -> bool {
+        self.result.get().is_some()
+    }
+
+    /// Waits for the controller to return, and checks that it did its task.
+    pub(super) async fn finish(self) -> ScenarioResult {
+        self.world.wait_until(CHANGE_MS, || self.has_returned()).await;
+        self.result.get().cloned().unwrap_or_else(|| Err(self.explain_stuck()))
+    }
+
+    fn explain_stuck(&self) -> Expectation {
+        let (node, layout, observer) =
+            (self.recorder.node(), self.world.layout(), self.world.observer.borrow());
+        let task = self.task.change().map_or_else(|| "take over".to_owned(), Change::to_string);
+        let head = format!("Controller {node} (`{task}`) has not returned after {} s", CHANGE_MS / 1_000);
+        let number = layout.latest().number;
+        let (why, expected) = match (&layout.next, observer.last_commands.get(&node)) {
+            (Some(next), _) => (
+                format!(
+                    ", and configuration {number} is still incomplete: {}",
+                    observer.explain_change(next)
+                ),
+                "The groups are running, so the change should be complete.",
+            ),
+            (None, Some((shard, to))) if self.world.running(*to).is_empty() => (
+                format!(
+                    ": it keeps sending commands for shard {shard} to {to}, which has left and shut down"
+                ),
+                "When a group does not reply, it should check whether another controller has completed the change.",
+            ),
+            (None, _) => (
+                format!(", although configuration {number} is complete and no change is in progress"),
+                "It should read the layout again, and return once its task is done.",
+            ),
+        };
+        unmet(DESIGN, format!("{head}{why}."), expected, Vec::new())
+    }
+
+    /// Holds back the controller's messages from now on.
+    pub(super) fn cut_off(&self) {
+        if !self.has_returned() {
+            self.gate.close();
+            self.recorder.record(Event::ControllerCut { is_cut: true }, None, None);
+        }
+    }
+
+    /// Delivers the messages that were held back, and lets the controller continue.
+    pub(super) fn reconnect(&self) {
+        if !self.has_returned() {
+            self.recorder.record(Event::ControllerCut { is_cut: false }, None, None);
+        }
+        self.gate.open(None);
+    }
+
+    /// Crashes the controller. Messages that have left it are still delivered.
+    pub(super) fn crash(self) {
+        if !self.has_returned() {
+            self.recorder.record(Event::ControllerCrash {}, None, None);
+            self.world.sim.crash(self.recorder.node());
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Intercepts the messages of controllers and groups, so that a scenario can hold them back or repeat them.
+
+use kvclient::protocol::{KvRpcRequest, SERVICE};
+use kvclient::shards::protocol::{GROUP_SERVICE, GroupRpcRequest, variant_name};
+use kvclient::shards::{GroupId, Shard};
+use labrpc::{LocalBoxFuture, Packet, Wire, decode};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use tarpc::client::RpcError;
+
+/// An encoded request and its receiver. A retry is the same message, even if it goes to another server of the group.
+pub(super) type Message = (GroupId, Vec<u8>);
+/// The distinct commands that have been sent.
+pub(super) type Sent = Rc<RefCell<BTreeSet<Message>>>;
+
+/// What a message changes. Messages in different lanes commute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lane {
+    Layout,
+    Shard(Shard),
+}
+
+/// The number of messages that may pass in each lane.
+pub(super) type Quota = BTreeMap<Lane, usize>;
+
+/// Decides when a controller's messages leave it. A new gate is open.
+#[derive(Default)]
+pub(super) struct Gate {
+    is_closed: Cell<bool>,
+    /// `None` if there is no limit.
+    quota: RefCell<Option<Quota>>,
+    /// The distinct messages in each lane, in the order of their first attempts.
+    lanes: RefCell<BTreeMap<Lane, Vec<Message>>>,
+    waiting: RefCell<Vec<Waker>>,
+}
+
+impl Gate {
+    /// Holds back all messages, including reads.
+    pub(super) fn close(&self) {
+        self.is_closed.set(true);
+    }
+
+    /// Lets reads pass, and other messages up to the quota.
+    pub(super) fn open(&self, quota: Option<Quota>) {
+        self.is_closed.set(false);
+        self.quota.replace(quota);
+        self.waiting.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Returns the lanes in which a message exceeds the quota.
+    pub(super) fn blocked(&self) -> Vec<Lane> {
+        let lanes = self.lanes.borrow();
+        let over = lanes.iter().filter(|(lane, messages)| !self.allows(Some((**lane, messages.len() - 1))));
+        over.map(|(lane, _)| *lane).collect()
+    }
+
+    /// Lets one more message pass in a lane.
+    pub(super) fn admit(&self, lane: Lane) {
+        let mut quota = self.quota.take();
+        quota.iter_mut().for_each(|quota| *quota.entry(lane).or_default() += 1);
+        self.open(quota);
+    }
+
+    /// Describes the first message that exceeds a lane's quota.
+    pub(super) fn describe_blocked(&self, lane: Lane) -> String {
+        let passed = self.quota.borrow().as_ref().and_then(|quota| quota.get(&lane).copied()).unwrap_or(0);
+        let (group, bytes) = &self.lanes.borrow()[&lane][passed];
+        match (lane, decode(bytes)) {
+            (Lane::Shard(shard), Ok(GroupRpcRequest::Command { command })) => {
+                format!(
+                    "`{}` shard {shard} at {group}, for configuration {}",
+                    variant_name(&command.step),
+                    command.config
+                )
+            }
+            _ => "write the layout".to_owned(),
+        }
+    }
+
+    /// Returns a message's position in its lane.
+    fn enqueue(&self, lane: Lane, message: Message) -> (Lane, usize) {
+        let mut lanes = self.lanes.borrow_mut();
+        let messages = lanes.entry(lane).or_default();
+        if !messages.contains(&message) {
+            messages.push(message.clone());
+        }
+        (lane, messages.iter().take_while(|other| **other != message).count())
+    }
+
+    fn allows(&self, position: Option<(Lane, usize)>) -> bool {
+        let quota = self.quota.borrow();
+        quota
+            .as_ref()
+            .zip(position)
+            .is_none_or(|(quota, (lane, place))| quota.get(&lane).is_some_and(|n| place < *n))
+    }
+}
+
+/// A connection that notes commands, and sends its messages through a gate.
+pub(super) struct Tap {
+    pub(super) wire: Rc<dyn Wire>,
+    pub(super) group: GroupId,
+    pub(super) service: &'static str,
+    pub(super) sent: Sent,
+    pub(super) gate: Option<Rc<Gate>>,
+}
+
+impl Tap {
+    /// Returns a message's lane, or `None` if it changes nothing.
+    fn lane(&self, body: &[u8]) -> Option<Lane> {
+        match self.service {
+            GROUP_SERVICE => {
+                decode(body).ok().map(|GroupRpcRequest::Command { command }| Lane::Shard(command.shard))
+            }
+            SERVICE => matches!(decode(body), Ok(KvRpcRequest::Request { .. })).then_some(Lane::Layout),
+            _ => None,
+        }
+    }
+}
+
+impl Wire for Tap {
+    fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
+        let message = (self.group, request.body.clone());
+        if self.service == GROUP_SERVICE {
+            self.sent.borrow_mut().insert(message.clone());
+        }
+        let Some(gate) = self.gate.clone() else { return self.wire.call(request) };
+        let (wire, position) =
+            (self.wire.clone(), self.lane(&request.body).map(|lane| gate.enqueue(lane, message)));
+        Box::pin(async move {
+            poll_fn(|cx| {
+                if !gate.is_closed.get() && gate.allows(position) {
+                    return Poll::Ready(());
+                }
+                gate.waiting.borrow_mut().push(cx.waker().clone());
+                Poll::Pending
+            })
+            .await;
+            wire.call(request).await
+        })
+    }
+}

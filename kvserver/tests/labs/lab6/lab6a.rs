@@ -1,0 +1,273 @@
+//! Lab 6A: assigning shards and routing operations. No shard moves.
+
+use super::DESIGN;
+use super::clients::{GRACE, Workload, append, get};
+use super::world::{G1, G2, G3, Setup, config, simulate};
+use kvclient::shards::{GroupId, Layout, SHARDS, ShardConfig, rebalance};
+use scenario::{Run, Scenario, unmet};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The scenarios, from easy to hard.
+#[rustfmt::skip]
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, points, rules, sentence, run| {
+        Scenario { name, part: "lab6a", sentence, source: DESIGN, points, rules, seeded: true, run }
+    };
+    vec![
+        scenario("lab6a_01_balanced", 3, &[],
+            "After groups join and leave, every shard has an owner, and their numbers of shards differ by at most one.",
+            balanced),
+        scenario("lab6a_02_few_moves", 3, &[],
+            "A new configuration moves no more shards than balance requires.", few_moves),
+        scenario("lab6a_03_same_everywhere", 1, &[],
+            "Controllers that compute the same change get the same configuration.", same_everywhere),
+        scenario("lab6a_04_own_shards", 3, &["G1", "G2", "G6"],
+            "Three groups each execute operations on their own shards, and refuse all others.", own_shards),
+        scenario("lab6a_05_one_group", 2, &["G2", "K6"],
+            "A client uses a store with a single group, whose leader crashes twice.", one_group),
+        scenario("lab6a_06_outdated_layout", 3, &["G2", "K6", "K7"],
+            "A client with an outdated layout is refused, reads the layout again and finds the right group.",
+            outdated_layout),
+        scenario("lab6a_07_group_is_gone", 2, &["G2", "K6"],
+            "A client's outdated layout names a group that has left and shut down.", group_is_gone),
+        scenario("lab6a_08_during_a_change", 3, &["G2", "K6"],
+            "During a change, a client reaches the shards that have already moved, and those that have not.",
+            during_a_change),
+        scenario("lab6a_09_gives_up", 3, &["K6"],
+            "A client pauses between attempts, gives up after its timeout, and reports that the outcome is unknown.",
+            gives_up),
+        scenario("lab6a_10_lossy", 2, &["G2", "K4", "K6"],
+            "Five clients use three groups on a lossy network.", lossy),
+    ]
+}
+
+/// A configuration, the one computed from it, and what is wrong with that: what happened and what should have.
+type Check = fn(&ShardConfig, &BTreeSet<GroupId>, &ShardConfig) -> Option<(String, String)>;
+
+/// Checks the configurations for a random sequence of changes. Some have more groups than shards.
+fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
+    let setting = Setup::new(name, 0, &[G1]).setting(seed);
+    scenario::judged(
+        setting,
+        |_| {},
+        move |sim| async move {
+            let mut chance = sim.stream("groups");
+            let mut old = config(1, &[G1]);
+            for step in 0..200 {
+                let mut groups = old.groups.clone();
+                // Begin with few groups, so that the first failure is easy to read.
+                let largest = [3, 5, 13][usize::min(step / 20, 2)];
+                for _ in 0..chance.draw(1..=3) {
+                    let group = GroupId(chance.draw(1..=largest) as u8);
+                    if !groups.insert(group) && groups.len() > 1 {
+                        groups.remove(&group);
+                    }
+                }
+                let new = rebalance(&old, &groups);
+                if let Some((flaw, expected)) = check(&old, &groups, &new) {
+                    let (members, [before, after]) =
+                        (names(&groups), [&old, &new].map(|config| names(&config.owners)));
+                    let sentence = format!(
+                        "For the groups {members}, the owners change from {before} to {after}: {flaw}."
+                    );
+                    return Err(unmet(DESIGN, sentence, expected, Vec::new()));
+                }
+                // Continue with the same numbers of shards in another order, which another solution could have chosen.
+                old = ShardConfig { groups, ..new };
+                chance.shuffle(&mut old.owners);
+            }
+            Ok(())
+        },
+    )
+}
+
+fn names<'a>(groups: impl IntoIterator<Item = &'a GroupId>) -> String {
+    format!("[{}]", groups.into_iter().map(GroupId::to_string).collect::<Vec<_>>().join(" "))
+}
+
+fn owned(config: &ShardConfig, group: GroupId) -> usize {
+    config.owners.iter().filter(|owner| **owner == group).count()
+}
+
+fn check_balance(
+    old: &ShardConfig,
+    groups: &BTreeSet<GroupId>,
+    new: &ShardConfig,
+) -> Option<(String, String)> {
+    let counts = || groups.iter().map(|group| (owned(new, *group), group));
+    let ((fewest, small), (most, large)) = (counts().min()?, counts().max()?);
+    Some(if let Some(owner) = new.owners.iter().find(|owner| !groups.contains(owner)) {
+        (format!("{owner} still owns a shard"), "Only the given groups should own shards.".to_owned())
+    } else if most > fewest + 1 {
+        (
+            format!("{large} owns {most} and {small} owns {fewest}"),
+            "The numbers should differ by at most one.".to_owned(),
+        )
+    } else if new.groups != *groups {
+        (format!("its groups are {}", names(&new.groups)), "It should list the given groups.".to_owned())
+    } else if new.number != old.number + 1 {
+        (format!("its number is {}", new.number), format!("It should be {}.", old.number + 1))
+    } else {
+        return None;
+    })
+}
+
+fn balanced(seed: u64) -> Run {
+    check_assignments(seed, "lab6a_01_balanced", check_balance)
+}
+
+fn few_moves(seed: u64) -> Run {
+    check_assignments(seed, "lab6a_02_few_moves", |old, groups, new| {
+        let (each, extra) = (SHARDS / groups.len(), SHARDS % groups.len());
+        let counts = || groups.iter().map(|group| owned(old, *group));
+        let may_stay =
+            counts().map(|n| n.min(each)).sum::<usize>() + counts().filter(|n| *n > each).count().min(extra);
+        let (moved, needed) =
+            ((0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count(), SHARDS - may_stay);
+        let expected = format!(
+            "Only {needed} should move. A group keeps as many of its shards as it can, and those with the most keep \
+             the extra ones."
+        );
+        check_balance(old, groups, new)
+            .or_else(|| (moved > needed).then(|| (format!("{moved} of them move"), expected)))
+    })
+}
+
+fn same_everywhere(seed: u64) -> Run {
+    check_assignments(seed, "lab6a_03_same_everywhere", |old, groups, new| {
+        let again = rebalance(old, groups);
+        let expected = "The result should depend only on the arguments, and not on the order of a HashMap.";
+        let flaw = || (format!("a second call gives {}", names(&again.owners)), expected.to_owned());
+        check_balance(old, groups, new).or_else(|| (again != *new).then(flaw))
+    })
+}
+
+fn own_shards(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6a_04_own_shards", 3, &[G1, G2, G3]), async |world| {
+        let mut client = world.raw_client();
+        for (shard, owner) in world.layout().current.owners.into_iter().enumerate() {
+            client.send(owner, append(shard, "a ")).await?;
+        }
+        client.check_refusals().await?;
+        for (shard, owner) in world.layout().current.owners.into_iter().enumerate() {
+            client.send(owner, get(shard)).await?;
+        }
+        client.stop();
+        Ok(())
+    })
+}
+
+fn one_group(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6a_05_one_group", 1, &[G1]), async |world| {
+        let mut client = world.client();
+        for value in ["a ", "b "] {
+            client.write_all(value).await?;
+            world.start_group(G1);
+            world.sim.crash(world.await_leader(G1).await?.into());
+        }
+        client.finish().await
+    })
+}
+
+/// Returns a setup whose groups serve configuration 2, and the layout of configuration 1.
+fn after_a_change(name: &'static str, old: &[GroupId]) -> (Setup, Layout) {
+    let first = config(2, &[G1, G2]);
+    (
+        Setup { layout: Layout::stable(&first), first, ..Setup::new(name, 3, old) },
+        Layout::stable(&config(1, old)),
+    )
+}
+
+fn outdated_layout(seed: u64) -> Run {
+    let (setup, old) = after_a_change("lab6a_06_outdated_layout", &[G3, G1]);
+    simulate(seed, setup, async move |world| {
+        for call in [append(0, "a "), get(0), append(9, "b "), get(9)] {
+            let mut client = world.client_with(old.clone(), Duration::from_secs(5));
+            client.run(call).await?;
+            client.stop();
+        }
+        Ok(())
+    })
+}
+
+fn group_is_gone(seed: u64) -> Run {
+    let (setup, old) = after_a_change("lab6a_07_group_is_gone", &[G3]);
+    simulate(seed, setup, async move |world| {
+        world.crash_group(G3);
+        let mut client = world.client_with(old, Duration::from_secs(10));
+        client.write_all("a ").await?;
+        client.finish().await
+    })
+}
+
+/// Returns a setup in which shards 5 to 9 are moving from g1 to g2. Shard 5 is in transit, and 6 and 7 have arrived.
+fn halfway(name: &'static str) -> Setup {
+    let (old, new) = (config(1, &[G1]), config(2, &[G1, G2]));
+    let mut first = old.clone();
+    first.owners[5..8].copy_from_slice(&[G3, G2, G2]);
+    Setup { layout: Layout::changing(&old, &new), first, ..Setup::new(name, 2, &[G1]) }
+}
+
+fn during_a_change(seed: u64) -> Run {
+    simulate(seed, halfway("lab6a_08_during_a_change"), async |world| {
+        for layout in [Layout::stable(&world.layout().current), world.layout()] {
+            let mut client = world.client_with(layout, Duration::from_secs(5));
+            for shard in [6, 8, 0, 7, 9] {
+                client.run(append(shard, "a ")).await?;
+                client.run(get(shard)).await?;
+            }
+            client.stop();
+        }
+        Ok(())
+    })
+}
+
+fn gives_up(seed: u64) -> Run {
+    const TIMEOUT: Duration = Duration::from_secs(4);
+    const MAX_REQUESTS: u32 = 400;
+    simulate(seed, halfway("lab6a_09_gives_up"), async |world| {
+        // No group serves shard 5. Shard 0 is served, but the responses are lost.
+        for shard in [5, 0] {
+            let (mut client, began) = (world.client_with(world.layout(), TIMEOUT), world.sim.now());
+            world.lose_responses(client.node(), shard == 0);
+            let result = client.try_run(append(shard, "a ")).await;
+            let (observer, took) = (world.observer.borrow(), world.sim.now() - began);
+            let ((operation, witnesses), requests) =
+                (observer.operation(client.node()), observer.clients[&client.node()].requests);
+            drop(observer);
+            let (what, expected) = match result {
+                None => (
+                    format!("had not returned after {:?}", TIMEOUT + GRACE),
+                    format!("It should give up after {TIMEOUT:?}."),
+                ),
+                Some(Ok(outcome)) => (
+                    format!("returned the outcome {outcome}, which no group had sent as a result"),
+                    "It should retry, and return `KvError::Unknown` when its time is up.".to_owned(),
+                ),
+                Some(Err(_)) if took < TIMEOUT / 2 => (
+                    format!("gave up after {:.1} s", took.as_secs_f64()),
+                    format!("It should retry for {TIMEOUT:?}."),
+                ),
+                Some(Err(_)) if requests > MAX_REQUESTS => (
+                    format!("sent {requests} requests while shard {shard} was in transit"),
+                    format!("It should pause between attempts, and send at most {MAX_REQUESTS}."),
+                ),
+                Some(Err(_)) => {
+                    client.stop();
+                    continue;
+                }
+            };
+            return Err(unmet(DESIGN, format!("{operation} {what}."), expected, witnesses));
+        }
+        Ok(())
+    })
+}
+
+fn lossy(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6a_10_lossy", 3, &[G1, G2, G3]).lossy(true), async |world| {
+        let work = Workload::random(&world, 5);
+        world.sleep_ms(2_000).await;
+        work.finish().await
+    })
+}

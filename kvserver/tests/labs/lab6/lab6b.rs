@@ -1,0 +1,319 @@
+//! Lab 6B: moving shards, with one controller that never fails.
+
+use super::DESIGN;
+use super::clients::{Client, Workload, append, get};
+use super::controllers::{Running, Task};
+use super::world::{G1, G2, G3, Setup, World, simulate};
+use kvclient::protocol::KvCall;
+use kvclient::shards::{Change, GroupId, SHARDS, Shard};
+use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
+use std::time::Duration;
+
+/// The scenarios, from easy to hard.
+#[rustfmt::skip]
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let scenario = |name, points, rules, sentence, run| {
+        Scenario { name, part: "lab6b", sentence, source: DESIGN, points, rules, seeded: true, run }
+    };
+    vec![
+        scenario("lab6b_01_join", 4, &["G1", "G2", "G4"],
+            "A group joins and receives its shards with their data. The old owner then refuses their keys.", join),
+        scenario("lab6b_02_deleted", 3, &["G3"],
+            "A group that has given away half of its data deletes it, and its snapshot shrinks.", deleted),
+        scenario("lab6b_03_there_and_back", 3, &["G1", "G2", "G3", "G4"],
+            "Groups join, leave, shut down and join again, so shards return to their earlier owners.", there_and_back),
+        scenario("lab6b_04_executed_once", 4, &["G2", "K6"],
+            "Writes are executed but their responses are lost. Their shards move twice before the retries succeed.",
+            executed_once),
+        scenario("lab6b_05_late_commands", 4, &["G1", "G2", "G6"],
+            "Every command arrives again later: after new writes, after its shard has moved on, and during a later move.",
+            |seed| late_commands(seed, "lab6b_05_late_commands", false)),
+        scenario("lab6b_06_restart", 3, &["G5", "L12"],
+            "All servers restart from snapshots that contain served, frozen and deleted shards.", restart),
+        scenario("lab6b_07_late_after_restart", 3, &["G1", "G5", "G6"],
+            "Old commands arrive again after the servers have restarted from snapshots.",
+            |seed| late_commands(seed, "lab6b_07_late_after_restart", true)),
+        scenario("lab6b_08_group_down", 4, &["G4", "G6"],
+            "A group that is down delays only its own shards. The change is completed when it returns.", group_down),
+        scenario("lab6b_09_stays_fast", 3, &["G6"],
+            "Operations on shards that are not moving are as fast during a change as before it.", stays_fast),
+        scenario("lab6b_10_eight_groups", 2, &["G2", "G3", "G4"],
+            "Seven groups join a first one, and then seven groups leave.",
+            |seed| eight_groups(seed, "lab6b_10_eight_groups", false)),
+        scenario("lab6b_11_eight_groups_lossy", 2, &["G2", "G3", "G4"],
+            "Seven groups join and seven leave, on a lossy network.",
+            |seed| eight_groups(seed, "lab6b_11_eight_groups_lossy", true)),
+        scenario("lab6b_12_one_client", 2, &["G2", "K6"],
+            "One client keeps working while groups join and leave.",
+            |seed| busy(seed, "lab6b_12_one_client", 1, false)),
+        scenario("lab6b_13_ten_clients", 2, &["G2", "K6"],
+            "Ten clients keep working while groups join and leave.",
+            |seed| busy(seed, "lab6b_13_ten_clients", 10, false)),
+        scenario("lab6b_14_one_client_lossy", 3, &["G2", "K6"],
+            "One client keeps working while groups join and leave, on a lossy network and with crashing leaders.",
+            |seed| busy(seed, "lab6b_14_one_client_lossy", 1, true)),
+        scenario("lab6b_15_ten_clients_lossy", 3, &["G2", "G5", "K4", "K6"],
+            "Ten clients keep working while groups join and leave, on a lossy network and with crashing leaders.",
+            |seed| busy(seed, "lab6b_15_ten_clients_lossy", 10, true)),
+    ]
+}
+
+impl World {
+    async fn join(&self, groups: &[GroupId]) -> ScenarioResult {
+        self.run_controller(Task::Alone(Change::Join(groups.to_vec()))).await
+    }
+
+    async fn leave(&self, groups: &[GroupId]) -> ScenarioResult {
+        self.run_controller(Task::Alone(Change::Leave(groups.to_vec()))).await
+    }
+
+    /// Crashes a group and starts a change that needs it. Returns when the change has had time to get stuck.
+    async fn begin_without(&self, down: GroupId, change: Change) -> Running {
+        self.crash_group(down);
+        let controller = self.start_controller(Task::Alone(change), None);
+        self.sleep_ms(300).await;
+        controller
+    }
+}
+
+fn join(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_01_join", 2, &[G1]), async |world| {
+        let mut client = world.client();
+        client.write_all("a ").await?;
+        world.join(&[G2]).await?;
+        let mut raw = world.raw_client();
+        raw.check_refusals().await?;
+        raw.stop();
+        client.write_all("b ").await?;
+        client.finish().await
+    })
+}
+
+fn deleted(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_02_deleted", 2, &[G1]), async |world| {
+        let mut client = world.client();
+        client.write_all(&"x".repeat(1_000)).await?;
+        let size = || world.running(G1).iter().map(|(_, server)| server.snapshot_bytes()).max().unwrap_or(0);
+        let before = size();
+        world.join(&[G2]).await?;
+        world.settle().await;
+        if !world.wait_until(2_000, || size() <= before * 3 / 4).await {
+            return Err(unmet(
+                DESIGN,
+                format!(
+                    "g1 gave away half of its data, but its snapshot takes {} bytes; it took {before} before.",
+                    size()
+                ),
+                "It should contain no data of the shards that were given away.",
+                Vec::new(),
+            ));
+        }
+        client.finish().await
+    })
+}
+
+fn there_and_back(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_03_there_and_back", 2, &[G1]), async |world| {
+        let mut client = world.client();
+        client.write_all("a ").await?;
+        world.join(&[G2]).await?;
+        client.write_all("b ").await?;
+        world.leave(&[G1]).await?;
+        world.settle().await;
+        world.crash_group(G1);
+        client.write_all("c ").await?;
+        world.start_group(G1);
+        world.join(&[G1]).await?;
+        world.leave(&[G2]).await?;
+        world.settle().await;
+        client.finish().await
+    })
+}
+
+fn executed_once(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_04_executed_once", 3, &[G1]), async |world| {
+        let swap = KvCall::Cas { key: "k7".to_owned(), from: String::new(), to: "b ".to_owned() };
+        let (work, mut nodes) = (Workload::random(&world, 0), Vec::new());
+        for call in [append(2, "a "), swap] {
+            let client = world.client_with(world.layout(), Duration::from_secs(90));
+            nodes.push(client.node());
+            world.lose_responses(client.node(), true);
+            work.spawn(client, async |client| client.run(call).await.map(drop));
+        }
+        let is_executed =
+            |node| world.observer.borrow().clients.get(node).is_some_and(|last| last.is_executed);
+        world.wait_until(5_000, || nodes.iter().all(is_executed)).await;
+        for (from, to) in [(G1, G2), (G2, G3)] {
+            world.join(&[to]).await?;
+            world.leave(&[from]).await?;
+        }
+        world.restart_from_snapshots(&[G3]).await?;
+        nodes.iter().for_each(|node| world.lose_responses(*node, false));
+        work.finish().await?;
+        world.client().finish().await
+    })
+}
+
+fn late_commands(seed: u64, name: &'static str, restarts: bool) -> Run {
+    simulate(seed, Setup::new(name, 2, &[G1]), async move |world| {
+        let mut client = world.client();
+        for (round, change) in [Change::Join(vec![G2]), Change::Leave(vec![G2])].into_iter().enumerate() {
+            client.write_all("a ").await?;
+            world.run_controller(Task::Alone(change)).await?;
+            client.write_all("b ").await?;
+            if restarts && round == 1 {
+                world.restart_from_snapshots(&[G1, G2]).await?;
+            }
+            world.repeat_commands().await;
+        }
+        // The shards are frozen again, and g1 has the only copy.
+        let controller = world.begin_without(G2, Change::Join(vec![G2])).await;
+        world.repeat_commands().await;
+        world.start_group(G2);
+        controller.finish().await?;
+        world.settle().await;
+        client.finish().await
+    })
+}
+
+fn restart(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_06_restart", 3, &[G1]), async |world| {
+        let mut client = world.client();
+        client.write_all("a ").await?;
+        world.join(&[G2]).await?;
+        let controller = world.begin_without(G3, Change::Join(vec![G3])).await;
+        world.restart_from_snapshots(&[G1, G2]).await?;
+        world.start_group(G3);
+        controller.finish().await?;
+        client.write_all("b ").await?;
+        world.restart_from_snapshots(&[G1, G2, G3]).await?;
+        world.settle().await;
+        client.finish().await
+    })
+}
+
+/// Returns the shards that neither come from a group nor go to it in the change in progress.
+fn independent_of(world: &World, down: GroupId) -> Vec<Shard> {
+    let layout = world.layout();
+    (0..SHARDS)
+        .filter(|shard| ![&layout.current, layout.latest()].iter().any(|one| one.owners[*shard] == down))
+        .collect()
+}
+
+fn group_down(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_08_group_down", 3, &[G1]), async |world| {
+        let (join, leave) = (Change::Join(vec![G2, G3]), Change::Leave(vec![G2, G3]));
+        let mut client = world.client();
+        // Both groups are down in turn, so no order of the moves is right by luck.
+        for (down, change) in [(G2, &join), (G2, &leave), (G3, &join)] {
+            let controller = world.begin_without(down, change.clone()).await;
+            let next = world.layout().latest().clone();
+            for shard in independent_of(&world, down) {
+                let to = next.owners[shard];
+                if !world.wait_until(5_000, || world.observer.borrow().serving(shard) == Some(to)).await {
+                    let whereabouts = world.observer.borrow().whereabouts(shard, to);
+                    return Err(unmet(
+                        DESIGN,
+                        format!("While {down} is down, {whereabouts}."),
+                        format!(
+                            "That move does not involve {down}, so it should not wait for the moves that do."
+                        ),
+                        Vec::new(),
+                    ));
+                }
+                client.run(append(shard, "a ")).await?;
+            }
+            world.start_group(down);
+            controller.finish().await?;
+        }
+        world.settle().await;
+        client.finish().await
+    })
+}
+
+/// Returns how long a write and a get on a shard take.
+async fn measure(client: &mut Client, shard: Shard) -> Result<Duration, Expectation> {
+    let began = client.host.now();
+    client.run(append(shard, "a ")).await?;
+    client.run(get(shard)).await?;
+    Ok(client.host.now() - began)
+}
+
+fn stays_fast(seed: u64) -> Run {
+    simulate(seed, Setup::new("lab6b_09_stays_fast", 3, &[G1, G2]), async |world| {
+        let (mut client, mut slowest) = (world.client(), Duration::ZERO);
+        client.write_all("a ").await?;
+        for shard in 0..SHARDS {
+            slowest = slowest.max(measure(&mut client, shard).await?);
+        }
+        let limit = 2 * slowest + Duration::from_millis(100);
+        let controller = world.begin_without(G3, Change::Join(vec![G3])).await;
+        let staying = independent_of(&world, G3);
+        // This client knows of the change, and works while it is stuck and while it is completed.
+        let mut informed = world.client_with(world.layout(), Duration::from_secs(5));
+        for round in 0..6 {
+            for shard in staying.iter().copied() {
+                let took = measure(&mut informed, shard).await?;
+                if took > limit {
+                    let (took, slowest) = (took.as_millis(), slowest.as_millis());
+                    return Err(unmet(
+                        DESIGN,
+                        format!(
+                            "During a change, a write and a get on shard {shard}, which is not moving, took {took} ms."
+                        ),
+                        format!(
+                            "They should not wait for the change. Before it, they took at most {slowest} ms."
+                        ),
+                        Vec::new(),
+                    ));
+                }
+            }
+            if round == 0 {
+                world.start_group(G3);
+                world.await_leader(G3).await?;
+            }
+        }
+        informed.stop();
+        controller.finish().await?;
+        client.finish().await
+    })
+}
+
+fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
+    simulate(seed, Setup::new(name, 8, &[G1]).lossy(is_lossy), async move |world| {
+        let mut client = world.client();
+        client.write_all("a ").await?;
+        let mut groups = world.groups();
+        for joining in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
+            world.join(joining).await?;
+        }
+        world.sim.stream("leavers").shuffle(&mut groups);
+        for leaving in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
+            world.leave(leaving).await?;
+            world.settle().await;
+            leaving.iter().for_each(|group| world.crash_group(*group));
+        }
+        client.finish().await
+    })
+}
+
+fn busy(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
+    simulate(seed, Setup::new(name, 3, &[G1]).lossy(is_lossy), async move |world| {
+        let (work, mut chance) = (Workload::random(&world, clients), world.sim.stream("changes"));
+        for _ in 0..if is_lossy { 3 } else { 6 } {
+            world.sleep_ms(chance.draw(50..=200)).await;
+            let group = [G2, G3][chance.draw(0..=1) as usize];
+            let controller = world.start_controller(Task::Alone(world.toggle(group)), None);
+            if is_lossy {
+                world.sleep_ms(chance.draw(0..=300)).await;
+                let victim = if chance.chance(500) { group } else { G1 };
+                world.leader(victim).into_iter().for_each(|leader| world.sim.crash(leader.into()));
+                world.start_group(victim);
+            }
+            controller.finish().await?;
+        }
+        work.finish().await?;
+        world.settle().await;
+        Ok(())
+    })
+}

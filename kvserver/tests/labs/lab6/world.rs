@@ -1,0 +1,294 @@
+//! A simulated sharded store: the configuration server and the groups.
+//!
+//! The configuration server is s1. The servers of group g2 are s21, s22 and s23.
+
+use super::DESIGN;
+use super::gate::{Gate, Sent, Tap};
+use super::observer::Observer;
+use kvclient::protocol::{KvRpc, SERVICE};
+use kvclient::remote::KvService;
+use kvclient::shards::protocol::{GROUP_SERVICE, GroupRpc, LAYOUT_SERVICE, LayoutRpc};
+use kvclient::shards::{ConfigStore, Directory, GroupId, Layout, Network, SHARDS, ShardConfig};
+use kvserver::shards::{ConfigServer, GroupServer};
+use kvserver::{Limits, PeerEnds};
+use labrpc::schema::{Event, Header, Node, RunId, SCHEMA};
+use labrpc::{Host, ServiceHandler, Wire};
+use labrpc_sim::{Link, Options, Sim};
+use raft::RaftRpc;
+use raft::core::{Config, Durability, Role, Server};
+use scenario::{Expectation, Run, ScenarioResult, Setting, unmet};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+pub(super) const G1: GroupId = GroupId(1);
+pub(super) const G2: GroupId = GroupId(2);
+pub(super) const G3: GroupId = GroupId(3);
+const STORE: Server = Server(1);
+const RAFT: &str = "raft";
+/// How long a group may keep a shard after the change that moved it away, in virtual milliseconds.
+const DELETION_MS: u64 = 5_000;
+
+/// The initial state of a scenario.
+#[derive(Clone, Debug)]
+pub(super) struct Setup {
+    pub(super) name: &'static str,
+    /// The number of groups that run, whether or not they have joined.
+    pub(super) groups: u8,
+    pub(super) servers_per_group: u8,
+    /// The layout that is stored first.
+    pub(super) layout: Layout,
+    /// The configuration whose shards the groups start with.
+    pub(super) first: ShardConfig,
+    pub(super) link: Link,
+    /// Whether the servers take snapshots. Lab 6A runs without them.
+    pub(super) snapshots: bool,
+    /// The rules that do not apply.
+    pub(super) without: &'static [&'static str],
+}
+
+/// Returns a configuration in which each group owns a range of shards.
+pub(super) fn config(number: u64, groups: &[GroupId]) -> ShardConfig {
+    let owners = std::array::from_fn(|shard| groups[shard * groups.len() / SHARDS]);
+    ShardConfig { number, groups: groups.iter().copied().collect(), owners }
+}
+
+impl Setup {
+    /// Creates a setup with a reliable network, in which `joined` share the shards.
+    pub(super) fn new(name: &'static str, groups: u8, joined: &[GroupId]) -> Setup {
+        let first = config(1, joined);
+        let (layout, snapshots) = (Layout::stable(&first), !name.starts_with("lab6a"));
+        Setup {
+            name,
+            groups,
+            servers_per_group: 3,
+            layout,
+            first,
+            link: Link::reliable(),
+            snapshots,
+            without: &[],
+        }
+    }
+
+    /// Uses a network that loses, duplicates and reorders messages, if `is_lossy`.
+    pub(super) fn lossy(self, is_lossy: bool) -> Setup {
+        Setup { link: if is_lossy { Link::unreliable().duplicating(50) } else { self.link }, ..self }
+    }
+
+    fn directory(&self) -> Directory {
+        let servers = |group: u8| (1..=self.servers_per_group).map(|n| Server(10 * group + n)).collect();
+        Directory { store: STORE, groups: (1..=self.groups).map(|n| (GroupId(n), servers(n))).collect() }
+    }
+
+    pub(super) fn setting(&self, seed: u64) -> Setting {
+        let header = Header {
+            schema: SCHEMA,
+            run: RunId { name: self.name.to_owned(), seed },
+            kit: env!("CARGO_PKG_VERSION").to_owned(),
+            servers: std::iter::once(STORE).chain(self.directory().groups.into_values().flatten()).collect(),
+            voters: vec![STORE],
+            scripted: Vec::new(),
+            durability: Durability::Real,
+        };
+        Setting { header, link: Link::reliable(), options: Options::default(), without: self.without }
+    }
+}
+
+/// Runs a scenario once every group has a leader.
+pub(super) fn simulate(
+    seed: u64,
+    setup: Setup,
+    main: impl AsyncFnOnce(World) -> ScenarioResult + 'static,
+) -> Run {
+    let observer = Rc::new(RefCell::new(Observer::default()));
+    let observing = observer.clone();
+    scenario::judged(
+        setup.setting(seed),
+        move |record| observing.borrow_mut().observe(record),
+        move |sim| async move { main(World::start(sim, setup, observer).await?).await },
+    )
+}
+
+/// The servers of a scenario. Clones are handles to the same servers.
+#[derive(Clone)]
+pub(super) struct World {
+    pub(super) sim: Sim,
+    pub(super) observer: Rc<RefCell<Observer>>,
+    /// Every command that a controller or a group has sent.
+    pub(super) sent: Sent,
+    setup: Rc<Setup>,
+    directory: Rc<Directory>,
+    store: ConfigServer,
+    running: Rc<RefCell<BTreeMap<Server, GroupServer>>>,
+    clients: Rc<Cell<u32>>,
+}
+
+impl World {
+    async fn start(sim: Sim, setup: Setup, observer: Rc<RefCell<Observer>>) -> Result<World, Expectation> {
+        let directory = Rc::new(setup.directory());
+        for (group, servers) in directory.groups.clone() {
+            sim.controller().record(Event::GroupFormed { group, servers }, None, None);
+        }
+        let host = sim.start(STORE.into());
+        let store = ConfigServer::start(host.clone(), STORE);
+        let (setup, sent, running, clients) = (Rc::new(setup), Sent::default(), Rc::default(), Rc::default());
+        let world = World { sim, observer, sent, setup, directory, store, running, clients };
+        world.serve(&host, SERVICE, KvService::new(host.clone(), world.store.clone()).serve());
+        world.serve(&host, LAYOUT_SERVICE, LayoutRpc::serve(world.store.clone()));
+        let network = world.new_client(None);
+        let mut admin = ConfigStore::new(&network);
+        world.sim.on(network.host.recorder().node(), admin.overwrite(&world.setup.layout)).await;
+        admin.close();
+        world.groups().into_iter().for_each(|group| world.start_group(group));
+        for group in world.groups() {
+            world.await_leader(group).await?;
+        }
+        world.sim.links(&world.setup.link);
+        Ok(world)
+    }
+
+    fn serve<S>(&self, host: &Rc<dyn Host>, name: &'static str, service: S)
+    where
+        S: tarpc::server::Serve + Clone,
+        ServiceHandler<S>: labrpc::Handler + 'static,
+    {
+        let recorder = host.recorder().clone();
+        let me = recorder.node();
+        self.sim.serve(me, name, Rc::new(ServiceHandler::new(me, Rc::new(move || recorder.last()), service)));
+    }
+
+    /// Starts a node and connects it to the servers, through a gate if there is one.
+    fn start_node(&self, node: Node, gate: Option<Rc<Gate>>) -> Network {
+        let (sim, sent) = (self.sim.clone(), self.sent.clone());
+        let dial = move |to: Server, service| -> Rc<dyn Wire> {
+            let wire = sim.wire(
+                node,
+                to.into(),
+                service,
+                if service == RAFT { raft::describe } else { |_, _| None },
+            );
+            if service != GROUP_SERVICE && gate.is_none() {
+                return wire;
+            }
+            Rc::new(Tap { wire, group: GroupId(to.0 / 10), service, sent: sent.clone(), gate: gate.clone() })
+        };
+        Network { host: self.sim.start(node), directory: self.directory.clone(), dial: Rc::new(dial) }
+    }
+
+    /// Starts the node of the next client or controller.
+    pub(super) fn new_client(&self, gate: Option<Rc<Gate>>) -> Network {
+        self.clients.set(self.clients.get() + 1);
+        self.start_node(Node::Client(self.clients.get()), gate)
+    }
+
+    /// Starts the servers of a group that are down.
+    pub(super) fn start_group(&self, group: GroupId) {
+        for me in self.servers(group).into_iter().filter(|server| !self.sim.is_up((*server).into())) {
+            let network = self.start_node(me.into(), None);
+            let peer = |to| PeerEnds {
+                server: to,
+                raft: network.connect(to, RAFT),
+                kv: network.connect(to, SERVICE),
+            };
+            let peers = self.servers(group).into_iter().filter(|to| *to != me).map(peer).collect();
+            let config = Config::new(self.servers(group), Durability::Real);
+            let limits = Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
+            let start =
+                || GroupServer::start(&network, (group, me), self.setup.first.clone(), peers, config, limits);
+            let server =
+                self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
+            let host = &network.host;
+            self.serve(host, RAFT, server.kv().raft().service().serve());
+            self.serve(host, SERVICE, KvService::new(host.clone(), server.kv().clone()).serve());
+            self.serve(host, GROUP_SERVICE, GroupRpc::serve(server.clone()));
+            self.running.borrow_mut().insert(me, server);
+        }
+    }
+
+    pub(super) fn crash_group(&self, group: GroupId) {
+        self.servers(group).into_iter().for_each(|server| self.sim.crash(server.into()));
+    }
+
+    pub(super) fn groups(&self) -> Vec<GroupId> {
+        self.directory.groups.keys().copied().collect()
+    }
+
+    pub(super) fn servers(&self, group: GroupId) -> Vec<Server> {
+        self.directory.groups[&group].clone()
+    }
+
+    /// Returns the servers of a group that are running.
+    pub(super) fn running(&self, group: GroupId) -> Vec<(Server, GroupServer)> {
+        let up = self.servers(group).into_iter().filter(|server| self.sim.is_up((*server).into()));
+        up.map(|server| (server, self.running.borrow()[&server].clone())).collect()
+    }
+
+    pub(super) fn leader(&self, group: GroupId) -> Option<Server> {
+        let states = self.running(group).into_iter().map(|(id, server)| (server.kv().raft().state(), id));
+        states
+            .filter(|(state, _)| state.role == Role::Leader)
+            .max_by_key(|(state, _)| state.term)
+            .map(|(_, id)| id)
+    }
+
+    pub(super) async fn await_leader(&self, group: GroupId) -> Result<Server, Expectation> {
+        self.wait_until(10_000, || self.leader(group).is_some()).await;
+        self.leader(group).ok_or_else(|| {
+            let sentence = format!("{group} did not elect a leader within 10 s.");
+            unmet("§5.2", sentence, "Its servers are running, so they should elect one.", Vec::new())
+        })
+    }
+
+    pub(super) fn layout(&self) -> Layout {
+        self.store.stored().unwrap_or_else(|| self.setup.layout.clone())
+    }
+
+    pub(super) async fn sleep_ms(&self, ms: u64) {
+        self.sim.sleep(Duration::from_millis(ms)).await;
+    }
+
+    /// Waits for a condition for at most `ms` virtual milliseconds. Returns whether it holds.
+    pub(super) async fn wait_until(&self, ms: u64, holds: impl Fn() -> bool) -> bool {
+        let end = self.sim.now() + Duration::from_millis(ms);
+        while !holds() && self.sim.now() < end {
+            self.sleep_ms(5).await;
+        }
+        holds()
+    }
+
+    /// Repairs the network, and gives the groups time to delete their old shards. Rule G3 then checks that they did.
+    pub(super) async fn settle(&self) {
+        self.sim.links(&Link::reliable());
+        self.wait_until(DELETION_MS, || self.observer.borrow().holds_only(&self.layout().current)).await;
+        self.sim.controller().record(Event::ShardsSettled {}, None, None);
+        self.sim.links(&self.setup.link);
+    }
+
+    /// Makes every server of the groups take a snapshot of all that has been committed, and restarts them.
+    pub(super) async fn restart_from_snapshots(&self, groups: &[GroupId]) -> ScenarioResult {
+        for group in groups.iter().copied() {
+            self.await_leader(group).await?;
+            let rafts = || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
+            let committed = rafts().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
+            let is_saved = || rafts().all(|server| server.raft().snapshot_index() >= committed);
+            let mut client = self.raw_client();
+            // Deleting a long key that does not exist makes the log grow, but not the data.
+            let filler = kvclient::protocol::KvCall::Delete { key: "0".repeat(500) };
+            for _ in 0..200 {
+                if is_saved() {
+                    break;
+                }
+                client.send(group, filler.clone()).await?;
+            }
+            client.stop();
+            if !self.wait_until(1_000, is_saved).await {
+                let sentence = format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
+                return Err(unmet(DESIGN, sentence, "Your lab 3B code should take one.", Vec::new()));
+            }
+            self.crash_group(group);
+            self.start_group(group);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! `cargo labs step lab6`: lets students drive their sharded store in the terminal, one controller message at a time.
+//!
+//! As with Raft, a session is a script that is replayed after every step, with the code as it is then. The test program
+//! defines the steps (`kvserver/tests/labs/lab6/script.rs`).
+
+use crate::error::CliError;
+use crate::targets::{Binary, Workspace};
+use scenario::line::RunVerdict;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::ExitCode;
+use tracecheck::read::Reader;
+use tracecheck::schema::{Event, Node, Record};
+use tracecheck::story::{describe_step, group_states};
+
+/// The first line of a script for the sharded store.
+const HEAD: &str = "shards";
+
+/// Returns the steps of a script for the sharded store, or `None` if this is any other file.
+pub(crate) fn read_script(path: &Path) -> Option<Vec<String>> {
+    let text = tracecheck::text::read(path).ok()?;
+    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.next()?.eq_ignore_ascii_case(HEAD).then(|| lines.map(str::to_owned).collect())
+}
+
+/// Builds the test program of lab 6.
+pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
+    let has_lab =
+        |program: &Binary| program.list().is_ok_and(|all| all.iter().any(|one| one.name.starts_with("lab6")));
+    workspace.build()?.into_iter().find(has_lab).ok_or_else(|| {
+        CliError::usage(
+            "this starter does not include lab 6. Run `cargo labs upgrade` once it has been released",
+        )
+    })
+}
+
+/// Plays the steps, prints what the last one did, and returns whether it passed.
+fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliError> {
+    let text: String = std::iter::once(HEAD)
+        .chain(steps.iter().map(String::as_str))
+        .map(|line| format!("{line}\n"))
+        .collect();
+    let failed = |why: std::io::Error| CliError::failed(format!("cannot use {}: {why}", script.display()));
+    std::fs::write(script, text).map_err(failed)?;
+    let trace = script.with_extension("jsonl");
+    let played = program.play(script, Some(&trace))?;
+    if played.verdict != RunVerdict::Pass {
+        println!("{}", played.report.unwrap_or_default().trim_end());
+        return Ok(false);
+    }
+    let file = BufReader::new(std::fs::File::open(&trace).map_err(failed)?);
+    let (_, mut reader) = Reader::open(file).map_err(|why| CliError::failed(why.to_string()))?;
+    let records: Vec<Record> =
+        std::iter::from_fn(|| reader.next_record()?.ok()).map(|(_, record)| record).collect();
+    let own_line = |record: &Record| match &record.event {
+        Event::Printed { by: Node::Run, line } => Some(line.clone()),
+        _ => None,
+    };
+    let is_step = |record: &Record| own_line(record).is_some_and(|line| line.starts_with("> "));
+    let last = &records[records.iter().rposition(is_step).map_or(records.len(), |place| place + 1)..];
+    describe_step(&records, records.len() - last.len()).iter().for_each(|line| println!("  {line}"));
+    println!();
+    group_states(&records).iter().for_each(|(group, state)| println!("  {group}  {state}"));
+    last.iter().filter_map(own_line).for_each(|line| println!("  {line}"));
+    Ok(true)
+}
+
+/// Runs a session that begins with these steps, until the input ends.
+pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<ExitCode, CliError> {
+    let directory = crate::targets::results_directory(&crate::targets::directory(&workspace.root));
+    std::fs::create_dir_all(&directory)
+        .map_err(|why| CliError::failed(format!("cannot create {}: {why}", directory.display())))?;
+    let (script, mut program) = (directory.join("shards.script"), build(workspace)?);
+    println!(
+        "Try `put k7 a`, then `join g2 alone`. Type `help` to list the steps, or `undo`, `reload` or `quit`."
+    );
+    println!("The steps are saved in {}.", script.display());
+    show(&program, &steps, &script)?;
+    let mut input = std::io::stdin().lock().lines();
+    loop {
+        print!("> ");
+        let _ = std::io::stdout().flush();
+        let Some(Ok(line)) = input.next() else { return Ok(ExitCode::SUCCESS) };
+        let before = steps.clone();
+        match line.trim() {
+            "" => continue,
+            "quit" | "exit" => return Ok(ExitCode::SUCCESS),
+            "undo" => drop(steps.pop()),
+            "reload" => match build(workspace) {
+                Ok(built) => program = built,
+                Err(why) => println!("{why}"),
+            },
+            step => steps.push(step.to_owned()),
+        }
+        match show(&program, &steps, &script) {
+            Ok(true) => {}
+            Ok(false) => {
+                println!("\nType `undo` to take back this step, or fix your code and type `reload`.")
+            }
+            Err(why) => {
+                // The message for an invalid step ends with the list of steps.
+                let why = why.to_string();
+                let start = if line.trim() == "help" { "The steps" } else { "invalid step" };
+                println!("{}", &why[why.find(start).unwrap_or(0)..]);
+                steps = before;
+            }
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! `tracecheck shard`: prints the story of one shard.
+
+use crate::Status;
+use crate::files::Files;
+use crate::output::{Output, print_error};
+use tracecheck::schema::{SHARDS, Shard};
+use tracecheck::sequence::Sequencer;
+use tracecheck::story::Story;
+
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Trace of a lab 6 run; `-` is standard input.
+    #[arg(value_name = "FILE")]
+    file: String,
+    /// Shard to follow, from 0 to 9.
+    #[arg(value_name = "SHARD", value_parser = parse_shard)]
+    shard: Shard,
+}
+
+fn parse_shard(text: &str) -> Result<Shard, String> {
+    let shard = text.parse().ok().filter(|shard| *shard < SHARDS);
+    shard.ok_or_else(|| "expected a number from 0 to 9; the key k3 is in shard 3".to_owned())
+}
+
+pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
+    let failed = |(problem, status): (String, Status)| {
+        print_error(&problem);
+        status
+    };
+    let mut files = match Files::single(&args.file) {
+        Ok((_, files)) => files,
+        Err(problem) => return Ok(failed(problem)),
+    };
+    let (mut story, mut sequencer, mut status) =
+        (Story::new(args.shard, &[]), Sequencer::new(), Status::Pass);
+    while let Some(next) = files.next_record() {
+        match next {
+            Ok((_, record)) => sequencer.push((), record, |(), record| story.push(&record)),
+            Err(problem) => {
+                status = failed(problem);
+                break;
+            }
+        }
+    }
+    sequencer.finish(|(), record| story.push(&record));
+    anyhow::ensure!(
+        !story.is_unsharded(),
+        "{} has no shards: only lab 6 runs do. Use `tracecheck log`",
+        args.file
+    );
+    let text = story.render(out.width, usize::MAX);
+    out.text(&text)?;
+    Ok(status)
+}

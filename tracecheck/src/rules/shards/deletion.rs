@@ -1,0 +1,70 @@
+//! A shard that was given away is deleted, and stays deleted (G3).
+
+use super::{if_outdated, layout, occasion, report};
+use crate::context::Context;
+use crate::context::shards::Transition;
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use tracecheck_schema::{Action, Event, Layout, Record, SHARDS, Shard, ShardStatus};
+
+pub(crate) const G3: RuleInfo = RuleInfo {
+    id: "G3",
+    lab: "6B",
+    sentence: "A group deletes a shard that it gave away within the time that the test allows, and does not store \
+        it again unless a configuration assigns the shard to it.",
+    source: "course design, lab 6",
+    explanation: "\
+Shards move to spread the load and the data. A group that keeps its old shards only ever grows, and so do its
+snapshots.
+The judge reads no clock. Instead, the test records ShardsSettled once the change is complete and the groups have
+been running without faults for long enough.
+Common bugs: never sending the delete command; sending it only once, although it can be lost; only marking the shard
+as deleted; a new controller that skips the deletion because the shard is already installed.",
+    example: include_str!("../examples/G3.jsonl"),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsSettled]),
+    make: || Box::new(Deletions),
+};
+
+struct Deletions;
+
+/// Reports a group that still holds a shard of another group.
+fn check_deleted(cx: &Context, record: &Record, shard: Shard, layout: &Layout) -> Option<Failure> {
+    let (number, owner) = (layout.current.number, layout.current.owners[shard]);
+    let mut holders = cx.shards.holders(shard);
+    let (group, held) = holders.find(|(group, _)| ![owner, layout.latest().owners[shard]].contains(group))?;
+    let failure = Failure::new(
+        format!(
+            "{group} still holds shard {shard}, which belongs to {owner} in the completed configuration {number}."
+        ),
+        format!("{group} should have deleted its copy after {owner} had installed the shard."),
+    );
+    Some(failure.shown_by(held.since, "never deleted").shown_by(record.at, "the time is up"))
+}
+
+/// Reports a group that stores a shard that is not moving to it. G1 judges one that also serves it.
+fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &Layout) -> Option<Failure> {
+    let (Transition { group, shard, .. }, latest) = (*change, layout.latest());
+    let (number, owner) = (latest.number, latest.owners[shard]);
+    (owner != group).then(|| {
+        let when = occasion(cx, record);
+        let failure = Failure::new(
+            format!("{group} stored shard {shard} {when}, but configuration {number} assigns the shard to {owner}."),
+            if_outdated(cx, record).unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
+        );
+        failure.shown_by(record.at, "stored")
+    })
+}
+
+impl Rule for Deletions {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        if let Event::ShardsSettled {} = record.event {
+            let Some(layout) = layout(cx, tally) else { return };
+            return report(cx, (0..SHARDS).find_map(|shard| check_deleted(cx, record, shard, layout)), tally);
+        }
+        for change in &cx.shards.transitions {
+            if change.statuses() == (ShardStatus::Absent, ShardStatus::Frozen) {
+                let Some(layout) = layout(cx, tally) else { return };
+                report(cx, check_arrival(cx, record, change, layout), tally);
+            }
+        }
+    }
+}

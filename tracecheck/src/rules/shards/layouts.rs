@@ -1,0 +1,108 @@
+//! Configurations change one at a time (G4).
+
+use super::report;
+use crate::context::Context;
+use crate::context::shards::StoredLayout;
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use tracecheck_schema::{Action, Record, SHARDS, ShardStatus};
+
+pub(crate) const G4: RuleInfo = RuleInfo {
+    id: "G4",
+    lab: "6B",
+    sentence: "Configurations change one at a time. Each is first stored as the next one, with the next number, and \
+        becomes the current one when all its shards have arrived. It is never replaced or withdrawn.",
+    source: "course design, lab 6",
+    explanation: "\
+Groups order commands by configuration number, so a number must stand for exactly one assignment. Once the next
+configuration is stored, some shards may already have moved, and the only safe action is to complete the change.
+A controller can be delayed for any length of time between reading the layout and writing it. Compare-and-swap makes
+its write fail if another controller got there first.
+Common bugs: overwriting the layout instead of swapping it; starting a change while another is in progress;
+declaring a change complete without waiting for its moves.",
+    example: include_str!("../examples/G4.jsonl"),
+    wants: Wants::Only(&[Action::LayoutStored]),
+    make: || Box::new(OneAtATime),
+};
+
+struct OneAtATime;
+
+/// Reports a layout that may not follow the old one.
+fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
+    const SWAP: &str = "It should write the layout only if nothing has changed since it read it.";
+    let (by, before, after) = (new.by, &old.layout, &new.layout);
+    let (was, is) = (before.latest().number, after.latest().number);
+    let follows =
+        after.next.as_ref().is_none_or(|next| Some(next.number) == after.current.number.checked_add(1));
+    let (sentence, expected) = if before == after {
+        return None;
+    } else if !follows {
+        (
+            format!(
+                "{by} stored configuration {is} as the successor of configuration {}.",
+                after.current.number
+            ),
+            "Its number should be one higher than that of its predecessor.",
+        )
+    } else if after.current == *before.latest() {
+        return None;
+    } else if is < was || after.current.number < before.current.number {
+        (
+            format!(
+                "{by} overwrote configuration {was} with an outdated layout, which ends at configuration {is}."
+            ),
+            SWAP,
+        )
+    } else if before.next.is_some() {
+        (
+            format!(
+                "{by} replaced configuration {was}, which {} had stored, while its change was in progress.",
+                old.by
+            ),
+            "It should have completed that change first, and stored its own configuration with compare-and-swap.",
+        )
+    } else if is == was {
+        (format!("{by} replaced configuration {was} with a different one that has the same number."), SWAP)
+    } else {
+        (
+            format!(
+                "{by} made configuration {} the current one without storing it as the next one first.",
+                after.current.number
+            ),
+            "It should store the next configuration before it moves a shard, so that others can complete the change.",
+        )
+    };
+    Some(
+        Failure::new(sentence, expected)
+            .shown_by(old.at, "the earlier layout")
+            .shown_by(new.at, "replaces it"),
+    )
+}
+
+/// Reports a configuration that became current although one of its shards has not arrived.
+fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
+    let config = &new.layout.current;
+    let moved = |shard: &usize| old.layout.current.owners[*shard] != config.owners[*shard];
+    let is_served = |shard: &usize| {
+        let held = cx.shards.latest(config.owners[*shard], *shard);
+        held.is_some_and(|held| held.holding.status == ShardStatus::Serving)
+    };
+    let shard = (0..SHARDS).filter(moved).find(|shard| !is_served(shard))?;
+    let (by, number, owner) = (new.by, config.number, config.owners[shard]);
+    let failure = Failure::new(
+        format!(
+            "{by} declared the change to configuration {number} complete, but {owner} does not serve shard {shard} yet."
+        ),
+        format!(
+            "{by} should have waited until {owner} had installed the shard: no controller will complete its move now."
+        ),
+    );
+    let held = cx.shards.holders(shard).map(|(group, held)| (held.since, format!("{group} still has it")));
+    Some(failure.shown_by_all(held).shown_by(new.at, "too early"))
+}
+
+impl Rule for OneAtATime {
+    fn observe(&mut self, cx: &Context, _: &Record, tally: &mut Tally) {
+        let (Some(old), Some(new)) = (&cx.shards.previous, &cx.shards.layout) else { return };
+        report(cx, check_sequence(old, new).or_else(|| check_arrived(cx, old, new)), tally);
+    }
+}

@@ -1,0 +1,64 @@
+//! The rules of the sharded store (G1 to G6).
+//!
+//! They judge only what groups serve and hold, and what the configuration server stores. The commands that move a shard
+//! appear in messages, but no verdict depends on them, so any protocol that keeps the rules passes.
+
+pub(super) mod data;
+pub(super) mod deletion;
+pub(super) mod layouts;
+pub(super) mod replicas;
+pub(super) mod serving;
+
+use crate::context::Context;
+use crate::context::shards::EntryKind;
+use crate::rule::{Failure, Tally};
+use crate::wording::ellipsize;
+use tracecheck_schema::{KvCall, Layout, Op, Record};
+
+/// Counts an obligation, or reports its violation.
+fn report(cx: &Context, wrong: Option<Failure>, tally: &mut Tally) {
+    match wrong {
+        None => tally.met(),
+        Some(failure) => tally.fail_unless_missing(cx.missing(), "a step of a shard's move", failure),
+    }
+}
+
+/// Returns the stored layout. Without one, the obligation is unknown.
+fn layout<'a>(cx: &'a Context, tally: &mut Tally) -> Option<&'a Layout> {
+    let layout = cx.shards.layout.as_ref().map(|stored| &stored.layout);
+    if layout.is_none() {
+        tally.unknown(|| "the trace does not show the configuration".to_owned());
+    }
+    layout
+}
+
+/// Names an operation for a message: ``c1/2 (`put k3 = "a"`)``.
+fn describe_operation(op: Op, call: &KvCall) -> String {
+    format!("{op} (`{}`)", ellipsize(&call.to_string(), 40))
+}
+
+/// Returns a clause that says which entry caused the record.
+fn occasion(cx: &Context, record: &Record) -> String {
+    match cx.shards.entry(record).map(|entry| &entry.kind) {
+        None => "when it started".to_owned(),
+        Some(EntryKind::Operation { op, call, .. }) => {
+            format!("when it executed {}", describe_operation(*op, call))
+        }
+        Some(EntryKind::Command { from, config, step, .. }) => {
+            format!("when it executed {from}'s `{step}` for configuration {config}")
+        }
+    }
+}
+
+/// If the record was caused by a command for a change that is already complete, says what should have happened.
+fn if_outdated(cx: &Context, record: &Record) -> Option<String> {
+    let (_, group) = cx.shards.member(record)?;
+    let EntryKind::Command { config, .. } = cx.shards.entry(record)?.kind else { return None };
+    let current = cx.shards.layout.as_ref()?.layout.current.number;
+    (config <= current).then(|| {
+        format!(
+            "{group} should have ignored this outdated command: the change to configuration {config} is complete. \
+             It has to remember the last configuration in which each shard moved, even after deleting the shard."
+        )
+    })
+}

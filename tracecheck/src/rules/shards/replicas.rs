@@ -1,0 +1,101 @@
+//! The servers of a group, and their snapshots, agree on its shards (G5).
+
+use super::{occasion, report};
+use crate::context::Context;
+use crate::context::shards::find;
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use tracecheck_schema::{Action, Event, GroupId, Holding, Index, Record, SHARDS, Server, Shard, Stamp};
+
+pub(crate) const G5: RuleInfo = RuleInfo {
+    id: "G5",
+    lab: "6B",
+    sentence: "After the same log entry, all servers of a group serve and hold the same shards, and so does a \
+        snapshot with that index. In particular, a deleted shard does not come back from a snapshot.",
+    source: "Raft §7; course design, lab 6",
+    explanation: "\
+Which shards a group serves is part of its replicated state, like the keys. So are the sessions, and the number of
+the last configuration in which each shard moved. A server that restores a snapshot without them executes commands
+that the other servers ignore.
+The kit restores every snapshot as soon as it is created, so most omissions are reported before any server crashes.
+Common bugs: leaving deleted or frozen shards out of the snapshot; saving a frozen shard as a served one; losing the
+configuration numbers.",
+    example: include_str!("../examples/G5.jsonl"),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
+    make: || Box::new(Agreement),
+};
+
+struct Agreement;
+
+/// A difference between a server and its group.
+struct Difference {
+    shard: Shard,
+    /// What the server has, and what it should have.
+    found: String,
+    wanted: Holding,
+    /// The record that shows what the group had.
+    at: Stamp,
+}
+
+/// Compares a shard with what the group had after the entry at `index`.
+fn compare(cx: &Context, group: GroupId, index: Index, shard: Shard, found: Holding) -> Option<Difference> {
+    let version = cx.shards.as_of(group, shard, index).filter(|version| version.holding != found)?;
+    let looks_equal = Holding { digest: found.digest, ..version.holding } == found;
+    let found = if looks_equal { format!("{found}, but other values") } else { found.to_string() };
+    Some(Difference { shard, found, wanted: version.holding, at: version.at })
+}
+
+fn diverged(cx: &Context, record: &Record, server: Server, index: Index, differs: &Difference) -> Failure {
+    let Difference { shard, found, wanted, at } = differs;
+    let sentence = format!(
+        "{server} diverged from {} {}: after entry {index}, shard {shard} is {found} instead of {wanted}.",
+        at.node,
+        occasion(cx, record)
+    );
+    let restored = cx.shards.restore(server);
+    let expected = match restored {
+        Some((upto, _)) => format!(
+            "{server} had restored a snapshot up to entry {upto}, which should contain every shard's configuration \
+             number and sessions."
+        ),
+        None => "A group's state should depend only on its log.".to_owned(),
+    };
+    Failure::new(sentence, expected)
+        .shown_by(*at, "the group's state")
+        .shown_by_all(restored.map(|(_, at)| (at, "the snapshot")))
+        .shown_by(record.at, "a different state")
+}
+
+impl Rule for Agreement {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some((server, group)) = cx.shards.member(record) else { return };
+        if !cx.shards.transitions.is_empty() {
+            // This record defines the group's state.
+            return;
+        }
+        if cx.shards.latest(group, 0).is_none() {
+            return tally.unknown(|| format!("the trace does not show which shards {group} started with"));
+        }
+        let (index, shards, verb) = match &record.event {
+            Event::ShardState { index, shard, holding } => {
+                let differs = compare(cx, group, *index, *shard, *holding);
+                return report(
+                    cx,
+                    differs.map(|differs| diverged(cx, record, server, *index, &differs)),
+                    tally,
+                );
+            }
+            Event::ShardsSaved { index, shards } => (*index, shards, "created"),
+            Event::ShardsRestored { index, shards } => (*index, shards, "restored"),
+            _ => return,
+        };
+        let differs = (0..SHARDS).find_map(|shard| compare(cx, group, index, shard, find(shards, shard)));
+        let wrong = differs.map(|Difference { shard, found, wanted, at }| {
+            let failure = Failure::new(
+                format!("{server} {verb} a snapshot up to entry {index} in which shard {shard} is {found}."),
+                format!("The shard should be {wanted}, as it was in {group} after that entry."),
+            );
+            failure.shown_by(at, "the group's state").shown_by(record.at, "the snapshot")
+        });
+        report(cx, wrong, tally);
+    }
+}

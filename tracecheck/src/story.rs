@@ -1,0 +1,292 @@
+//! The history of one shard across all groups: who owned it, when it was frozen, copied and deleted, and which requests
+//! reached the wrong group.
+//!
+//! Each log entry appears once, when its group first executes it. A table with a column for each server would repeat it
+//! for every replica, and would not fit on a screen.
+
+use crate::columns::{format_seconds, wrap};
+use crate::context::shards::{EntryKind, Shards, Transition, find};
+use crate::phrase::{format_shards, phrase};
+use crate::rule::Witness;
+use crate::wording::{ellipsize, escape_control};
+use std::collections::BTreeMap;
+use tracecheck_schema::{
+    Event, GroupId, KvOutcome, Node, Record, SHARDS, Shard, ShardStatus, Stamp, shard_of,
+};
+
+/// Returns the shard that an event names, or that its key belongs to.
+pub fn shard_in(event: &Event) -> Option<Shard> {
+    match event {
+        Event::Invoke { call, .. } | Event::Executed { call, .. } => Some(shard_of(call.key())),
+        Event::ShardCommand { shard, .. }
+        | Event::ShardState { shard, .. }
+        | Event::WrongGroup { shard, .. }
+        | Event::ShardSend { shard, .. }
+        | Event::ShardRecv { shard, .. } => Some(*shard).filter(|shard| *shard < SHARDS),
+        _ => None,
+    }
+}
+
+/// How much a line matters. If a story is too long, the least important lines are omitted first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Weight {
+    /// An operation, or a command that changed nothing.
+    Detail,
+    /// A change of the shard's owner or status.
+    Move,
+    Witness,
+}
+
+struct Line {
+    t_ns: u64,
+    who: String,
+    text: String,
+    weight: Weight,
+    notes: Vec<String>,
+    /// The number of consecutive times that this happened.
+    times: u32,
+}
+
+/// Collects the story of a shard from the records of a run, which must arrive with causes first.
+pub struct Story {
+    shard: Shard,
+    shards: Shards,
+    notes: BTreeMap<Stamp, Vec<String>>,
+    extra: Vec<Stamp>,
+    /// The notes on an entry whose line is written at the ShardState record that follows it.
+    pending: Vec<String>,
+    lines: Vec<Line>,
+}
+
+impl Story {
+    /// Starts the story of a shard. The witnesses always appear in it, with their notes.
+    pub fn new(shard: Shard, witnesses: &[Witness]) -> Story {
+        let mut notes: BTreeMap<Stamp, Vec<String>> = BTreeMap::new();
+        witnesses.iter().for_each(|witness| notes.entry(witness.at).or_default().push(witness.note.clone()));
+        Story {
+            shard: shard % SHARDS,
+            shards: Shards::default(),
+            notes,
+            extra: Vec::new(),
+            pending: Vec::new(),
+            lines: Vec::new(),
+        }
+    }
+
+    /// Shows these records too, without notes.
+    #[must_use]
+    pub fn including(self, extra: Vec<Stamp>) -> Story {
+        Story { extra, ..self }
+    }
+
+    /// Adds the next record.
+    pub fn push(&mut self, record: &Record) {
+        self.shards.observe(record);
+        self.pending.extend(self.notes.remove(&record.at).unwrap_or_default());
+        let is_entry = matches!(record.event, Event::Executed { .. } | Event::ShardCommand { .. });
+        if is_entry && self.shards.member(record).is_some() && shard_in(&record.event) == Some(self.shard) {
+            return;
+        }
+        let notes = std::mem::take(&mut self.pending);
+        let (who, text, weight) = match self.describe(record, !notes.is_empty()) {
+            Some(line) => line,
+            None if notes.is_empty() && !self.extra.contains(&record.at) => return,
+            None => {
+                let node = if let Event::Printed { by, .. } = record.event { by } else { record.at.node };
+                (node.to_string(), phrase(record), Weight::Witness)
+            }
+        };
+        let (text, weight) = (escape_control(&text), if notes.is_empty() { weight } else { Weight::Witness });
+        match self.lines.last_mut() {
+            Some(last) if notes.is_empty() && (&last.who, &last.text) == (&who, &text) => last.times += 1,
+            _ => self.lines.push(Line { t_ns: record.t_ns, who, text, weight, notes, times: 1 }),
+        }
+    }
+
+    /// Returns who did what in this record, if it belongs to the story.
+    fn describe(&self, record: &Record, is_witness: bool) -> Option<(String, String, Weight)> {
+        let (shard, node) = (self.shard, record.at.node.to_string());
+        if let Some(change) = self.shards.transitions.iter().find(|change| change.shard == shard) {
+            let (before, after) = change.statuses();
+            let weight = if before == after { Weight::Detail } else { Weight::Move };
+            let is_worth_a_line = change.before.is_some() || after != ShardStatus::Absent || is_witness;
+            return is_worth_a_line
+                .then(|| (change.group.to_string(), describe_entry(&self.shards, record, change), weight));
+        }
+        match &record.event {
+            Event::LayoutStored { by, layout } => {
+                let (latest, from) = (layout.latest(), layout.current.owners[shard]);
+                let (number, to) = (latest.number, latest.owners[shard]);
+                let before = self.shards.previous.as_ref().map(|old| old.layout.current.owners[shard]);
+                let (text, moves) = match (&layout.next, before) {
+                    (Some(_), _) if from != to => {
+                        (format!("begins configuration {number}: the shard moves from {from} to {to}"), true)
+                    }
+                    (Some(_), _) => {
+                        (format!("begins configuration {number}: the shard stays with {to}"), false)
+                    }
+                    (None, None) => (format!("stores configuration {number}: {to} owns the shard"), true),
+                    (None, Some(old)) => {
+                        (format!("completes configuration {number}: {to} owns the shard"), old != to)
+                    }
+                };
+                (moves || is_witness).then(|| (by.to_string(), text, Weight::Move))
+            }
+            Event::WrongGroup { op, shard: other, group } if *other == shard => {
+                Some((node, format!("sends {op} to {group}, which does not serve the shard"), Weight::Detail))
+            }
+            Event::ControllerCrash {} | Event::ControllerCut { .. } => {
+                Some((node, phrase(record), Weight::Move))
+            }
+            Event::ShardState { shard: other, holding, .. } if is_witness && *other == shard => {
+                let (_, group) = self.shards.member(record)?;
+                let change = Transition { group, shard, before: None, after: *holding };
+                Some((node, describe_entry(&self.shards, record, &change), Weight::Witness))
+            }
+            Event::ShardsSaved { index, shards } | Event::ShardsRestored { index, shards } if is_witness => {
+                let verb =
+                    if matches!(record.event, Event::ShardsSaved { .. }) { "creates" } else { "restores" };
+                Some((
+                    node,
+                    format!("{verb} a snapshot up to {index}: {}", find(shards, shard)),
+                    Weight::Witness,
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the records came from a run without groups.
+    pub fn is_unsharded(&self) -> bool {
+        self.shards.groups().next().is_none()
+    }
+
+    /// Renders the story, `width` characters wide. Shows at most `limit` events, but all witnesses.
+    pub fn render(&self, width: usize, limit: usize) -> String {
+        const MARGIN: usize = 15;
+        let mut ranked: Vec<usize> = (0..self.lines.len()).collect();
+        // The most recent events are shown whatever their weight: they lead up to the failure.
+        let is_recent = |place: usize| place + limit / 3 >= self.lines.len();
+        let weight = |place: usize| self.lines[place].weight;
+        ranked.sort_by_key(|place| {
+            (weight(*place) == Weight::Witness, is_recent(*place), weight(*place), *place)
+        });
+        let witnesses = self.lines.iter().filter(|line| line.weight == Weight::Witness).count();
+        let mut shown = ranked.split_off(ranked.len().saturating_sub(limit.max(witnesses)));
+        shown.sort_unstable();
+        let omitted =
+            if ranked.is_empty() { String::new() } else { format!(" ({} events omitted)", ranked.len()) };
+        let mut out = format!("  seconds      the story of shard {}{omitted}\n", self.shard);
+        let room = width.saturating_sub(MARGIN).max(20);
+        for Line { t_ns, who, text, notes, times, .. } in shown.into_iter().map(|place| &self.lines[place]) {
+            let marker = if notes.is_empty() { ' ' } else { '>' };
+            let text = if *times > 1 { format!("{text} ({times} times)") } else { text.clone() };
+            let mut lead = format!("{marker}{:>8} {who:<4}", format_seconds(*t_ns));
+            for part in wrap(&text, room) {
+                out += &format!("{:<MARGIN$}{part}\n", std::mem::take(&mut lead));
+            }
+            for (number, part) in
+                wrap(&notes.join("; "), room - 2).iter().enumerate().filter(|_| marker == '>')
+            {
+                out += &format!("{marker:<MARGIN$}{}{part}\n", if number == 0 { "^ " } else { "  " });
+            }
+        }
+        out
+    }
+}
+
+/// Describes the entry that caused a transition.
+fn describe_entry(shards: &Shards, record: &Record, change: &Transition) -> String {
+    let after = change.after;
+    match shards.entry(record).map(|entry| &entry.kind) {
+        None => format!("starts: the shard is {after}"),
+        Some(EntryKind::Operation { op, call, outcome, .. }) => {
+            let call = ellipsize(&call.to_string(), 30);
+            match outcome {
+                KvOutcome::Failed {} => format!("refuses {op}: {call}"),
+                _ => format!("executes {op}: {call}: {}", ellipsize(&outcome.to_string(), 15)),
+            }
+        }
+        Some(EntryKind::Command { from, config, step, reply }) => {
+            let is_same = change.before.is_some_and(|before| before.holding == after);
+            let effect = if is_same { format!("no change, replies {reply}") } else { after.to_string() };
+            format!("`{step}` from {from} for configuration {config}: {effect}")
+        }
+    }
+}
+
+/// Describes what the records from position `from` on did to the layout, the shards and the clients' operations.
+pub fn describe_step(records: &[Record], from: usize) -> Vec<String> {
+    let (mut shards, mut controllers, mut lines) = (Shards::default(), Vec::new(), Vec::new());
+    for (place, record) in records.iter().enumerate() {
+        shards.observe(record);
+        let is_command =
+            shards.entry(record).is_some_and(|entry| matches!(entry.kind, EntryKind::Command { .. }));
+        controllers.extend(matches!(record.event, Event::ControllerStart { .. }).then_some(record.at.node));
+        let is_controllers_result =
+            matches!(record.event, Event::Return { .. }) && controllers.contains(&record.at.node);
+        let line = match (&record.event, shards.transitions.first()) {
+            (Event::ShardState { shard, .. }, Some(change)) if is_command => {
+                format!("{}  shard {shard}: {}", change.group, describe_entry(&shards, record, change))
+            }
+            (Event::Printed { by: Node::Run, .. }, _) => continue,
+            (Event::Printed { by, .. }, _) => format!("{by}  {}", phrase(record)),
+            (
+                Event::LayoutStored { .. }
+                | Event::ControllerStart { .. }
+                | Event::WrongGroup { .. }
+                | Event::Return { .. },
+                _,
+            ) if !is_controllers_result => {
+                format!("{}  {}", record.at.node, phrase(record))
+            }
+            _ => continue,
+        };
+        if place >= from && !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines
+}
+
+/// Describes each group after these records: its shards, and which of its servers are down. Returns nothing for a run
+/// without groups.
+pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
+    let (mut shards, mut is_up) = (Shards::default(), BTreeMap::new());
+    for record in records {
+        shards.observe(record);
+        match record.event {
+            Event::ServerStart { server_id } => drop(is_up.insert(server_id, true)),
+            Event::Crash { server_id } => drop(is_up.insert(server_id, false)),
+            _ => {}
+        }
+    }
+    let describe = |(group, servers): (GroupId, &[_])| {
+        let held = (0..SHARDS).map(|shard| Some((shard, shards.latest(group, shard)?.holding)));
+        let held = format_shards(&held.collect::<Option<Vec<_>>>()?);
+        let down = servers.iter().filter(|server| is_up.get(*server) == Some(&false));
+        let down: String = down.map(|server| format!(" {}", Node::from(*server))).collect();
+        Some((group, if down.is_empty() { held } else { format!("{held}; down:{down}") }))
+    };
+    shards.groups().filter_map(describe).collect()
+}
+
+/// Returns the shard that a failure is about. `sentence` describes the failure.
+pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], sentence: &str) -> Option<Shard> {
+    records
+        .iter()
+        .find(|record| matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. }))?;
+    // Records such as a snapshot or a layout cover all shards, so the sentence is asked first.
+    let named = sentence.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
+    let is_in_group = |record: &&Record| match &record.event {
+        // The configuration server's key belongs to no shard.
+        Event::Invoke { call, .. } | Event::Executed { call, .. } => {
+            call.key().ends_with(|c: char| c.is_ascii_digit())
+        }
+        _ => true,
+    };
+    let shown = records.iter().rev().filter(|record| witnesses.iter().any(|witness| witness.at == record.at));
+    named
+        .map(|digit| digit as Shard)
+        .or_else(|| shown.filter(is_in_group).find_map(|record| shard_in(&record.event)))
+}

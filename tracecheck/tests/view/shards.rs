@@ -1,0 +1,50 @@
+//! A sharded run, on the page and as a story.
+
+use super::browser::Browser;
+use super::page;
+use crate::cases::violating_trace;
+use crate::command::Cli;
+use crate::script::Script;
+use serde_json::json;
+
+#[test]
+fn the_page_shows_the_groups_and_highlights_the_failing_shard() {
+    let Some(mut browser) = Browser::start("a page of a sharded run") else { return };
+    let cli = Cli::new();
+    browser.open(&page(&cli, &violating_trace("G2"), &[]));
+    assert_eq!(browser.text("#verdict"), "✗ G2 violated");
+    assert_eq!(browser.text("#shards [aria-pressed=true]"), "3");
+    let titles = "lanes.map((_, of) => laneTitle(of, lanesInSight())).slice(-4)";
+    assert_eq!(browser.eval(titles), json!(["g1: s11", "s12", "g2: s21", "s22"]));
+    let column = "[...document.querySelectorAll('#shards .chosen')].map((cell) => cell.title)";
+    assert_eq!(browser.eval(column), json!(["absent", "serving"]));
+    browser.eval("choose(movesOfShard()[1])");
+    assert_eq!(browser.eval(column), json!(["frozen", "absent"]));
+    browser.press("#shards button");
+    assert_eq!(browser.eval("[highlighted, movesOfShard()]"), json!([0, []]));
+}
+
+#[test]
+fn the_story_of_a_shard_lists_each_entry_once() {
+    let cli = Cli::new();
+    let mut script = Script::sharded();
+    script.moves("").command(12, 2, ("Freeze", 2), crate::script::frozen(""));
+    let trace = cli.file("run.jsonl", script.end().text());
+    let ran = cli.run(&["shard", &trace, "3"]);
+    let events: Vec<&str> = ran.out.lines().skip(1).map(|line| &line[10..]).collect();
+    assert_eq!(
+        events,
+        [
+            "c9   stores configuration 1: g1 owns the shard",
+            "g1   starts: the shard is served with 0 keys",
+            "c9   begins configuration 2: the shard moves from g1 to g2",
+            "g1   `Freeze` from c9 for configuration 2: frozen with 0 keys",
+            "g2   `Install` from c9 for configuration 2: served with 0 keys",
+            "g1   `Delete` from c9 for configuration 2: absent",
+            "c9   completes configuration 2: g2 owns the shard",
+        ]
+    );
+    assert_eq!(cli.run(&["shard", &trace, "10"]).code, 2);
+    let unsharded = cli.run(&["shard", &cli.file("raft.jsonl", super::elected().text()), "3"]);
+    assert!(unsharded.code == 2 && unsharded.err.contains("has no shards"), "{}", unsharded.err);
+}
