@@ -190,7 +190,7 @@ impl Workload {
             let mut chance = world.sim.stream(&format!("client {n}"));
             let (world, is_stopped) = (world.clone(), workload.is_stopped.clone());
             // Many clients wait longer, so that the run stays short.
-            let pause_ms = 20 * u64::from(clients);
+            let pause_ms = 30 * u64::from(clients);
             workload.spawn(world.client(), async move |client| {
                 for count in (0..).take_while(|_| !is_stopped.get()) {
                     let (shard, value) =

@@ -224,8 +224,8 @@ fn during_a_change(seed: u64) -> Run {
 }
 
 fn gives_up(seed: u64) -> Run {
-    const TIMEOUT: Duration = Duration::from_secs(4);
-    const MAX_REQUESTS: u32 = 400;
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    const MAX_REQUESTS: u32 = 200;
     simulate(seed, halfway("lab6a_09_gives_up"), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {

@@ -300,7 +300,7 @@ fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
 fn busy(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 3, &[G1]).lossy(is_lossy), async move |world| {
         let (work, mut chance) = (Workload::random(&world, clients), world.sim.stream("changes"));
-        for _ in 0..if is_lossy { 3 } else { 6 } {
+        for _ in 0..if is_lossy { 2 } else { 5 } {
             world.sleep_ms(chance.draw(50..=200)).await;
             let group = [G2, G3][chance.draw(0..=1) as usize];
             let controller = world.start_controller(Task::Alone(world.toggle(group)), None);

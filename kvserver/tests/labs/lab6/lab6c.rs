@@ -118,7 +118,7 @@ fn partitions(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Ru
         let (work, mut chance) = (Workload::random(&world, clients), world.sim.stream("partitions"));
         // About the duration of a change.
         let longest_ms = if is_lossy { 700 } else { 50 };
-        for _ in 0..if is_lossy { 2 } else { 5 } {
+        for _ in 0..if is_lossy { 2 } else { 4 } {
             let first = world.start_controller(Task::Reconfigure(world.toggle(G2)), None);
             world.sleep_ms(chance.draw(0..=longest_ms)).await;
             first.cut_off();

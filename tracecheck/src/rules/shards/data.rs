@@ -22,8 +22,8 @@ The new owner continues where the old one stopped, so it needs the shard's keys 
 response was lost retries at the new owner, which must recognize the write.
 The old owner keeps its copy until the new owner has one. A copy in a message or in a controller's memory does not
 count, because it can be lost at any moment.
-Common bugs: moving the keys without the sessions; a repeated install command that overwrites newer writes; deleting
-the shard before it has been installed; an outdated delete command that destroys a frozen shard.",
+Common bugs: moving the keys without the sessions; a repeated install command that overwrites newer writes;
+deleting the shard before it has been installed; an outdated delete command that destroys a frozen shard.",
     example: include_str!("../examples/G2.jsonl"),
     wants: Wants::Only(&[Action::ShardState, Action::ShardsRestored]),
     make: || Box::new(ShardData::default()),

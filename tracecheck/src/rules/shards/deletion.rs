@@ -17,8 +17,8 @@ Shards move to spread the load and the data. A group that keeps its old shards o
 snapshots.
 The judge reads no clock. Instead, the test records ShardsSettled once the change is complete and the groups have
 been running without faults for long enough.
-Common bugs: never sending the delete command; sending it only once, although it can be lost; only marking the shard
-as deleted; a new controller that skips the deletion because the shard is already installed.",
+Common bugs: never sending the delete command; sending it only once, although it can be lost; only marking the
+shard as deleted; a new controller that skips the deletion because the shard is already installed.",
     example: include_str!("../examples/G3.jsonl"),
     wants: Wants::Only(&[Action::ShardState, Action::ShardsSettled]),
     make: || Box::new(Deletions),

@@ -15,8 +15,8 @@ pub(crate) const G4: RuleInfo = RuleInfo {
     explanation: "\
 Groups order commands by configuration number, so a number must stand for exactly one assignment. Once the next
 configuration is stored, some shards may already have moved, and the only safe action is to complete the change.
-A controller can be delayed for any length of time between reading the layout and writing it. Compare-and-swap makes
-its write fail if another controller got there first.
+A controller can be delayed for any length of time between reading the layout and writing it. Compare-and-swap
+makes its write fail if another controller got there first.
 Common bugs: overwriting the layout instead of swapping it; starting a change while another is in progress;
 declaring a change complete without waiting for its moves.",
     example: include_str!("../examples/G4.jsonl"),
@@ -45,10 +45,18 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
         )
     } else if after.current == *before.latest() {
         return None;
-    } else if is < was || after.current.number < before.current.number {
+    } else if after.current.number < before.current.number {
         (
             format!(
-                "{by} overwrote configuration {was} with an outdated layout, which ends at configuration {is}."
+                "{by} overwrote the layout, and made configuration {} the current one again, after {} had replaced it.",
+                after.current.number, before.current.number
+            ),
+            SWAP,
+        )
+    } else if is < was {
+        (
+            format!(
+                "{by} overwrote the layout, and withdrew configuration {was} while its change was in progress."
             ),
             SWAP,
         )

@@ -16,9 +16,10 @@ pub(crate) const G5: RuleInfo = RuleInfo {
 Which shards a group serves is part of its replicated state, like the keys. So are the sessions, and the number of
 the last configuration in which each shard moved. A server that restores a snapshot without them executes commands
 that the other servers ignore.
-The kit restores every snapshot as soon as it is created, so most omissions are reported before any server crashes.
-Common bugs: leaving deleted or frozen shards out of the snapshot; saving a frozen shard as a served one; losing the
-configuration numbers.",
+The kit restores every snapshot as soon as it is created, so most omissions are reported before any server
+crashes.
+Common bugs: leaving deleted or frozen shards out of the snapshot; saving a frozen shard as a served one; losing
+the configuration numbers.",
     example: include_str!("../examples/G5.jsonl"),
     wants: Wants::Only(&[Action::ShardState, Action::ShardsSaved, Action::ShardsRestored]),
     make: || Box::new(Agreement),

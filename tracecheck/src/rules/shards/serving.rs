@@ -15,7 +15,8 @@ pub(crate) const G1: RuleInfo = RuleInfo {
         that group. No other group executes writes on it.",
     source: "course design, lab 6",
     explanation: "\
-Groups do not share a log. If two of them serve a shard, each misses the other's writes, and clients see two stores.
+Groups do not share a log. If two of them serve a shard, each misses the other's writes, and clients see two
+stores.
 So the old owner stops serving both gets and writes before the new owner starts.
 A group serves a shard if it answers gets for its keys. The kit checks this after every log entry.
 Common bugs: answering gets from a frozen shard; accepting writes after the copy was taken; executing a delayed
@@ -106,8 +107,9 @@ pub(crate) const G6: RuleInfo = RuleInfo {
 A change moves only a few shards. Clients of the other shards should not notice it, so their groups keep answering
 gets and executing writes. A shard that has arrived at its new owner stays available too.
 If a group stops serving a shard that is not moving, no other group takes over, and its clients wait forever.
-Common bugs: freezing every shard of a group; moving a shard whose owner does not change; executing a delayed freeze
-or delete command after the shard has come back; moving shards without having stored the next configuration.",
+Common bugs: freezing every shard of a group; moving a shard whose owner does not change; executing a delayed
+freeze or delete command after the shard has come back; moving shards without having stored the next
+configuration.",
     example: include_str!("../examples/G6.jsonl"),
     wants: TRANSITIONS,
     make: || Box::new(StaysAvailable),
