@@ -278,15 +278,14 @@ pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], sentence: &st
         .find(|record| matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. }))?;
     // Records such as a snapshot or a layout cover all shards, so the sentence is asked first.
     let named = sentence.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
-    let is_in_group = |record: &&Record| match &record.event {
-        // The configuration server's key belongs to no shard.
-        Event::Invoke { call, .. } | Event::Executed { call, .. } => {
-            call.key().ends_with(|c: char| c.is_ascii_digit())
+    let shown = |record: &Record| match &record.event {
+        _ if witnesses.iter().all(|witness| witness.at != record.at) => None,
+        Event::LayoutStored { layout, .. } => {
+            (0..SHARDS).find(|shard| layout.current.owners[*shard] != layout.latest().owners[*shard])
         }
-        _ => true,
+        // The configuration server's key belongs to no shard.
+        Event::Invoke { call, .. } | Event::Executed { call, .. } if call.key() == "layout" => None,
+        event => shard_in(event),
     };
-    let shown = records.iter().rev().filter(|record| witnesses.iter().any(|witness| witness.at == record.at));
-    named
-        .map(|digit| digit as Shard)
-        .or_else(|| shown.filter(is_in_group).find_map(|record| shard_in(&record.event)))
+    named.map(|digit| digit as Shard).or_else(|| records.iter().rev().find_map(shown))
 }

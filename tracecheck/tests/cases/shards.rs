@@ -209,7 +209,7 @@ fn replicas() -> Cases {
                 .loads(12, 3, absent())
                 .command(12, 4, ("Install", 1), served(""))
                 .end(),
-            "s12 diverged from s11 when it executed c9's `Install` for configuration 1: after entry 4, \
+            "s12 diverged from its group when it executed c9's `Install` for configuration 1: after entry 4, \
              shard 3 is served with 0 keys instead of absent.",
             &["s11#6 the group's state", "s12#2 the snapshot", "s12#4 a different state"],
         )

@@ -161,7 +161,8 @@ impl Model {
         }
         let expected = if_outdated(cx, record).unwrap_or_else(|| {
             format!(
-                "{group} should keep the shard until another group has installed it: a controller can crash."
+                "{group} should keep the shard until the new owner has confirmed its installation: a copy in a message or \
+                 in a controller can be lost."
             )
         });
         let failure =

@@ -1,6 +1,6 @@
 //! A shard that was given away is deleted, and stays deleted (G3).
 
-use super::{if_outdated, layout, occasion, report};
+use super::{if_uncalled_for, layout, occasion, report};
 use crate::context::Context;
 use crate::context::shards::Transition;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -48,7 +48,7 @@ fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &La
         let when = occasion(cx, record);
         let failure = Failure::new(
             format!("{group} stored shard {shard} {when}, but configuration {number} assigns the shard to {owner}."),
-            if_outdated(cx, record).unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
+            if_uncalled_for(cx, record).unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
         );
         failure.shown_by(record.at, "stored")
     })

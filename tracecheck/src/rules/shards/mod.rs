@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::context::shards::EntryKind;
 use crate::rule::{Failure, Tally};
 use crate::wording::ellipsize;
-use tracecheck_schema::{KvCall, Layout, Op, Record};
+use tracecheck_schema::{KvCall, Layout, Op, Record, ShardStatus};
 
 /// Counts an obligation, or reports its violation.
 fn report(cx: &Context, wrong: Option<Failure>, tally: &mut Tally) {
@@ -55,10 +55,26 @@ fn if_outdated(cx: &Context, record: &Record) -> Option<String> {
     let (_, group) = cx.shards.member(record)?;
     let EntryKind::Command { config, .. } = cx.shards.entry(record)?.kind else { return None };
     let current = cx.shards.layout.as_ref()?.layout.current.number;
+    let was_deleted = cx.shards.transitions.iter().any(|change| change.statuses().0 == ShardStatus::Absent);
+    let how = if was_deleted {
+        " It has to keep a shard's configuration number after deleting the shard."
+    } else {
+        ""
+    };
     (config <= current).then(|| {
-        format!(
-            "{group} should have ignored this outdated command: the change to configuration {config} is complete. \
-             It has to remember the last configuration in which each shard moved, even after deleting the shard."
-        )
+        format!("{group} should have ignored this outdated command: the change to configuration {config} is complete.{how}")
     })
+}
+
+/// If the record was caused by a command that the stored layout does not call for, says what should have happened.
+fn if_uncalled_for(cx: &Context, record: &Record) -> Option<String> {
+    let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else { return None };
+    let stored = cx.shards.layout.as_ref()?;
+    if_outdated(cx, record).or(Some(if config > stored.layout.latest().number {
+        format!("{from} should move shards only after their configuration has been stored, and {config} has not been.")
+    } else if from.server().is_none() && from != stored.by {
+        format!("{from} should make only the moves of the configuration {config} that {} stored, not of its own.", stored.by)
+    } else {
+        format!("{from} should move a shard only if its owner changes, and only from the old owner to the new one.")
+    }))
 }

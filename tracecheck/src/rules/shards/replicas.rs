@@ -48,8 +48,7 @@ fn compare(cx: &Context, group: GroupId, index: Index, shard: Shard, found: Hold
 fn diverged(cx: &Context, record: &Record, server: Server, index: Index, differs: &Difference) -> Failure {
     let Difference { shard, found, wanted, at } = differs;
     let sentence = format!(
-        "{server} diverged from {} {}: after entry {index}, shard {shard} is {found} instead of {wanted}.",
-        at.node,
+        "{server} diverged from its group {}: after entry {index}, shard {shard} is {found} instead of {wanted}.",
         occasion(cx, record)
     );
     let restored = cx.shards.restore(server);

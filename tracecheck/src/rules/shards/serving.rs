@@ -1,6 +1,6 @@
 //! Which group may serve a shard (G1), and which group must (G6).
 
-use super::{describe_operation, if_outdated, layout, occasion, report};
+use super::{describe_operation, if_outdated, if_uncalled_for, layout, occasion, report};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Transition};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -49,7 +49,7 @@ fn check_start(cx: &Context, record: &Record, change: &Transition, layout: &Layo
                 "{what}, but configuration {} assigns the shard to {}.",
                 latest.number, latest.owners[shard]
             ),
-            if_outdated(cx, record).unwrap_or_else(|| {
+            if_uncalled_for(cx, record).unwrap_or_else(|| {
                 format!("{group} should refuse gets for a shard that no stored configuration assigns to it.")
             }),
         ),
@@ -133,12 +133,7 @@ fn check_owner(cx: &Context, record: &Record, change: &Transition, layout: &Layo
         _ if before.is_none() && is_staying => format!("refuses gets for shard {shard} from the start"),
         _ => return None,
     };
-    let expected = match cx.shards.entry(record).map(|entry| &entry.kind) {
-        Some(EntryKind::Command { config, .. }) if *config > layout.latest().number => format!(
-            "Shards should move only after their configuration has been stored, and {config} has not been stored."
-        ),
-        _ => if_outdated(cx, record).unwrap_or_else(|| format!("{group} should serve the shard.")),
-    };
+    let expected = if_uncalled_for(cx, record).unwrap_or_else(|| format!("{group} should serve the shard."));
     let number = layout.latest().number;
     let sentence = format!("{group} {what}, although configuration {number} assigns the shard to {group}.");
     Some(Failure::new(sentence, expected).shown_by(record.at, "unavailable"))
