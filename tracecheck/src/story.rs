@@ -133,7 +133,7 @@ impl Story {
                 (moves || is_witness).then(|| (by.to_string(), text, Weight::Move))
             }
             Event::WrongGroup { op, shard: other, group } if *other == shard => {
-                Some((node, format!("sends {op} to {group}, which does not serve the shard"), Weight::Detail))
+                Some((node, format!("finds the wrong owner: {group} refuses {op}"), Weight::Detail))
             }
             Event::ControllerCrash {} | Event::ControllerCut { .. } => {
                 Some((node, phrase(record), Weight::Move))
@@ -234,11 +234,18 @@ pub fn describe_step(records: &[Record], from: usize) -> Vec<String> {
             (
                 Event::LayoutStored { .. }
                 | Event::ControllerStart { .. }
+                | Event::ControllerCrash {}
+                | Event::Crash { .. }
                 | Event::WrongGroup { .. }
                 | Event::Return { .. },
                 _,
             ) if !is_controllers_result => {
-                format!("{}  {}", record.at.node, phrase(record))
+                let node = if let Event::Crash { server_id } = record.event {
+                    server_id.into()
+                } else {
+                    record.at.node
+                };
+                format!("{node}  {}", phrase(record))
             }
             _ => continue,
         };

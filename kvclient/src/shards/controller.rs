@@ -6,7 +6,7 @@
 //!
 //! The controller keeps no state of its own. The layout and the groups contain all that its successor needs.
 
-use super::{Change, Command, ConfigStore, Groups, Layout, Network, Shard, ShardConfig, rebalance};
+use super::{Change, Command, ConfigStore, Groups, Layout, Network, SHARDS, Shard, ShardConfig, rebalance};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +57,7 @@ impl Controller {
     /// Completes the change from `old` to `new`, which has been stored as the next configuration.
     // region lab6b: move all shards whose owner changes, concurrently, and then store `new` as the current configuration (rules G4, G6)
     async fn complete_change(&mut self, old: &ShardConfig, new: &ShardConfig) {
-        let moving = (0..super::SHARDS).filter(|shard| old.owners[*shard] != new.owners[*shard]);
+        let moving = (0..SHARDS).filter(|shard| old.owners[*shard] != new.owners[*shard]);
         join_all(moving.map(|shard| self.move_shard(shard, old, new))).await;
         // If the swap fails, another controller has completed the change.
         self.store.swap(&Layout::changing(old, new), &Layout::stable(new)).await;

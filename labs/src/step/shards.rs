@@ -85,7 +85,13 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
         match line.trim() {
             "" => continue,
             "quit" | "exit" => return Ok(ExitCode::SUCCESS),
-            "undo" => drop(steps.pop()),
+            "undo" => match steps.pop() {
+                Some(step) => println!(
+                    "Took back `{step}`. The last step is now: {}",
+                    steps.last().map_or("none", String::as_str)
+                ),
+                None => println!("There is no step to take back."),
+            },
             "reload" => match build(workspace) {
                 Ok(built) => program = built,
                 Err(why) => println!("{why}"),
@@ -102,6 +108,9 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
                 let why = why.to_string();
                 let start = if line.trim() == "help" { "The steps" } else { "invalid step" };
                 println!("{}", &why[why.find(start).unwrap_or(0)..]);
+                println!(
+                    "  undo, reload, quit                    take back a step; rebuild your code; end the session"
+                );
                 steps = before;
             }
         }

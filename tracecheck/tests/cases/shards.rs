@@ -176,7 +176,7 @@ fn layouts() -> Cases {
             "a shard has not arrived",
             Script::sharded().freezes("").layout((2, 2), None).end(),
             "c9 declared the change to configuration 2 complete, but g2 does not serve shard 3 yet.",
-            &["s11#4 g1 still has it", "s1#4 too early"],
+            &["s11#4 g1 holds it", "s1#4 declared complete"],
         )
         .unknown("records are missing", begun().skip(s(1), 1).layout((1, 1), Some((2, 1))).end(), INCOMPLETE)
 }

@@ -39,8 +39,13 @@ impl World {
     }
 
     pub(super) fn client_with(&self, layout: Layout, timeout: Duration) -> Client {
+        self.client_pausing(layout, timeout, Patience::default().pause)
+    }
+
+    pub(super) fn client_pausing(&self, layout: Layout, timeout: Duration, pause: Duration) -> Client {
         let network = self.new_client(None);
-        let patience = Patience { operation: timeout, ..Patience::default() };
+        // The router needs no timeout for an attempt, because the clerks have their own.
+        let patience = Patience { operation: timeout, pause, attempt: timeout + 2 * GRACE };
         let client = ShardClient::start(&network, client_id(&network), layout, patience);
         Client { world: self.clone(), host: network.host, timeout, client }
     }

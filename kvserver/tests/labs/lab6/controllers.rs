@@ -85,7 +85,7 @@ impl World {
                 format!(
                     "Controller {by} returned before the change to configuration {} was complete: {}.",
                     next.number,
-                    self.observer.borrow().explain_change(next)
+                    self.observer.borrow().explain_change(by, next)
                 ),
                 "It should return only after that configuration has become the current one.",
             ),
@@ -96,7 +96,7 @@ impl World {
                 "If another controller changes the layout first, it should start over from the new layout.",
             ),
             _ if returned.as_ref().is_some_and(|config| config.number < pending) => (
-                format!("Controller {by} took over and returned an outdated configuration."),
+                format!("Controller {by} took over and returned a configuration older than {pending}."),
                 "It should return the configuration that is current once the change is complete.",
             ),
             _ => return Ok(()),
@@ -163,7 +163,7 @@ impl Running {
             (Some(next), _) => (
                 format!(
                     ", and configuration {number} is still incomplete: {}",
-                    observer.explain_change(next)
+                    observer.explain_change(node, next)
                 ),
                 "The groups are running, so the change should be complete.",
             ),
@@ -172,6 +172,12 @@ impl Running {
                     ": it keeps sending commands for shard {shard} to {to}, which has left and shut down"
                 ),
                 "When a group does not reply, it should check whether another controller has completed the change.",
+            ),
+            (None, _) if observer.failed_swaps.get(&node).is_some_and(|count| *count > 10) => (
+                format!(
+                    ": it keeps repeating a swap that fails, although configuration {number} is complete"
+                ),
+                "A swap fails because another controller has changed the layout, so it should not be repeated as it is.",
             ),
             (None, _) => (
                 format!(", although configuration {number} is complete and no change is in progress"),

@@ -105,7 +105,10 @@ fn check_balance(
             "The numbers should differ by at most one.".to_owned(),
         )
     } else if new.groups != *groups {
-        (format!("its groups are {}", names(&new.groups)), "It should list the given groups.".to_owned())
+        (
+            format!("its field `groups` is {}", names(&new.groups)),
+            "It should list all the given groups, even those without a shard.".to_owned(),
+        )
     } else if new.number != old.number + 1 {
         (format!("its number is {}", new.number), format!("It should be {}.", old.number + 1))
     } else {
@@ -160,6 +163,21 @@ fn own_shards(seed: u64) -> Run {
 
 fn one_group(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6a_05_one_group", 1, &[G1]), async |world| {
+        let pause = Duration::from_secs(3);
+        let (mut client, began) = (world.client_pausing(world.layout(), 10 * pause, pause), world.sim.now());
+        client.run(get(0)).await?;
+        if world.sim.now() - began >= pause {
+            let (operation, witnesses) = world.observer.borrow().operation(client.node());
+            let sentence =
+                format!("{operation} took longer than `patience.pause`, although its layout was up to date.");
+            return Err(unmet(
+                DESIGN,
+                sentence,
+                "The client should pause only after an attempt has failed.",
+                witnesses,
+            ));
+        }
+        client.stop();
         let mut client = world.client();
         for value in ["a ", "b "] {
             client.write_all(value).await?;
@@ -225,7 +243,7 @@ fn during_a_change(seed: u64) -> Run {
 
 fn gives_up(seed: u64) -> Run {
     const TIMEOUT: Duration = Duration::from_secs(2);
-    const MAX_REQUESTS: u32 = 200;
+    const MAX_REQUESTS: u32 = 120;
     simulate(seed, halfway("lab6a_09_gives_up"), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {
@@ -251,7 +269,9 @@ fn gives_up(seed: u64) -> Run {
                 ),
                 Some(Err(_)) if requests > MAX_REQUESTS => (
                     format!("sent {requests} requests while shard {shard} was in transit"),
-                    format!("It should pause between attempts, and send at most {MAX_REQUESTS}."),
+                    format!(
+                        "It should sleep until `patience.pause` from now between attempts, and send at most {MAX_REQUESTS}."
+                    ),
                 ),
                 Some(Err(_)) => {
                     client.stop();

@@ -98,13 +98,17 @@ fn concurrent(seed: u64, name: &'static str, is_lossy: bool) -> Run {
 }
 
 fn superseded(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6c_05_superseded", 2, &[G1, G2]), async |world| {
+    simulate(seed, Setup::new("lab6c_05_superseded", 3, &[G1, G2]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         let first = world.start_controller(Task::Reconfigure(Change::Leave(vec![G2])), only_begin());
         world.wait_until(1_000, || world.layout().next.is_some()).await;
         first.cut_off();
         world.run_controller(Task::TakeOver).await?;
+        if world.sim.seed() % 2 == 1 {
+            // The controller then never sees its own configuration as the current one.
+            world.run_controller(Task::Reconfigure(Change::Join(vec![G3]))).await?;
+        }
         world.settle().await;
         world.crash_group(G2);
         first.reconnect();

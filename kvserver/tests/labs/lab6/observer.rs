@@ -1,7 +1,7 @@
 //! Follows the trace to explain why an operation or a change is stuck.
 
 use super::DESIGN;
-use kvclient::protocol::{KvCall, Op};
+use kvclient::protocol::{KvCall, KvOutcome, Op};
 use kvclient::shards::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};
 use labrpc::schema::{Event, Index, KvKind, Node, Record, ShardStatus, Stamp};
 use scenario::{Expectation, unmet};
@@ -26,7 +26,9 @@ pub(super) struct Observer {
     pub(super) clients: BTreeMap<Node, Attempts>,
     /// The groups of each configuration that has been current.
     pub(super) configs: BTreeMap<u64, BTreeSet<GroupId>>,
-    /// The shard and the receiver of each controller's last command.
+    /// The number of each controller's swaps that failed.
+    pub(super) failed_swaps: BTreeMap<Node, u32>,
+    /// The shard and the receiver of each controller's last command, unless it has written the layout since.
     pub(super) last_commands: BTreeMap<Node, (Shard, GroupId)>,
 }
 
@@ -43,7 +45,11 @@ impl Observer {
             Event::ShardsRestored { index: 0, shards } => {
                 shards.iter().for_each(|(shard, holding)| self.note(node, 0, *shard, holding.status));
             }
+            Event::Return { outcome: KvOutcome::Swapped { swapped: false }, .. } => {
+                *self.failed_swaps.entry(node).or_default() += 1;
+            }
             Event::Invoke { op, call } => {
+                self.last_commands.remove(&node);
                 let (op, call, at, asked) = (*op, KvCall::clone(call), record.at, BTreeSet::new());
                 self.clients.insert(
                     node,
@@ -100,6 +106,14 @@ impl Observer {
     /// Says where a shard is that has not reached group `to`.
     pub(super) fn whereabouts(&self, shard: Shard, to: GroupId) -> String {
         match (self.serving(shard), self.with_status(shard, ShardStatus::Frozen)) {
+            (None, _)
+                if self
+                    .statuses
+                    .get(&(shard, to))
+                    .is_some_and(|(_, status)| *status == ShardStatus::Frozen) =>
+            {
+                format!("{to} has installed shard {shard}, but does not serve it")
+            }
             (Some(group), _) => format!("{group} has not frozen shard {shard}, which is moving to {to}"),
             (None, Some(group)) => format!("{group} has frozen shard {shard}, but {to} has not installed it"),
             (None, None) => format!("no group holds shard {shard}"),
@@ -107,9 +121,14 @@ impl Observer {
     }
 
     /// Explains why the change in progress is not complete.
-    pub(super) fn explain_change(&self, next: &ShardConfig) -> String {
+    pub(super) fn explain_change(&self, controller: Node, next: &ShardConfig) -> String {
         match (0..SHARDS).find(|shard| self.serving(*shard) != Some(next.owners[*shard])) {
             Some(shard) => self.whereabouts(shard, next.owners[shard]),
+            None if self.failed_swaps.contains_key(&controller) => {
+                "all shards have arrived, but its swap expects a layout other than the stored one, which has both \
+                 configurations"
+                    .to_owned()
+            }
             None => "all shards have arrived, but it has not been stored as the current one".to_owned(),
         }
     }

@@ -1,7 +1,7 @@
 //! Scripts for the sharded store, which `cargo labs step lab6` writes and `cargo labs play` runs.
 //!
 //! A script begins with the line `shards`. The store has three groups of one server each, and g1 owns all shards. A
-//! controller sends a message only when the script says so. [`HELP`] lists the steps.
+//! controller sends a command or writes the layout only when the script says so. [`HELP`] lists the steps.
 
 use super::controllers::{Running, Task};
 use super::gate::{Lane, Quota};

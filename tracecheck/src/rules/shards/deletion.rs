@@ -35,7 +35,10 @@ fn check_deleted(cx: &Context, record: &Record, shard: Shard, layout: &Layout) -
         format!(
             "{group} still holds shard {shard}, which belongs to {owner} in the completed configuration {number}."
         ),
-        format!("{group} should have deleted its copy after {owner} had installed the shard."),
+        format!(
+            "{group} should have deleted its copy after {owner} had installed the shard. If it ignored the command \
+             to do so, check which configuration number it had stored."
+        ),
     );
     Some(failure.shown_by(held.since, "never deleted").shown_by(record.at, "the time is up"))
 }

@@ -28,7 +28,8 @@ struct OneAtATime;
 
 /// Reports a layout that may not follow the old one.
 fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
-    const SWAP: &str = "It should write the layout only if nothing has changed since it read it.";
+    const SWAP: &str =
+        "It should use compare-and-swap: the layout can change between any read and the next write.";
     let (by, before, after) = (new.by, &old.layout, &new.layout);
     let (was, is) = (before.latest().number, after.latest().number);
     let follows =
@@ -96,16 +97,18 @@ fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option
     };
     let shard = (0..SHARDS).filter(moved).find(|shard| !is_served(shard))?;
     let (by, number, owner) = (new.by, config.number, config.owners[shard]);
-    let failure = Failure::new(
+    let expected = if cx.shards.holders(shard).any(|(group, _)| group == owner) {
+        format!("{owner} has installed the shard but treats it as frozen. It should have begun to serve it.")
+    } else {
         format!(
-            "{by} declared the change to configuration {number} complete, but {owner} does not serve shard {shard} yet."
-        ),
-        format!(
-            "{by} should have waited until {owner} had installed the shard: no controller will complete its move now."
-        ),
+            "{by} should have repeated its commands until {owner} had installed the shard. Now no controller will."
+        )
+    };
+    let sentence = format!(
+        "{by} declared the change to configuration {number} complete, but {owner} does not serve shard {shard} yet."
     );
-    let held = cx.shards.holders(shard).map(|(group, held)| (held.since, format!("{group} still has it")));
-    Some(failure.shown_by_all(held).shown_by(new.at, "too early"))
+    let held = cx.shards.holders(shard).map(|(group, held)| (held.since, format!("{group} holds it")));
+    Some(Failure::new(sentence, expected).shown_by_all(held).shown_by(new.at, "declared complete"))
 }
 
 impl Rule for OneAtATime {

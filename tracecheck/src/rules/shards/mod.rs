@@ -53,8 +53,15 @@ fn occasion(cx: &Context, record: &Record) -> String {
 /// If the record was caused by a command for a change that is already complete, says what should have happened.
 fn if_outdated(cx: &Context, record: &Record) -> Option<String> {
     let (_, group) = cx.shards.member(record)?;
-    let EntryKind::Command { config, .. } = cx.shards.entry(record)?.kind else { return None };
-    let current = cx.shards.layout.as_ref()?.layout.current.number;
+    let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else { return None };
+    let stored = cx.shards.layout.as_ref()?;
+    let (current, latest) = (stored.layout.current.number, stored.layout.latest().number);
+    // A controller makes one change, so the one that stored the change in progress has sent no delayed command for it.
+    if from == stored.by && config == current && current < latest && cx.shards.previous.as_ref()?.by != from {
+        return Some(format!(
+            "{from}'s commands should carry the number of the configuration that it moves to, {latest}."
+        ));
+    }
     let was_deleted = cx.shards.transitions.iter().any(|change| change.statuses().0 == ShardStatus::Absent);
     let how = if was_deleted {
         " It has to keep a shard's configuration number after deleting the shard."
@@ -74,6 +81,8 @@ fn if_uncalled_for(cx: &Context, record: &Record) -> Option<String> {
         format!("{from} should move shards only after their configuration has been stored, and {config} has not been.")
     } else if from.server().is_none() && from != stored.by {
         format!("{from} should make only the moves of the configuration {config} that {} stored, not of its own.", stored.by)
+    } else if cx.shards.transitions.iter().any(|change| stored.layout.current.owners[change.shard] != change.group && stored.layout.latest().owners[change.shard] == change.group) {
+        format!("{from} should have sent this command to the shard's old owner.")
     } else {
         format!("{from} should move a shard only if its owner changes, and only from the old owner to the new one.")
     }))
