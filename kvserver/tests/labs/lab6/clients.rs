@@ -39,7 +39,7 @@ impl World {
     }
 
     pub(super) fn client_with(&self, layout: Layout, timeout: Duration) -> Client {
-        self.client_pausing(layout, timeout, Patience::default().pause)
+        self.client_pausing(layout, timeout, Duration::from_millis(50))
     }
 
     pub(super) fn client_pausing(&self, layout: Layout, timeout: Duration, pause: Duration) -> Client {

@@ -243,7 +243,7 @@ fn during_a_change(seed: u64) -> Run {
 
 fn gives_up(seed: u64) -> Run {
     const TIMEOUT: Duration = Duration::from_secs(2);
-    const MAX_REQUESTS: u32 = 120;
+    const MAX_REFUSALS: u32 = 120;
     simulate(seed, halfway("lab6a_09_gives_up"), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {
@@ -251,8 +251,8 @@ fn gives_up(seed: u64) -> Run {
             world.lose_responses(client.node(), shard == 0);
             let result = client.try_run(append(shard, "a ")).await;
             let (observer, took) = (world.observer.borrow(), world.sim.now() - began);
-            let ((operation, witnesses), requests) =
-                (observer.operation(client.node()), observer.clients[&client.node()].requests);
+            let ((operation, witnesses), refusals) =
+                (observer.operation(client.node()), observer.clients[&client.node()].refusals);
             drop(observer);
             let (what, expected) = match result {
                 None => (
@@ -267,10 +267,10 @@ fn gives_up(seed: u64) -> Run {
                     format!("gave up after {:.1} s", took.as_secs_f64()),
                     format!("It should retry for {TIMEOUT:?}."),
                 ),
-                Some(Err(_)) if requests > MAX_REQUESTS => (
-                    format!("sent {requests} requests while shard {shard} was in transit"),
+                Some(Err(_)) if refusals > MAX_REFUSALS => (
+                    format!("was refused {refusals} times while shard {shard} was in transit"),
                     format!(
-                        "It should sleep until `patience.pause` from now between attempts, and send at most {MAX_REQUESTS}."
+                        "It should sleep until `patience.pause` from now between attempts, and make at most {MAX_REFUSALS}."
                     ),
                 ),
                 Some(Err(_)) => {

@@ -14,7 +14,7 @@ pub(super) struct Attempts {
     call: KvCall,
     at: Stamp,
     asked: BTreeSet<GroupId>,
-    pub(super) requests: u32,
+    pub(super) refusals: u32,
     reads: u32,
     pub(super) is_executed: bool,
 }
@@ -53,12 +53,11 @@ impl Observer {
                 let (op, call, at, asked) = (*op, KvCall::clone(call), record.at, BTreeSet::new());
                 self.clients.insert(
                     node,
-                    Attempts { op, call, at, asked, requests: 0, reads: 0, is_executed: false },
+                    Attempts { op, call, at, asked, refusals: 0, reads: 0, is_executed: false },
                 );
             }
             Event::KvSend { kind: KvKind::Request, to, .. } => {
                 if let Some(attempts) = self.clients.get_mut(&node) {
-                    attempts.requests += 1;
                     attempts.asked.extend(group_of(*to));
                 }
             }
@@ -67,6 +66,9 @@ impl Observer {
             }
             Event::ShardSend { to, shard, .. } => {
                 self.last_commands.extend(group_of(*to).map(|to| (node, (*shard, to))))
+            }
+            Event::WrongGroup { .. } => {
+                self.clients.get_mut(&node).into_iter().for_each(|one| one.refusals += 1)
             }
             Event::LayoutRead { .. } => {
                 self.clients.get_mut(&node).into_iter().for_each(|one| one.reads += 1)
