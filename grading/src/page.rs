@@ -224,9 +224,8 @@ fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
     if let Some(place) = rules.iter().position(|rule| rule.id == who) {
         return Some((place, format!("rule {who}")));
     }
-    let part = mutant.scenarios.first().map_or("", |scenario| part(scenario));
     let who = match who.as_str() {
-        "scenario" => format!("an expectation in a {part} scenario"),
+        "scenario" => "an expectation in a scenario".to_owned(),
         "panic" => "a panic in the code itself".to_owned(),
         "stuck" | "livelock" | "deadlock" | "time up" => {
             "the simulation: the run does not terminate".to_owned()
@@ -261,7 +260,7 @@ fn survivors(results: &Results) -> String {
         let _ = writeln!(out, "- `{}`: {} {why}", mutant.id, mutant.mistake);
     }
     if out.len() == before {
-        out.push_str("Nothing.\n");
+        return "No planted bug survives.\n".to_owned();
     }
     out
 }
