@@ -200,10 +200,15 @@ fn describe_entry(shards: &Shards, record: &Record, change: &Transition) -> Stri
     let after = change.after;
     match shards.entry(record).map(|entry| &entry.kind) {
         None => format!("starts: the shard is {after}"),
-        Some(EntryKind::Operation { op, call, outcome, .. }) => {
+        Some(EntryKind::Operation { op, call, outcome, earlier }) => {
             let call = ellipsize(&call.to_string(), 30);
             match outcome {
                 KvOutcome::Failed {} => format!("refuses {op}: {call}"),
+                _ if earlier.as_ref().is_some_and(|first| first.outcome == *outcome)
+                    && change.before.is_some_and(|before| before.holding == after) =>
+                {
+                    format!("recognizes a retry of {op}")
+                }
                 _ => format!("executes {op}: {call}: {}", ellipsize(&outcome.to_string(), 15)),
             }
         }
