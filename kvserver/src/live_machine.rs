@@ -4,17 +4,38 @@
 //! wrapper that overrides `read` and otherwise behaves like the [`Machine`] inside.
 
 use crate::machine::Machine;
-use crate::shards::GroupState;
-use kvclient::protocol::KvOutcome;
+use kvclient::protocol::{KvOutcome, Request};
+use labrpc::schema::{Index, Shard};
 use serde::{Serialize, Serializer};
 use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
+
+/// The state of a group, as the lab 3 server uses it.
+pub(crate) trait ShardedState {
+    /// Reads a key. The outcome is `Failed` if the group does not serve it.
+    fn read(&self, key: &str) -> KvOutcome;
+
+    /// Executes a client's request. The outcome is `Failed` if the group does not serve its key.
+    fn execute(&self, request: &Request) -> KvOutcome;
+
+    /// Records the state of the shard that the entry at `index` refers to, and of any other shard that it changed.
+    fn record_entry(&self, index: Index, target: Shard);
+
+    /// Executes a log entry if it contains a command. Returns whether it did.
+    fn execute_command(&self, index: Index, entry: &[u8]) -> bool;
+
+    /// Returns a snapshot and its index. It is restored once, so that the judge sees what it contains.
+    fn save(&self) -> (Index, Vec<u8>);
+
+    /// Replaces the state with the snapshot that has this index.
+    fn restore(&self, index: Index, bytes: &[u8]);
+}
 
 #[derive(Default)]
 pub(crate) struct LiveMachine {
     /// Stays empty if the server belongs to a group.
     pub(crate) unsharded: Machine,
-    pub(crate) group: Option<Rc<GroupState>>,
+    pub(crate) group: Option<Rc<dyn ShardedState>>,
 }
 
 impl LiveMachine {

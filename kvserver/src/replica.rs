@@ -4,8 +4,8 @@
 //! Decision: the kit decodes the state from the snapshot's bytes. Rejected: recording the machine's current state,
 //! which may be newer than a snapshot that was encoded earlier; checking at the next restart, which may never happen.
 
+use crate::live_machine::ShardedState;
 use crate::machine::Machine;
-use crate::shards::GroupState;
 use kvclient::protocol::Request;
 use labrpc::schema::{Event, state_digest};
 use labrpc::{Host, decode};
@@ -18,7 +18,7 @@ use std::rc::Rc;
 pub struct Replica {
     pub(crate) raft: Raft,
     pub(crate) host: Rc<dyn Host>,
-    pub(crate) group: Option<Rc<GroupState>>,
+    pub(crate) group: Option<Rc<dyn ShardedState>>,
 }
 
 impl Replica {

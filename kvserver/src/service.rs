@@ -6,9 +6,8 @@
 //! any entry that executes the operation on this server completes the request. Rejected: waiting on the index that the
 //! proposal returns, because the entry may already have been executed by then.
 
-use crate::live_machine::LiveMachine;
+use crate::live_machine::{LiveMachine, ShardedState};
 use crate::machine::Machine;
-use crate::shards::GroupState;
 use kvclient::protocol::{KvOutcome, Op, Request};
 use labrpc::schema::{Event, shard_of, state_digest};
 use labrpc::{Recorder, decode, encode};
@@ -68,7 +67,7 @@ impl Service {
     }
 
     /// Makes the log drive a group's shards instead of a single machine.
-    pub(crate) fn for_group(mut self, group: Rc<GroupState>) -> Service {
+    pub(crate) fn for_group(mut self, group: Rc<dyn ShardedState>) -> Service {
         self.machine.group = Some(group);
         self
     }

@@ -13,4 +13,3 @@ mod state;
 
 pub use config_server::ConfigServer;
 pub use server::GroupServer;
-pub(crate) use state::GroupState;

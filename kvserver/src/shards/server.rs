@@ -1,6 +1,6 @@
 //! A server of a group: a lab 3 server that also accepts the commands that move shards.
 
-use super::GroupState;
+use super::state::GroupState;
 use crate::limits::Limits;
 use crate::service::{NoHooks, Service};
 use crate::start::{KvServer, PeerEnds, StartError, unless};

@@ -4,6 +4,7 @@
 //! could differ from what clients see.
 
 use super::group::Group;
+use crate::live_machine::ShardedState;
 use kvclient::protocol::{KvOutcome, Request};
 use kvclient::shards::protocol::variant_name;
 use kvclient::shards::{Command, GroupId, Reply, SHARDS, Shard, ShardConfig};
@@ -18,7 +19,7 @@ use tokio::sync::oneshot;
 const PREFIX: &[u8] = b"\xff\xff\xff\xff\xffshard";
 
 /// One server's copy of its group's state.
-pub(crate) struct GroupState {
+pub(super) struct GroupState {
     me: GroupId,
     first: ShardConfig,
     recorder: Recorder,
@@ -74,30 +75,6 @@ impl GroupState {
         self.recorder.record(Event::ShardsRestored { index: self.applied.get(), shards }, None, None);
     }
 
-    /// Reads a key. The outcome is `Failed` if the group does not serve it.
-    pub(crate) fn read(&self, key: &str) -> KvOutcome {
-        self.group.borrow().serve_get(key).unwrap_or(KvOutcome::Failed {})
-    }
-
-    /// Executes a client's request. The outcome is `Failed` if the group does not serve its key.
-    pub(crate) fn execute(&self, Request { op, call }: &Request) -> KvOutcome {
-        if call.is_get() {
-            return self.read(call.key());
-        }
-        self.group.borrow_mut().serve_write(*op, call).unwrap_or(KvOutcome::Failed {})
-    }
-
-    /// Records the state of the shard that the entry at `index` refers to, and of any other shard that it changed.
-    pub(crate) fn record_entry(&self, index: Index, target: Shard) {
-        self.applied.set(index);
-        let (all, _) = observe_all(&self.group.borrow());
-        let before = self.recorded.replace(all);
-        let others = (0..SHARDS).filter(|shard| *shard != target && all[*shard] != before[*shard]);
-        for shard in std::iter::once(target).chain(others) {
-            self.recorder.record(Event::ShardState { index, shard, holding: all[shard] }, None, None);
-        }
-    }
-
     /// Returns the log entry for a command, and a receiver for the reply of its next execution on this server.
     pub(super) fn prepare(&self, from: Node, command: &Command) -> (Vec<u8>, oneshot::Receiver<Reply>) {
         let entry = [PREFIX, &encode(&(from, command))].concat();
@@ -108,8 +85,41 @@ impl GroupState {
         (entry, reply)
     }
 
-    /// Executes a log entry if it contains a command. Returns whether it did.
-    pub(crate) fn execute_command(&self, index: Index, entry: &[u8]) -> bool {
+    /// Returns the size that a snapshot would have.
+    pub(super) fn snapshot_bytes(&self) -> usize {
+        self.group.borrow().save_shards().len()
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Group {
+        let mut group = Group::new(self.me, &self.first);
+        group.load_snapshot(bytes);
+        group
+    }
+}
+
+impl ShardedState for GroupState {
+    fn read(&self, key: &str) -> KvOutcome {
+        self.group.borrow().serve_get(key).unwrap_or(KvOutcome::Failed {})
+    }
+
+    fn execute(&self, Request { op, call }: &Request) -> KvOutcome {
+        if call.is_get() {
+            return self.read(call.key());
+        }
+        self.group.borrow_mut().serve_write(*op, call).unwrap_or(KvOutcome::Failed {})
+    }
+
+    fn record_entry(&self, index: Index, target: Shard) {
+        self.applied.set(index);
+        let (all, _) = observe_all(&self.group.borrow());
+        let before = self.recorded.replace(all);
+        let others = (0..SHARDS).filter(|shard| *shard != target && all[*shard] != before[*shard]);
+        for shard in std::iter::once(target).chain(others) {
+            self.recorder.record(Event::ShardState { index, shard, holding: all[shard] }, None, None);
+        }
+    }
+
+    fn execute_command(&self, index: Index, entry: &[u8]) -> bool {
         let Some(Ok((from, command))) = entry.strip_prefix(PREFIX).map(decode::<(Node, Command)>) else {
             return false;
         };
@@ -125,28 +135,16 @@ impl GroupState {
         true
     }
 
-    /// Returns a snapshot and its index. It is restored once, so that the judge sees what it contains.
-    pub(crate) fn save(&self) -> (Index, Vec<u8>) {
+    fn save(&self) -> (Index, Vec<u8>) {
         let (index, bytes) = (self.applied.get(), self.group.borrow().save_shards());
         let (_, shards) = observe_all(&self.decode(&bytes));
         self.recorder.record(Event::ShardsSaved { index, shards }, None, None);
         (index, bytes)
     }
 
-    /// Returns the size that a snapshot would have.
-    pub(super) fn snapshot_bytes(&self) -> usize {
-        self.group.borrow().save_shards().len()
-    }
-
-    pub(crate) fn restore(&self, index: Index, bytes: &[u8]) {
+    fn restore(&self, index: Index, bytes: &[u8]) {
         self.group.replace(self.decode(bytes));
         self.applied.set(index);
         self.record_restored();
-    }
-
-    fn decode(&self, bytes: &[u8]) -> Group {
-        let mut group = Group::new(self.me, &self.first);
-        group.load_snapshot(bytes);
-        group
     }
 }
