@@ -113,8 +113,8 @@ fn stamps_out_of_sequence_are_classified() {
 fn the_order_of_lines_does_not_matter() {
     for case in all() {
         // A repeated line is wrong only because of its position. Concurrent client operations are ordered by when they
-        // were recorded, not by messages.
-        if case.name == "a repeated line" || ["C1", "K6"].contains(&case.rule) {
+        // were recorded, not by messages. So are the steps of different groups, because "at a time" means real time.
+        if case.name == "a repeated line" || ["C1", "K6"].contains(&case.rule) || case.rule.starts_with('G') {
             continue;
         }
         let expected = judge_text(&case.script.text()).expect("the script is a valid trace").1;
