@@ -48,10 +48,11 @@ impl Controller {
 
     /// Carries out a change, assuming that no other controller is running or has crashed.
     pub async fn reconfigure_alone(&mut self, change: &Change) {
-        let old = self.store.load().await.current;
-        let new = rebalance(&old, &change.apply(&old.groups));
-        self.store.overwrite(&Layout::changing(&old, &new)).await;
-        self.complete_change(&old, &new).await;
+        let current = self.store.load().await.current;
+        let groups = change.apply(&current.groups);
+        let next = rebalance(&current, &groups);
+        self.store.overwrite(&Layout::changing(&current, &next)).await;
+        self.complete_change(&current, &next).await
     }
 
     /// Completes the change from `old` to `new`, which has been stored as the next configuration.

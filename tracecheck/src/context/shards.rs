@@ -150,10 +150,10 @@ impl Shards {
                     EntryKind::Command { from: *from, config: *config, step, reply },
                 );
             }
-            Event::ShardState { index, shard, holding } => {
-                if self.entry(record).is_some_and(|entry| entry.is_first && entry.index == *index) {
-                    self.add_version(group, *shard, *index, *holding, at);
-                }
+            Event::ShardState { index, shard, holding }
+                if self.entry(record).is_some_and(|entry| entry.is_first && entry.index == *index) =>
+            {
+                self.add_version(group, *shard, *index, *holding, at);
             }
             Event::ShardsRestored { index, shards } => {
                 *self.entries.get_mut(server) = None;
