@@ -19,6 +19,7 @@ spec:
         - {name: Mode, type: string, jsonPath: .status.mode}
         - {name: Step, type: string, jsonPath: .status.step}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Problem, type: string, jsonPath: .status.problem}
         - {name: Message, type: string, priority: 1, jsonPath: .status.message}
       schema:
         openAPIV3Schema:
@@ -44,7 +45,7 @@ spec:
                   description: Only safe is accepted. The other modes need a RaftLesson.
                 storage:
                   type: object
-                  description: Volume settings for each server. Changes only affect new volumes.
+                  description: Volume settings for each server. Changes affect only new volumes, and those that have no storage yet.
                   properties:
                     size: {type: string, default: 10Gi}
                     class: {type: string, description: "Storage class. Defaults to the Kubernetes cluster's default class."}
@@ -52,6 +53,9 @@ spec:
                   type: object
                   description: "Resource requests and limits for each server, as in a pod."
                   x-kubernetes-preserve-unknown-fields: true
+                  properties:
+                    requests: {type: object, x-kubernetes-preserve-unknown-fields: true}
+                    limits: {type: object, x-kubernetes-preserve-unknown-fields: true}
                 backup: {type: boolean, default: true, description: Take a backup before changing the image.}
                 etcd: {type: boolean, default: false, description: "Serve the etcd API on port 2379 of the NAME-etcd service."}
                 recoverFrom:

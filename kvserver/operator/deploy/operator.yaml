@@ -9,11 +9,14 @@ metadata: {name: kv-operator}
 rules:
   - {apiGroups: [raftlab.io], resources: [raftclusters], verbs: [get, list]}
   - {apiGroups: [raftlab.io], resources: [raftclusters/status], verbs: [patch]}
-  - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [list, create, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [get, list, create, delete]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, create, patch, delete]}
   # The record of all past and present servers, and the certificates.
   - {apiGroups: [""], resources: [configmaps, secrets], verbs: [get, create, update]}
-  - {apiGroups: [""], resources: [services, events], verbs: [create]}
-  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [create]}
+  - {apiGroups: [""], resources: [services], verbs: [get, list, create]}
+  # Only its events say why a volume gets no storage.
+  - {apiGroups: [""], resources: [events], verbs: [list, create]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, list, create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -35,12 +38,12 @@ spec:
       serviceAccountName: kv-operator
       # The operator can be stopped at any time.
       terminationGracePeriodSeconds: 1
-      securityContext: {runAsUser: 65532, runAsGroup: 65532, runAsNonRoot: true}
+      securityContext: {runAsUser: 65532, runAsGroup: 65532, runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: operator
           image: kv-operator
           imagePullPolicy: IfNotPresent
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 500m, memory: 128Mi}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: files, mountPath: /tmp}]
       volumes:

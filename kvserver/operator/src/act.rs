@@ -1,11 +1,13 @@
 //! Executes a step. The state may have changed since it was observed, so Kubernetes compares object versions and the
 //! servers validate each request.
 
-use crate::api::{Api, StepError};
-use crate::objects::Objects;
-use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY};
-use crate::plan::{Record, Step};
+use crate::api::{Api, StepError, cluster_key};
+use crate::objects::{Objects, is_unused};
+use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY, SUBDOMAIN_KEY};
+use crate::plan::{Record, StartMode, Step};
+use crate::refusal::QUOTA_EXCEEDED;
 use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt;
 use raftlab_types::Server;
 
 pub(crate) async fn execute_step(
@@ -16,11 +18,21 @@ pub(crate) async fn execute_step(
 ) -> Result<(), StepError> {
     let voters = look.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
     let voters: Vec<Server> = voters.collect();
+    let template = |server: &Server| {
+        let recorded = look.observed.record.as_ref().and_then(|record| record.templates.get(server));
+        recorded.cloned().unwrap_or_else(|| objects.template())
+    };
+    keep_recorded_volumes(api, look).await?;
     match step {
-        Step::Write(record) => write_record(api, objects, look, record).await,
-        Step::CreateVolume(server) => api.create(&objects.volume(*server)).await,
+        Step::Write(record) => {
+            check_new_templates(api, objects, look, record).await?;
+            write_record(api, objects, look, record).await
+        }
+        Step::CreateVolume(server) if is_record_unchanged(api, objects, look).await? => {
+            api.create(&objects.volume(*server)).await
+        }
         Step::CreatePod(server, start) if is_record_unchanged(api, objects, look).await? => {
-            api.create(&objects.server_pod(*server, *start, &voters)).await
+            api.create(&objects.server_pod(*server, *start, &voters, &template(server))).await
         }
         Step::DeletePod(server) => {
             look.servers.request_stop_permit(*server).await?;
@@ -28,7 +40,7 @@ pub(crate) async fn execute_step(
         }
         Step::Interrupt(server) => delete_pod(api, look, *server).await,
         Step::DeleteVolume(server) => match look.volumes.get(server) {
-            Some(volume) => api.delete(volume, false).await,
+            Some(volume) => api.delete(volume, true).await,
             None => Ok(()),
         },
         Step::Transfer { to, .. } => Ok(look.servers.transfer(*to).await?),
@@ -37,6 +49,7 @@ pub(crate) async fn execute_step(
         }
         Step::Remove(server) => Ok(look.servers.leave(*server).await?),
         Step::Bootstrap(without) => Ok(look.servers.bootstrap(without).await?),
+        Step::CheckImage => api.create(&objects.image_check_pod()).await,
         Step::Backup => {
             api.create(&objects.backup_volume()).await?;
             let next = look.backups.iter().position(Option::is_none).unwrap_or_default();
@@ -44,10 +57,27 @@ pub(crate) async fn execute_step(
         }
         Step::Recover(server) => {
             let given = look.observed.record.as_ref().map_or(*server, |record| record.given);
-            api.create(&objects.recovery_pod(*server, given)).await
+            api.create(&objects.recovery_pod(*server, given, &template(server))).await
         }
-        Step::CreatePod(..) | Step::Join(..) | Step::Wait(_) | Step::Stop(_) | Step::Done => Ok(()),
+        Step::CreateVolume(_)
+        | Step::CreatePod(..)
+        | Step::Join(..)
+        | Step::Wait(_)
+        | Step::Stop(_)
+        | Step::Done => Ok(()),
     }
+}
+
+/// Makes recorded volumes outlive the resource. This precedes every step, so it happens before a pod uses them.
+async fn keep_recorded_volumes(api: &Api, look: &Observation) -> Result<(), StepError> {
+    for (server, uid) in look.observed.record.iter().flat_map(|record| &record.volumes) {
+        if let Some(claim) =
+            look.volumes.get(server).filter(|claim| is_unused(claim) && claim.uid().as_ref() == Some(uid))
+        {
+            api.remove_owners(claim).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether the record is unchanged. This check avoids resurrecting a server that another operator has removed.
@@ -57,6 +87,26 @@ async fn is_record_unchanged(
     look: &Observation,
 ) -> Result<bool, StepError> {
     Ok(api.get::<ConfigMap>(&objects.record_name()).await? == look.record)
+}
+
+/// Checks that Kubernetes would accept the new pod of a server before that server is stopped.
+async fn check_new_templates(
+    api: &Api,
+    objects: &Objects<'_>,
+    look: &Observation,
+    next: &Record,
+) -> Result<(), StepError> {
+    for (server, template) in &next.templates {
+        let recorded = look.observed.record.as_ref().and_then(|record| record.templates.get(server));
+        if recorded.is_some_and(|recorded| recorded != template) {
+            match api.dry_run(&objects.server_pod(*server, StartMode::Join(None), &[], template)).await {
+                // The quota still counts the pod that the new one will replace.
+                Err(StepError::Refused(refusal)) if refusal.reason == QUOTA_EXCEEDED => {}
+                checked => checked?,
+            }
+        }
+    }
+    Ok(())
 }
 
 async fn delete_pod(api: &Api, look: &Observation, server: Server) -> Result<(), StepError> {
@@ -73,12 +123,12 @@ async fn write_record(
     record: &Record,
 ) -> Result<(), StepError> {
     let text = serde_json::to_string(record).map_err(|why| StepError::Transient(why.to_string()))?;
-    let mut map = look.record.clone().unwrap_or_else(|| {
-        let mut map = ConfigMap::default();
-        map.metadata.name = Some(objects.record_name());
-        map
-    });
-    map.data.get_or_insert_default().insert(RECORD_KEY.to_owned(), text);
+    let new =
+        || ConfigMap { metadata: objects.kept_metadata(&objects.record_name()), ..ConfigMap::default() };
+    let mut map = look.record.clone().unwrap_or_else(new);
+    map.labels_mut().insert(cluster_key(), objects.name());
+    let entries = [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];
+    map.data.get_or_insert_default().extend(entries);
     // If another operator creates the record first, that record is kept and is read in the next round.
     if look.record.is_some() { api.replace(&map).await.map(drop) } else { api.create(&map).await }
 }

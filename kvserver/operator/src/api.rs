@@ -1,6 +1,9 @@
 //! Access to the Kubernetes API, limited to the operator's namespace.
 
+use crate::refusal::Refusal;
+use crate::resource::GROUP;
 use crate::servers::ServerRequestError;
+use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Resource, ResourceExt};
@@ -17,8 +20,8 @@ pub enum StepError {
     Transient(String),
     /// The step cannot run right now. It is retried, and the reason is reported.
     #[error("{0}")]
-    Refused(String),
-    /// Kubernetes rejected the request or did not respond.
+    Refused(Refusal),
+    /// Kubernetes failed or did not respond.
     #[error("Kubernetes: {0}")]
     Kubernetes(#[from] kube::Error),
 }
@@ -33,7 +36,7 @@ impl From<ServerRequestError> for StepError {
     fn from(why: ServerRequestError) -> StepError {
         match why {
             ServerRequestError::Transient(why) => StepError::Transient(why),
-            ServerRequestError::Rejected(why) => StepError::Refused(why),
+            ServerRequestError::Rejected(why) => StepError::Refused(Refusal::general(why)),
         }
     }
 }
@@ -66,6 +69,31 @@ pub(crate) fn has_status(why: &kube::Error, code: u16) -> bool {
     matches!(why, kube::Error::Api(status) if status.code == code)
 }
 
+/// Returns the key of the label that says which cluster an object belongs to.
+pub(crate) fn cluster_key() -> String {
+    format!("{GROUP}/cluster")
+}
+
+/// Checks that an object belongs to a cluster. Version 0.1 did not label all of them; `is_legacy` says whether the
+/// object looks like one of those.
+pub(crate) fn check_owner<K: Object>(object: &K, cluster: &str, is_legacy: bool) -> Result<(), StepError> {
+    let owner = object.labels().get(&cluster_key());
+    if owner.map_or(is_legacy, |owner| owner == cluster) {
+        return Ok(());
+    }
+    Err(StepError::Refused(Refusal::name_taken(&K::kind(&()), &object.name_any(), owner)))
+}
+
+/// Converts an error, and adds the remedy if retrying will not help.
+fn explain<K: Object>(verb: &str, name: &str, why: kube::Error) -> StepError {
+    let action = format!("{verb} {} {name}", K::kind(&()));
+    match &why {
+        kube::Error::Api(status) => Refusal::from_api(action.trim_end(), status.code, &status.message),
+        _ => None,
+    }
+    .map_or(why.into(), StepError::Refused)
+}
+
 impl Api {
     /// Creates a client for `namespace`.
     pub fn new(client: Client, namespace: String) -> Api {
@@ -77,17 +105,39 @@ impl Api {
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {
-        Ok(self.typed_api().get_opt(name).await?)
+        self.typed_api().get_opt(name).await.map_err(|why| explain::<K>("read", name, why))
     }
 
     pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, StepError> {
-        Ok(self.typed_api().list(&ListParams::default().labels(selector)).await?.items)
+        self.list_with(&ListParams::default().labels(selector)).await
     }
 
-    /// Creates an object, unless one with that name exists.
+    /// Returns the events about an object.
+    pub(crate) async fn events(&self, uid: &str) -> Result<Vec<Event>, StepError> {
+        self.list_with(&ListParams::default().fields(&format!("involvedObject.uid={uid}"))).await
+    }
+
+    async fn list_with<K: Object>(&self, params: &ListParams) -> Result<Vec<K>, StepError> {
+        Ok(self.typed_api().list(params).await.map_err(|why| explain::<K>("list", "objects", why))?.items)
+    }
+
+    /// Creates an object, unless its cluster already has one with that name.
     pub(crate) async fn create<K: Object>(&self, object: &K) -> Result<(), StepError> {
-        match self.typed_api().create(&PostParams::default(), object).await {
-            Err(why) if !has_status(&why, 409) => Err(why.into()),
+        let name = object.name_any();
+        let Err(why) = self.typed_api().create(&PostParams::default(), object).await else { return Ok(()) };
+        // Quotas are checked before names, so any refusal may concern an object that exists.
+        match (self.get::<K>(&name).await, object.labels().get(&cluster_key())) {
+            (Ok(Some(existing)), Some(cluster)) => check_owner(&existing, cluster, false),
+            (Ok(_), _) if has_status(&why, 409) => Ok(()),
+            (Err(unreadable), _) if has_status(&why, 409) => Err(unreadable),
+            _ => Err(explain::<K>("create", &name, why)),
+        }
+    }
+
+    /// Asks Kubernetes whether it would accept an object, apart from its name.
+    pub(crate) async fn dry_run<K: Object>(&self, object: &K) -> Result<(), StepError> {
+        match self.typed_api().create(&PostParams { dry_run: true, ..PostParams::default() }, object).await {
+            Err(why) if !has_status(&why, 409) => Err(explain::<K>("recreate", &object.name_any(), why)),
             _ => Ok(()),
         }
     }
@@ -98,8 +148,16 @@ impl Api {
             Err(why) if has_status(&why, 409) => {
                 Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
-            written => Ok(written?),
+            written => written.map_err(|why| explain::<K>("update", &object.name_any(), why)),
         }
+    }
+
+    /// Removes the owner references of exactly this object.
+    pub(crate) async fn remove_owners<K: Object>(&self, object: &K) -> Result<(), StepError> {
+        let patch =
+            Patch::Merge(serde_json::json!({ "metadata": { "uid": object.uid(), "ownerReferences": null } }));
+        let patched = self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
+        patched.map(drop).map_err(|why| explain::<K>("update", &object.name_any(), why))
     }
 
     /// Deletes exactly this object. If `as_seen` is set, the object is deleted only if it is unchanged.
@@ -111,7 +169,9 @@ impl Api {
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
         match self.typed_api::<K>().delete(&object.name_any(), &params).await {
             // The object is gone or has changed, which the next round will detect.
-            Err(why) if !has_status(&why, 404) && !has_status(&why, 409) => Err(why.into()),
+            Err(why) if !has_status(&why, 404) && !has_status(&why, 409) => {
+                Err(explain::<K>("delete", &object.name_any(), why))
+            }
             _ => Ok(()),
         }
     }

@@ -3,11 +3,12 @@
 //! The certificate authority's key is in a separate secret that no pod mounts. All other certificates are in one
 //! secret, from which each pod mounts only its own files. Both secrets are kept when the resource is deleted.
 
-use crate::api::{Api, StepError};
+use crate::api::{Api, StepError, check_owner, cluster_key};
 use crate::objects::Objects;
 use crate::resource::GROUP;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
 use kv_cluster::certificates::{Holder, make, renew};
 use kv_cluster::{Files, Tls};
 use raftlab_types::Server;
@@ -19,6 +20,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
 type SecretData = BTreeMap<String, ByteString>;
+
+/// Changes whenever certificates get more host names, so that existing ones are renewed.
+const NAMES_VERSION: &str = "2";
 
 /// The operator's own certificate files.
 pub(crate) struct Certificates {
@@ -36,10 +40,13 @@ pub(crate) async fn prepare(
     known: Option<Certificates>,
 ) -> Result<Certificates, StepError> {
     let (name, year) = (objects.name(), this_year());
-    let mut issued = get_or_create(api, &format!("{name}-certificates"), || Ok(SecretData::new())).await?;
+    let mut issued = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
     let contents = issued.data.get_or_insert_default();
-    let services =
-        ["http", "etcd"].map(|one| [format!("{name}-{one}"), format!("{name}-{one}.{}.svc", api.namespace)]);
+    let spellings = |host: String| {
+        let in_namespace = format!("{host}.{}", api.namespace);
+        [format!("{in_namespace}.svc.cluster.local"), format!("{in_namespace}.svc"), in_namespace, host]
+    };
+    let services = ["http", "etcd"].map(|one| spellings(format!("{name}-{one}")));
     let hosts: Vec<String> = ["localhost", "127.0.0.1"]
         .map(str::to_owned)
         .into_iter()
@@ -48,15 +55,16 @@ pub(crate) async fn prepare(
     let holder = |server: Server| Holder {
         name: server.to_string(),
         server: true,
-        hosts: hosts.iter().cloned().chain([format!("{server}.{name}")]).collect(),
+        hosts: hosts.iter().cloned().chain(spellings(format!("{server}.{}", objects.subdomain))).collect(),
     };
     let program = Holder { name: "kv".to_owned(), server: false, hosts: Vec::new() };
     let holders: Vec<_> = [program].into_iter().chain(servers.map(holder)).collect();
     let has = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
     let (old, new): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has(holder));
-    let made_in = format!("{GROUP}/year");
+    let current =
+        [(format!("{GROUP}/year"), year.to_string()), (format!("{GROUP}/names"), NAMES_VERSION.to_owned())];
     let annotations = issued.metadata.annotations.get_or_insert_default();
-    let is_old = !old.is_empty() && annotations.get(&made_in) != Some(&year.to_string());
+    let is_old = !old.is_empty() && current.iter().any(|(key, value)| annotations.get(key) != Some(value));
     if new.is_empty() && !is_old {
         return open(known, &issued);
     }
@@ -64,7 +72,7 @@ pub(crate) async fn prepare(
     let folder = temp_dir()?;
     let path = folder.path();
     let new_authority = || make(path, &[], year).and_then(|_| read(path));
-    let authority = get_or_create(api, &format!("{name}-authority"), new_authority).await?;
+    let authority = get_or_create(api, objects, "authority", new_authority).await?;
     let authority = authority.data.unwrap_or_default();
     write(path, &authority)?;
     write(path, contents)?;
@@ -75,24 +83,34 @@ pub(crate) async fn prepare(
     make(path, &owned(new), year).map_err(StepError::from_certificate_io)?;
     *contents = read(path).map_err(StepError::from_certificate_io)?;
     contents.remove("ca-key.pem");
-    annotations.insert(made_in, year.to_string());
+    annotations.extend(current);
     // If another operator has changed the secret, this fails and is retried.
     let issued = api.replace(&issued).await?;
     open(None, &issued)
 }
 
-/// Returns a secret, creating it if necessary.
+/// Returns one of the cluster's secrets, creating it if necessary.
 async fn get_or_create(
     api: &Api,
-    name: &str,
+    objects: &Objects<'_>,
+    suffix: &str,
     contents: impl FnOnce() -> io::Result<SecretData>,
 ) -> Result<Secret, StepError> {
-    if let Some(secret) = api.get(name).await? {
-        return Ok(secret);
+    let name = &format!("{}-{suffix}", objects.name());
+    let metadata = objects.kept_metadata(name);
+    if let Some(mut secret) = api.get::<Secret>(name).await? {
+        let files: Vec<&str> = secret.data.iter().flatten().map(|(file, _)| file.as_str()).collect();
+        let is_legacy =
+            files.is_empty() || files == ["ca-key.pem", "ca.pem"] || files.contains(&"kv-key.pem");
+        check_owner(&secret, &objects.name(), is_legacy)?;
+        if secret.labels().contains_key(&cluster_key()) {
+            return Ok(secret);
+        }
+        secret.labels_mut().insert(cluster_key(), objects.name());
+        return api.replace(&secret).await;
     }
-    let mut secret =
-        Secret { data: Some(contents().map_err(StepError::from_certificate_io)?), ..Secret::default() };
-    secret.metadata.name = Some(name.to_owned());
+    let data = Some(contents().map_err(StepError::from_certificate_io)?);
+    let secret = Secret { metadata, data, ..Secret::default() };
     api.create(&secret).await?;
     api.get(name).await?.ok_or_else(|| {
         StepError::Transient(format!(

@@ -12,10 +12,13 @@ mod certificates;
 mod objects;
 mod observation;
 pub mod plan;
+mod refusal;
 mod report;
 pub mod resource;
 mod run;
 mod servers;
+mod status;
 
 pub use api::{Api, StepError};
+pub use refusal::Refusal;
 pub use run::run;

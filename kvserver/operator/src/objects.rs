@@ -3,14 +3,17 @@
 //! Pods, services and the disruption budget are deleted with the resource. Volumes, the record and the certificates are
 //! kept, so recreating the resource restores the same cluster.
 
-use crate::plan::StartMode;
+use crate::api::cluster_key;
+use crate::plan::{StartMode, Template};
 use crate::resource::{GROUP, RaftCluster, is_for_lessons};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The port for servers and clients.
 pub(crate) const PORT: u16 = 7001;
@@ -22,8 +25,13 @@ const USER_ID: i64 = 65_532;
 const CERTIFICATES_DIR: &str = "/certificates";
 
 /// Returns the key of the annotation that holds a pod's template.
-pub(crate) fn template_key() -> String {
+fn template_key() -> String {
     format!("{GROUP}/template")
+}
+
+/// Returns the key of the annotation that holds the storage that a volume was created for.
+fn storage_key() -> String {
+    format!("{GROUP}/storage")
 }
 
 /// Returns the key of the label that holds a pod's role: `server`, or `task` if it runs to completion.
@@ -42,21 +50,61 @@ fn program() -> &'static str {
 }
 
 /// The objects of one cluster.
-pub(crate) struct Objects<'a>(pub(crate) &'a RaftCluster);
+pub(crate) struct Objects<'a> {
+    resource: &'a RaftCluster,
+    /// The name of the service that gives each server a host name.
+    pub(crate) subdomain: String,
+}
+
+/// Returns the template from which a server's pod was created.
+pub(crate) fn template_of(pod: &Pod) -> Template {
+    let text = pod.annotations().get(&template_key());
+    split_template(text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+}
+
+fn split_template(mut all: BTreeMap<String, Value>) -> Template {
+    let image = all.remove("image").as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
+    Template { image, settings: json!(all).to_string() }
+}
+
+/// Returns a template as one JSON object, the form in which pods store it.
+fn join_template(template: &Template) -> Value {
+    let mut all: BTreeMap<String, Value> = serde_json::from_str(&template.settings).unwrap_or_default();
+    all.insert("image".to_owned(), template.image.clone().into());
+    json!(all)
+}
+
+/// Returns whether no pod has used a volume yet. Until then it belongs to the resource, and is deleted with it.
+pub(crate) fn is_unused(claim: &PersistentVolumeClaim) -> bool {
+    claim.owner_references().iter().any(|owner| owner.api_version.starts_with(GROUP))
+}
+
+pub(crate) fn claim_phase(claim: &PersistentVolumeClaim) -> Option<&str> {
+    claim.status.as_ref()?.phase.as_deref()
+}
 
 /// Converts JSON to a Kubernetes object.
 fn from_json<T: DeserializeOwned>(json: Value) -> T {
     serde_json::from_value(json).expect("the JSON matches the Kubernetes schema")
 }
 
-impl Objects<'_> {
+impl<'a> Objects<'a> {
+    /// Returns the objects of a new cluster. An existing one keeps the subdomain that is stored with its record.
+    pub(crate) fn new(resource: &'a RaftCluster) -> Self {
+        // With this rule, no two clusters need the same service: `kv-http` belongs to `kv`, so the servers of a cluster
+        // named `kv-http` use `kv-http-peers`.
+        let name = resource.name_any();
+        let is_reserved = ["-http", "-etcd", "-peers"].iter().any(|suffix| name.ends_with(suffix));
+        Objects { resource, subdomain: if is_reserved { format!("{name}-peers") } else { name } }
+    }
+
     pub(crate) fn name(&self) -> String {
-        self.0.name_any()
+        self.resource.name_any()
     }
 
     /// Returns the cluster name that the servers use. For a lesson, the name includes the mode.
     pub(crate) fn cluster_name(&self) -> String {
-        if is_for_lessons() { format!("{}-{}", self.0.spec.mode, self.name()) } else { self.name() }
+        if is_for_lessons() { format!("{}-{}", self.resource.spec.mode, self.name()) } else { self.name() }
     }
 
     /// Returns the name of a server's pod and volume.
@@ -71,49 +119,87 @@ impl Objects<'_> {
 
     /// Returns the selector for all objects of the cluster.
     pub(crate) fn selector(&self) -> String {
-        format!("{GROUP}/cluster={}", self.name())
+        format!("{}={}", cluster_key(), self.name())
     }
 
-    /// Returns the user-defined part of a pod's specification as text. If it changes, the servers are restarted.
-    pub(crate) fn template(&self) -> String {
-        let spec = &self.0.spec;
+    /// Returns the desired template.
+    pub(crate) fn template(&self) -> Template {
+        let spec = &self.resource.spec;
         let mut template = json!({ "image": spec.image, "resources": spec.resources });
-        // Omitted by default, so the text matches what earlier operator versions produced.
+        // Omitted by default, so that the template matches those of earlier operator versions.
         if spec.etcd {
             template["etcd"] = true.into();
         }
-        template.to_string()
+        split_template(from_json(template))
+    }
+
+    pub(crate) fn pull_policy(&self) -> &str {
+        self.resource.spec.image_pull_policy.as_deref().unwrap_or("IfNotPresent")
     }
 
     /// Returns the name of the pod for a task that runs before an image change.
     pub(crate) fn task_name(&self, what: &str) -> String {
-        format!("{}-{what}-{:08x}", self.name(), crc32fast::hash(self.template().as_bytes()))
+        format!(
+            "{}-{what}-{:08x}",
+            self.name(),
+            crc32fast::hash(join_template(&self.template()).to_string().as_bytes())
+        )
     }
 
     fn labels(&self, server: Option<Server>) -> Value {
-        let mut labels = json!({ format!("{GROUP}/cluster"): self.name() });
+        let mut labels = json!({ cluster_key(): self.name() });
         if let Some(server) = server {
             labels[server_key()] = server.to_string().into();
         }
         labels
     }
 
-    fn owner(&self) -> Value {
-        json!([self.0.controller_owner_ref(&())])
+    /// Returns the metadata of an object that outlives the resource.
+    pub(crate) fn kept_metadata(&self, name: &str) -> ObjectMeta {
+        from_json(json!({ "name": name, "labels": self.labels(None) }))
     }
 
+    fn owner(&self) -> Value {
+        json!([self.resource.controller_owner_ref(&())])
+    }
+
+    /// Returns a new volume, which is [unused](is_unused).
     pub(crate) fn volume(&self, server: Server) -> PersistentVolumeClaim {
-        self.claim(self.server_name(server), Some(server))
+        let mut claim = self.claim(self.server_name(server), Some(server));
+        claim.metadata.owner_references = from_json(self.owner());
+        claim
     }
 
     pub(crate) fn backup_volume(&self) -> PersistentVolumeClaim {
-        self.claim(format!("{}-backups", self.name()), None)
+        self.claim(self.backup_volume_name(), None)
+    }
+
+    pub(crate) fn backup_volume_name(&self) -> String {
+        format!("{}-backups", self.name())
+    }
+
+    /// Returns whether a volume is still waiting for storage that the spec no longer asks for.
+    pub(crate) fn is_outdated(&self, claim: &PersistentVolumeClaim) -> bool {
+        let storage = &self.resource.spec.storage;
+        // The claim's own fields do not show this, because Kubernetes fills in the default class.
+        let differs = match claim.annotations().get(&storage_key()) {
+            Some(requested) => serde_json::from_str(requested).ok().as_ref() != Some(storage),
+            None => {
+                storage.class.is_some()
+                    && claim.spec.as_ref().is_some_and(|spec| spec.storage_class_name != storage.class)
+            }
+        };
+        differs && claim_phase(claim) == Some("Pending")
     }
 
     fn claim(&self, name: String, server: Option<Server>) -> PersistentVolumeClaim {
-        let storage = &self.0.spec.storage;
+        let storage = &self.resource.spec.storage;
         from_json(json!({
-            "metadata": { "name": name, "labels": self.labels(server) },
+            "metadata": {
+                "name": name,
+                "labels": self.labels(server),
+                "annotations": { storage_key(): json!(storage).to_string() },
+            },
             "spec": {
                 "accessModes": ["ReadWriteOnce"],
                 "storageClassName": storage.class,
@@ -129,7 +215,7 @@ impl Objects<'_> {
             let mut service = json!({
                 "metadata": { "name": name, "labels": self.labels(None), "ownerReferences": self.owner() },
                 "spec": {
-                    "selector": { format!("{GROUP}/cluster"): self.name(), role_key(): "server" },
+                    "selector": { cluster_key(): self.name(), role_key(): "server" },
                     "ports": [{ "name": "cluster", "port": PORT }, { "name": "http", "port": 8080 }],
                 },
             });
@@ -139,10 +225,10 @@ impl Objects<'_> {
         };
         let mut services = vec![
             // The servers contact each other before they are ready.
-            service(self.name(), json!({ "clusterIP": "None", "publishNotReadyAddresses": true })),
+            service(self.subdomain.clone(), json!({ "clusterIP": "None", "publishNotReadyAddresses": true })),
             service(format!("{}-http", self.name()), json!({})),
         ];
-        if self.0.spec.etcd {
+        if self.resource.spec.etcd {
             let ports = json!([{ "name": "etcd", "port": ETCD_PORT }]);
             services.push(service(format!("{}-etcd", self.name()), json!({ "ports": ports })));
         }
@@ -155,18 +241,25 @@ impl Objects<'_> {
             "metadata": { "name": self.name(), "labels": self.labels(None), "ownerReferences": self.owner() },
             "spec": {
                 "maxUnavailable": 1,
-                "selector": { "matchLabels": { format!("{GROUP}/cluster"): self.name(), role_key(): "server" } },
+                "selector": { "matchLabels": { cluster_key(): self.name(), role_key(): "server" } },
             },
         }))
     }
 
     /// Returns a server's address, which is independent of its pod's IP address.
     pub(crate) fn address(&self, server: Server) -> String {
-        format!("{server}.{}:{PORT}", self.name())
+        format!("{server}.{}:{PORT}", self.subdomain)
     }
 
     /// Returns a server's pod. The server contacts the others through `members`.
-    pub(crate) fn server_pod(&self, server: Server, start: StartMode, members: &[Server]) -> Pod {
+    pub(crate) fn server_pod(
+        &self,
+        server: Server,
+        start: StartMode,
+        members: &[Server],
+        template: &Template,
+    ) -> Pod {
+        let stored = join_template(template);
         let list = |servers: &mut dyn Iterator<Item = Server>| {
             servers.map(|server| format!("{server}={}", self.address(server))).collect::<Vec<_>>().join(",")
         };
@@ -182,7 +275,7 @@ impl Objects<'_> {
             // For running `kv` in the pod.
             ("KV_SERVERS", self.address(server)),
         ];
-        if self.0.spec.etcd {
+        if stored["etcd"] == true {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
         match start {
@@ -197,13 +290,14 @@ impl Objects<'_> {
                 settings.extend(replaces.map(|gone| ("KVSERVER_CLUSTER_REPLACE", gone.to_string())));
             }
         }
-        let mut pod = self.pod(self.server_name(server), Some(server), program(), json!(["run"]), settings);
-        pod["metadata"]["annotations"] = json!({ template_key(): self.template() });
+        let mut pod =
+            self.pod(self.server_name(server), Some(server), template, program(), json!(["run"]), settings);
+        pod["metadata"]["annotations"] = json!({ template_key(): stored.to_string() });
         pod["metadata"]["labels"][role_key()] = "server".into();
         let spec = &mut pod["spec"];
         spec["restartPolicy"] = "Always".into();
         spec["hostname"] = server.to_string().into();
-        spec["subdomain"] = self.name().into();
+        spec["subdomain"] = self.subdomain.clone().into();
         // Avoid placing two servers on the same node or in the same zone.
         let spread = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"].map(|key| {
             json!({
@@ -234,9 +328,36 @@ impl Objects<'_> {
         let file = format!("/data/{name}");
         let servers: Vec<_> = servers.iter().map(|server| self.address(*server)).collect();
         let settings = vec![("KV_SERVERS", servers.join(","))];
-        let mut pod = self.pod(name, None, "kv", json!([what, file]), settings);
-        pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] =
-            format!("{}-backups", self.name()).into();
+        let mut pod = self.pod(name, None, &self.template(), "kv", json!([what, file]), settings);
+        pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] = self.backup_volume_name().into();
+        pod["metadata"]["labels"][role_key()] = "task".into();
+        from_json(pod)
+    }
+
+    /// Returns the name of the pod that checks the desired image.
+    pub(crate) fn image_check_name(&self) -> String {
+        let policy = self.resource.spec.image_pull_policy.as_deref().unwrap_or_default();
+        self.task_name(format!("check-{}", policy.to_lowercase()).trim_end_matches('-'))
+    }
+
+    /// Returns the pod that checks the desired image by starting both programs.
+    pub(crate) fn image_check_pod(&self) -> Pod {
+        let running = |program| {
+            let mut pod = self.pod(
+                self.image_check_name(),
+                None,
+                &self.template(),
+                program,
+                json!(["--help"]),
+                Vec::new(),
+            );
+            pod["spec"]["containers"][0]["volumeMounts"] = json!([]);
+            pod
+        };
+        let mut pod = running("kv");
+        // The resources of an init container do not add to the pod's.
+        pod["spec"]["initContainers"] = running(program())["spec"]["containers"].take();
+        pod["spec"]["volumes"] = json!([]);
         pod["metadata"]["labels"][role_key()] = "task".into();
         from_json(pod)
     }
@@ -248,7 +369,7 @@ impl Objects<'_> {
     }
 
     /// Returns the pod that creates a new cluster from a server's volume.
-    pub(crate) fn recovery_pod(&self, server: Server, given: Server) -> Pod {
+    pub(crate) fn recovery_pod(&self, server: Server, given: Server, template: &Template) -> Pod {
         let settings = vec![
             ("KVSERVER_ID", server.to_string()),
             ("KVSERVER_CLUSTER_NAME", self.cluster_name()),
@@ -257,6 +378,7 @@ impl Objects<'_> {
         let mut pod = self.pod(
             self.recovery_name(server, given),
             Some(server),
+            template,
             program(),
             json!(["recover", "--yes"]),
             settings,
@@ -271,11 +393,11 @@ impl Objects<'_> {
         &self,
         name: String,
         server: Option<Server>,
+        template: &Template,
         program: &str,
         arguments: Value,
         settings: Vec<(&str, String)>,
     ) -> Value {
-        let spec = &self.0.spec;
         let claim = server.map(|server| self.server_name(server));
         let env = settings.into_iter().map(|(name, value)| json!({ "name": name, "value": value }));
         let env = env.chain([json!({ "name": "KV_TLS", "value": CERTIFICATES_DIR })]);
@@ -293,15 +415,21 @@ impl Objects<'_> {
                 "automountServiceAccountToken": false,
                 "enableServiceLinks": false,
                 "terminationGracePeriodSeconds": 20,
-                "securityContext": { "runAsUser": USER_ID, "runAsGroup": USER_ID, "runAsNonRoot": true, "fsGroup": USER_ID },
+                "securityContext": {
+                    "runAsUser": USER_ID,
+                    "runAsGroup": USER_ID,
+                    "runAsNonRoot": true,
+                    "fsGroup": USER_ID,
+                    "seccompProfile": { "type": "RuntimeDefault" },
+                },
                 "containers": [{
                     "name": program,
-                    "image": spec.image,
-                    "imagePullPolicy": spec.image_pull_policy.as_deref().unwrap_or("IfNotPresent"),
+                    "image": template.image,
+                    "imagePullPolicy": self.pull_policy(),
                     "command": [program],
                     "args": arguments,
                     "env": env.collect::<Vec<_>>(),
-                    "resources": spec.resources.clone().unwrap_or_default(),
+                    "resources": join_template(template)["resources"],
                     "terminationMessagePolicy": "FallbackToLogsOnError",
                     "securityContext": {
                         "readOnlyRootFilesystem": true,

@@ -1,12 +1,12 @@
 //! Observes a cluster: first through Kubernetes, then through its servers.
 
-use crate::api::{Api, StepError};
+use crate::api::{Api, StepError, check_owner};
 use crate::certificates::{self, Certificates};
-use crate::objects::{Objects, PORT, role_key, server_key, template_key};
-use crate::plan::{Backup, Observed, Record, Volume};
+use crate::objects::{Objects, PORT, claim_phase, is_unused, role_key, server_key, template_of};
+use crate::plan::{Failure, Observed, Record, Task, Volume};
+use crate::refusal::{Refusal, failure};
 use crate::servers::Servers;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
-use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -22,6 +22,10 @@ pub(crate) struct Observation {
     pub(crate) servers: Servers,
     /// The pods that take the backup before an image change, in the order they are tried.
     pub(crate) backups: [Option<Pod>; 2],
+    /// The volume for backups.
+    pub(crate) backup_volume: Option<PersistentVolumeClaim>,
+    /// The pod that checks the desired image.
+    pub(crate) image_check: Option<Pod>,
     /// The pod that creates a new cluster from one volume.
     pub(crate) recovery: Option<Pod>,
     /// Finished task pods that are no longer needed.
@@ -30,32 +34,54 @@ pub(crate) struct Observation {
 
 /// The key of the record in its config map.
 pub(crate) const RECORD_KEY: &str = "record";
+/// The key of the servers' subdomain in the same config map. Without it, the subdomain is the cluster's name.
+pub(crate) const SUBDOMAIN_KEY: &str = "subdomain";
 /// The commands that can take a backup. Clusters that run the first release do not support `backup`, so their keys are
 /// exported instead.
 pub(crate) const BACKUP_COMMANDS: [&str; 2] = ["backup", "export"];
+
+/// Reads the config map that holds the record, and sets the subdomain that is stored there.
+pub(crate) async fn read_record(
+    api: &Api,
+    objects: &mut Objects<'_>,
+) -> Result<Option<ConfigMap>, StepError> {
+    let Some(map) = api.get::<ConfigMap>(&objects.record_name()).await? else { return Ok(None) };
+    let entry = |key| map.data.as_ref()?.get(key);
+    check_owner(&map, &objects.name(), entry(RECORD_KEY).is_some())?;
+    objects.subdomain = entry(SUBDOMAIN_KEY).cloned().unwrap_or_else(|| objects.name());
+    Ok(Some(map))
+}
 
 impl Observation {
     pub(crate) async fn collect(
         api: &Api,
         objects: &Objects<'_>,
+        map: Option<ConfigMap>,
         known: &mut Option<Certificates>,
     ) -> Result<Observation, StepError> {
-        let map: Option<ConfigMap> = api.get(&objects.record_name()).await?;
         let text = map.as_ref().and_then(|map| map.data.as_ref()?.get(RECORD_KEY));
         let record: Option<Record> =
             text.map(|text| serde_json::from_str(text)).transpose().map_err(|why| {
-                StepError::Refused(format!("cannot parse the config map {}: {why}", objects.record_name()))
+                let name = objects.record_name();
+                StepError::Refused(Refusal::general(format!(
+                    "Cannot parse the config map {name}: {why}. Restore it"
+                )))
             })?;
-        let volumes = by_server(api.list(&objects.selector()).await?);
+        let claims: Vec<PersistentVolumeClaim> = api.list(&objects.selector()).await?;
+        let backup_volume =
+            claims.iter().find(|claim| claim.name_any() == objects.backup_volume_name()).cloned();
+        let volumes = by_server(claims);
         let all: Vec<Pod> = api.list(&objects.selector()).await?;
         let named = |name: &str| all.iter().find(|pod| pod.name_any() == name).cloned();
         let backups = BACKUP_COMMANDS.map(|what| named(&objects.task_name(what)));
+        let image_check = named(&objects.image_check_name());
         let recovery = record.as_ref().and_then(|record| {
             let recovery = record.recovery.filter(|recovery| !recovery.done)?;
             named(&objects.recovery_name(recovery.server, record.given))
         });
         let recovered = recovery.as_ref().is_some_and(|pod| phase(pod) == "Succeeded");
-        let serves = [&backups[0], &backups[1], &recovery].map(|pod| pod.as_ref().map(ResourceExt::name_any));
+        let serves = [&backups[0], &backups[1], &image_check, &recovery]
+            .map(|pod| pod.as_ref().map(ResourceExt::name_any));
         let is_over = |pod: &&Pod| {
             pod.labels().get(&role_key()).is_some_and(|role| role == "task")
                 && !serves.contains(&Some(pod.name_any()))
@@ -73,28 +99,45 @@ impl Observation {
         let servers = Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
         *known = Some(certificates);
 
-        let template = objects.template();
         let pod = |(server, pod): (&Server, &Pod)| {
+            let policy =
+                pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
+            // A different pull policy may provide the image.
+            let can_retry = failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy());
             let seen = crate::plan::Pod {
-                up_to_date: pod.annotations().get(&template_key()) == Some(&template),
+                template: template_of(pod),
+                failure: failure(pod),
                 running: is_running(pod),
                 ready: is_ready(pod) && servers.statuses.get(server).is_some_and(|status| status.ready),
                 terminating: pod.metadata.deletion_timestamp.is_some(),
-                finished: matches!(phase(pod), "Failed" | "Succeeded"),
+                finished: can_retry || matches!(phase(pod), "Failed" | "Succeeded"),
             };
             (*server, seen)
         };
         let volume = |(server, volume): (&Server, &PersistentVolumeClaim)| {
-            let ends = volume.metadata.deletion_timestamp.is_some()
-                || volume.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost");
-            (*server, Volume { uid: volume.uid().unwrap_or_default(), terminating: ends })
+            let terminating =
+                volume.metadata.deletion_timestamp.is_some() || claim_phase(volume) == Some("Lost");
+            (
+                *server,
+                Volume {
+                    uid: volume.uid().unwrap_or_default(),
+                    terminating,
+                    outdated: objects.is_outdated(volume),
+                    unused: is_unused(volume),
+                },
+            )
         };
         let observed = Observed {
             record,
             volumes: volumes.iter().map(volume).collect(),
             pods: pods.iter().map(pod).collect(),
             cluster: servers.cluster_state(),
-            backup: backup_state(&backups),
+            refused: Default::default(),
+            image_check: match &image_check {
+                Some(pod) if failure(pod) == Some(Failure::Image) => Task::Failed,
+                _ => task_state(std::slice::from_ref(&image_check)),
+            },
+            backup: task_state(&backups),
             recovered,
         };
         Ok(Observation {
@@ -104,10 +147,28 @@ impl Observation {
             pods,
             servers,
             backups,
+            backup_volume,
+            image_check,
             recovery,
             finished_tasks: over,
             name: objects.name(),
         })
+    }
+
+    /// Returns the first volume or pod that Kubernetes has accepted but cannot provide.
+    pub(crate) async fn find_refusal(&self, api: &Api) -> Result<Option<Refusal>, StepError> {
+        let backup_volume = self.backup_volume.iter().filter(|_| self.observed.backup == Task::Running);
+        let claims = self.volumes.values().chain(backup_volume);
+        for claim in claims.filter(|claim| claim_phase(claim) == Some("Pending")) {
+            let events = api.events(&claim.uid().unwrap_or_default()).await?;
+            if let Some(refusal) = Refusal::from_claim_events(&claim.name_any(), &events) {
+                return Ok(Some(refusal));
+            }
+        }
+        // A failed backup is retried with another command, and has a message of its own.
+        let backups = self.backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
+        let mut pods = self.pods.values().chain(&self.image_check).chain(backups).chain(&self.recovery);
+        Ok(pods.find_map(Refusal::from_pod))
     }
 }
 
@@ -134,47 +195,16 @@ fn is_ready(pod: &Pod) -> bool {
     conditions.into_iter().flatten().any(|one| one.type_ == "Ready" && one.status == "True")
 }
 
-fn backup_state(pods: &[Option<Pod>; 2]) -> Backup {
-    let phases = pods.each_ref().map(|pod| pod.as_ref().map(phase));
+/// Returns the state of a task for which these pods are tried in order.
+fn task_state(pods: &[Option<Pod>]) -> Task {
+    let phases: Vec<_> = pods.iter().map(|pod| pod.as_ref().map(phase)).collect();
     if phases.contains(&Some("Succeeded")) {
-        Backup::Complete
+        Task::Complete
     } else if phases.iter().all(|phase| *phase == Some("Failed")) {
-        Backup::Failed
+        Task::Failed
     } else if phases.iter().any(|phase| phase.is_some_and(|phase| phase != "Failed")) {
-        Backup::Running
+        Task::Running
     } else {
-        Backup::None
+        Task::None
     }
-}
-
-/// A pod that is still terminating this many seconds after its grace period is assumed to be on an unresponsive node.
-const TERMINATION_SLACK_SECONDS: i64 = 60;
-
-/// Returns the reason Kubernetes gives for a pod failing to run or to terminate, falling back to its program's last
-/// output.
-pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
-    let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-    let ends = pod.metadata.deletion_timestamp.as_ref().map(|ends| ends.0.as_second());
-    if let (Some(node), Some(ends)) = (node, ends)
-        && Timestamp::now().as_second() > ends + TERMINATION_SLACK_SECONDS
-    {
-        return Some(format!(
-            "its node {node} is not responding. If the node is permanently lost, run: kubectl delete node {node}"
-        ));
-    }
-    let status = pod.status.as_ref()?;
-    let container = status.container_statuses.as_ref().and_then(|containers| containers.first());
-    let ended = container.and_then(|container| {
-        let states = [container.state.as_ref(), container.last_state.as_ref()];
-        states.into_iter().flatten().find_map(|state| state.terminated.as_ref()?.message.clone())
-    });
-    let waits = container.and_then(|container| {
-        let waits = container.state.as_ref()?.waiting.as_ref()?;
-        waits.message.clone().or(waits.reason.clone())
-    });
-    let unscheduled =
-        status.conditions.iter().flatten().find(|one| one.type_ == "PodScheduled" && one.status == "False");
-    let why = ended.or(waits).or_else(|| unscheduled?.message.clone())?;
-    // The last line contains the error.
-    Some(why.trim().lines().last()?.to_owned())
 }

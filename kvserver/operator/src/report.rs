@@ -1,29 +1,17 @@
-//! Reports the operator's progress in the resource's status and as events.
+//! Describes the operator's steps to its users.
 
-use crate::api::{Api, StepError};
-use crate::observation::{Observation, pod_problem};
+use crate::observation::Observation;
 use crate::plan::{Problem, Record, Stage, Step, WaitReason};
-use crate::resource::{Condition, RaftCluster, SAFE, Status, is_for_lessons};
-use k8s_openapi::api::core::v1::Event;
-use k8s_openapi::jiff::Timestamp;
+use crate::refusal::{Refusal, pod_problem};
+use crate::resource::{GROUP, RaftCluster};
 use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
-use serde_json::json;
 
 /// The name of a step, as shown by `kubectl get`, and a message.
 pub(crate) type StepMessage = (&'static str, String);
 
 /// Shown as the step if no change is in progress.
 pub(crate) const NO_STEP: &str = "-";
-
-/// The progress of the operator.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Progress {
-    Goes,
-    Done,
-    /// A user must make a decision.
-    Stopped,
-}
 
 fn names(servers: &[Server]) -> String {
     servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
@@ -50,6 +38,11 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
                 one(NO_STEP, format!("Stopping {server}, which is not a member of the cluster"))
             }
         }
+        Step::DeleteVolume(server)
+            if look.observed.volumes.get(server).is_some_and(|volume| volume.outdated) =>
+        {
+            one(NO_STEP, format!("Deleting the unused volume for {server}, because spec.storage has changed"))
+        }
         Step::DeleteVolume(server) => {
             one(NO_STEP, format!("Deleting the volume for {server}, which has left the cluster"))
         }
@@ -68,6 +61,7 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
             NO_STEP,
             format!("Creating the cluster without {}, whose volumes were lost before bootstrap", names(lost)),
         ),
+        Step::CheckImage => one("CheckImage", "Checking the new image".to_owned()),
         Step::Backup => one("Backup", "Taking a backup before restarting the first server".to_owned()),
         Step::Recover(server) => {
             let why = look
@@ -82,7 +76,7 @@ pub(crate) fn messages_before(step: &Step, look: &Observation) -> Vec<StepMessag
             one(of(server), wait_message(waits).1 + &wait_details(waits, look))
         }
         Step::Wait(waits) => one(wait_message(waits).0, wait_message(waits).1 + &wait_details(waits, look)),
-        Step::Stop(problem) => one(NO_STEP, problem_message(problem, look)),
+        Step::Stop(problem) => one(NO_STEP, explain_problem(problem, look).message),
         Step::Done => one(NO_STEP, "The cluster is up to date".to_owned()),
     }
 }
@@ -132,7 +126,17 @@ fn record_change_messages(before: Option<&Record>, next: &Record, look: &Observa
         _ if before.stage == Stage::Servers && next.stage == Stage::Founded => {
             vec![(NO_STEP, "The cluster has elected its first leader".to_owned())]
         }
-        _ => Vec::new(),
+        _ => {
+            let changed = next
+                .templates
+                .iter()
+                .filter(|(server, new)| before.templates.get(server).is_some_and(|old| old != *new));
+            changed
+                .map(|(server, new)| {
+                    ("Restart", format!("Updating {server} to image {} and the current settings", new.image))
+                })
+                .collect()
+        }
     }
 }
 
@@ -144,6 +148,7 @@ fn wait_message(waits: &WaitReason) -> StepMessage {
         WaitReason::CatchingUp(server) => ("CatchUp", format!("{server} is catching up and cannot vote yet")),
         WaitReason::Change => ("EnterJoint", "A membership change is in progress".to_owned()),
         WaitReason::Leader => (NO_STEP, "Waiting for the servers to elect a leader".to_owned()),
+        WaitReason::ImageCheck => ("CheckImage", "Checking the new image".to_owned()),
         WaitReason::Backup => ("Backup", "A backup is in progress".to_owned()),
     }
 }
@@ -158,8 +163,16 @@ fn wait_details(waits: &WaitReason, look: &Observation) -> String {
     pod.and_then(pod_problem).map(|why| format!(": {why}")).unwrap_or_default()
 }
 
-fn problem_message(problem: &Problem, look: &Observation) -> String {
-    match problem {
+/// Returns why the operator has stopped, and what to do.
+pub(crate) fn explain_problem(problem: &Problem, look: &Observation) -> Refusal {
+    Refusal::general(match problem {
+        Problem::ImageUnusable => {
+            let pod = look.image_check.as_ref();
+            let why = pod.and_then(Refusal::from_pod).map_or("The new image does not start".to_owned(), |why| why.message);
+            let retry = pod.map(|pod| format!(". To check it again: kubectl delete pod {}", pod.name_any()));
+            let message = format!("{why}. No server was restarted{}", retry.unwrap_or_default());
+            return Refusal { reason: "ImageUnusable", message };
+        }
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
         Problem::NoRecord => {
             "The config map that records the servers is missing, but their volumes still exist. Restore the config \
@@ -192,116 +205,11 @@ fn problem_message(problem: &Problem, look: &Observation) -> String {
         Problem::BackupFailed => {
             let why = look.backups.iter().flatten().next().and_then(pod_problem).unwrap_or_default();
             format!(
-                "The backup before the image change failed, so no server was restarted: {why}. To skip \
-                the backup, set `spec.backup: false`"
+                "The backup before the image change failed, so no server was restarted: {why}. To retry: \
+                 kubectl delete pod --selector {GROUP}/cluster={},{GROUP}/role=task. To skip the backup, set \
+                 `spec.backup: false`",
+                look.name
             )
         }
-    }
-}
-
-/// Writes the status if it has changed, and emits an event if there is a new message.
-pub(crate) async fn publish(
-    api: &Api,
-    resource: &mut RaftCluster,
-    look: Option<&Observation>,
-    (step, message): StepMessage,
-    refused: Option<&str>,
-    progress: Progress,
-) -> Result<(), StepError> {
-    let old = resource.status.clone().unwrap_or_default();
-    let cluster = look.and_then(|look| look.observed.cluster.as_ref());
-    let founded = look
-        .and_then(|look| look.observed.record.as_ref())
-        .is_some_and(|record| record.stage == Stage::Founded);
-    let phase = match () {
-        () if progress == Progress::Stopped => "Stopped",
-        () if !founded => "Creating",
-        () if progress == Progress::Done => "Ready",
-        () => "Changing",
-    };
-    let leader = cluster.and_then(|cluster| cluster.leader);
-    let size = resource.spec.replicas;
-    let warning = size.is_multiple_of(2).then(|| {
-        format!(
-            "{size} servers tolerate no more failures than {}, but need a larger majority. Use an odd number",
-            size.max(1) - 1
-        )
-    });
-    let refused =
-        refused.map(str::to_owned).or_else(|| (progress == Progress::Stopped).then(|| message.clone()));
-    let status = Status {
-        phase: phase.to_owned(),
-        replicas: cluster.map_or(0, |cluster| cluster.voters.len()),
-        leader: leader.map_or(NO_STEP.to_owned(), |leader| leader.to_string()),
-        mode: if is_for_lessons() { &resource.spec.mode } else { SAFE }.to_owned(),
-        step: step.to_owned(),
-        observed_generation: resource.metadata.generation.unwrap_or_default(),
-        conditions: vec![
-            condition(
-                &old,
-                "Ready",
-                leader.is_some(),
-                "Leader",
-                if leader.is_some() { "The cluster accepts writes" } else { "There is no leader" },
-            ),
-            condition(
-                &old,
-                "Refused",
-                refused.is_some(),
-                "CannotBeDone",
-                refused.as_deref().unwrap_or_default(),
-            ),
-            condition(&old, "Warning", warning.is_some(), "EvenSize", warning.as_deref().unwrap_or_default()),
-        ],
-        message,
-    };
-    if status == old {
-        return Ok(());
-    }
-    api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
-    if status.message != old.message {
-        tracing::info!("{}: {}", resource.name_any(), status.message);
-        // Events are informational, so continue if this fails.
-        if let Err(why) = api.create(&event(resource, &status, refused.is_some())).await {
-            tracing::warn!("cannot write an event: {why}");
-        }
-    }
-    resource.status = Some(status);
-    Ok(())
-}
-
-fn condition(old: &Status, kind: &str, holds: bool, reason: &str, message: &str) -> Condition {
-    let status = if holds { "True" } else { "False" };
-    let before = old.conditions.iter().find(|before| before.kind == kind && before.status == status);
-    let since = before.map_or_else(|| now().to_string(), |before| before.last_transition_time.clone());
-    Condition {
-        kind: kind.to_owned(),
-        status: status.to_owned(),
-        reason: reason.to_owned(),
-        message: message.to_owned(),
-        last_transition_time: since,
-    }
-}
-
-/// Returns the current time in whole seconds, the precision that Kubernetes uses.
-fn now() -> Timestamp {
-    let now = Timestamp::now();
-    Timestamp::from_second(now.as_second()).unwrap_or(now)
-}
-
-fn event(resource: &RaftCluster, status: &Status, is_warning: bool) -> Event {
-    let number = Timestamp::now().as_microsecond();
-    let reason = if status.step == NO_STEP { &status.phase } else { &status.step };
-    let event = json!({
-        "metadata": { "name": format!("{}.{number:x}", resource.name_any()) },
-        "involvedObject": resource.object_ref(&()),
-        "type": if is_warning { "Warning" } else { "Normal" },
-        "reason": reason,
-        "message": status.message,
-        "source": { "component": "kv-operator" },
-        "firstTimestamp": now().to_string(),
-        "lastTimestamp": now().to_string(),
-        "count": 1,
-    });
-    serde_json::from_value(event).expect("the JSON matches the Kubernetes schema")
+    })
 }

@@ -144,6 +144,10 @@ pub struct Status {
     pub step: String,
     /// What the operator is doing or waiting for.
     pub message: String,
+    /// The message of the `Refused` condition or else of the `Warning` condition, for `kubectl get`.
+    pub problem: String,
+    /// The objects that remain if the resource is deleted, each with its purpose.
+    pub kept: Vec<String>,
     /// The generation of the specification to which this status applies.
     pub observed_generation: i64,
     /// The conditions.

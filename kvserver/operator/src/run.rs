@@ -4,13 +4,18 @@ use crate::act::execute_step;
 use crate::api::{Api, StepError, has_status};
 use crate::certificates::Certificates;
 use crate::objects::Objects;
-use crate::observation::Observation;
+use crate::observation::{Observation, read_record};
 use crate::plan::{Desired, Step, plan};
-use crate::report::{NO_STEP, Progress, messages_after, messages_before, publish};
+use crate::refusal::Refusal;
+use crate::report::{NO_STEP, explain_problem, messages_after, messages_before};
 use crate::resource::RaftCluster;
+use crate::status::publish;
+use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
+use raftlab_types::Server;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
@@ -18,6 +23,8 @@ use tokio::time::sleep;
 const CHANGING_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between rounds while the cluster is stable.
 const STABLE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the plan continues without a pod that Kubernetes has refused. Longer than any interval between rounds.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Manages all clusters in the namespace. Must be called inside a `LocalSet`.
 ///
@@ -34,9 +41,11 @@ pub async fn run(api: Api) -> Result<(), StepError> {
                     managed.entry(uid.clone()).or_insert_with(|| spawn_local(manage(api.clone(), name, uid)));
                 }
             }
-            Err(StepError::Kubernetes(why)) if has_status(&why, 403) || has_status(&why, 404) => {
-                return Err(StepError::Refused(format!("{why}. Apply all of the operator's manifests")));
+            Err(StepError::Kubernetes(why)) if has_status(&why, 404) => {
+                let message = format!("{why}. Apply all of the operator's manifests");
+                return Err(StepError::Refused(Refusal::general(message)));
             }
+            Err(why @ StepError::Refused(_)) => return Err(why),
             Err(why) => tracing::warn!("{why}"),
         }
         sleep(STABLE_INTERVAL).await;
@@ -47,113 +56,178 @@ pub async fn run(api: Api) -> Result<(), StepError> {
 #[derive(Default)]
 struct RoundState {
     certificates: Option<Certificates>,
+    /// The generation of the spec to which the following fields apply.
+    generation: Option<i64>,
     /// The step that failed in the last round and has been reported.
     failed: Option<Step>,
+    /// The servers whose pods Kubernetes has refused, and when it last did.
+    refused_pods: BTreeMap<Server, (Refusal, Instant)>,
 }
 
 /// Manages one cluster until its resource is deleted.
 async fn manage(api: Api, name: String, uid: String) {
-    let (mut memory, mut told) = (RoundState::default(), String::new());
-    let (mut rounds, mut generation) = (0_u32, None);
+    let (mut memory, mut logged) = (RoundState::default(), String::new());
     loop {
         let pause = match api.get::<RaftCluster>(&name).await {
-            Ok(Some(cluster)) if cluster.uid().as_ref() == Some(&uid) => {
-                // Periodically restore objects that a user may have deleted.
-                let furnish = rounds.is_multiple_of(100) || generation != cluster.metadata.generation;
-                (rounds, generation) = (rounds + 1, cluster.metadata.generation);
-                run_round(&api, cluster, furnish, &mut memory).await
+            Ok(Some(mut cluster)) if cluster.uid().as_ref() == Some(&uid) => {
+                match run_round(&api, &mut cluster, &mut memory).await {
+                    Err(StepError::Refused(why)) => {
+                        let message = (NO_STEP, why.message.clone());
+                        publish(&api, &mut cluster, None, message, Some(&why)).await.map(|()| STABLE_INTERVAL)
+                    }
+                    other => other,
+                }
             }
             Ok(_) => return,
             Err(why) => Err(why),
         };
         let why = pause.as_ref().err().map(ToString::to_string).unwrap_or_default();
-        if why != told && !why.is_empty() {
+        if why != logged && !why.is_empty() {
             tracing::warn!("{name}: {why}");
         }
-        told = why;
+        logged = why;
         sleep(pause.unwrap_or(STABLE_INTERVAL)).await;
+    }
+}
+
+fn desired(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<Desired, StepError> {
+    let (spec, refuse) = (&cluster.spec, |why| StepError::Refused(Refusal::general(why)));
+    let recover = spec.recover_from.as_ref().map(|server| server.parse()).transpose();
+    let recover =
+        recover.map_err(|_| refuse("spec.recoverFrom must be a server ID, for example s1".to_owned()))?;
+    match spec.mode_error() {
+        Some(why) => Err(refuse(why)),
+        None => {
+            Ok(Desired { size: spec.replicas, template: objects.template(), backup: spec.backup, recover })
+        }
+    }
+}
+
+/// Creates the services and the disruption budget if they are missing. Returns the first refusal; the servers can be
+/// managed in spite of it, unless they are new and would have no host names.
+async fn create_services(
+    api: &Api,
+    objects: &Objects<'_>,
+    is_new: bool,
+) -> Result<Option<Refusal>, StepError> {
+    let existing: Vec<Service> = api.list(&objects.selector()).await?;
+    let mut results = Vec::new();
+    for service in objects.services() {
+        if existing.iter().all(|other| other.name_any() != service.name_any()) {
+            match api.create(&service).await {
+                Err(why) if is_new && service.name_any() == objects.subdomain => return Err(why),
+                result => results.push(result),
+            }
+        }
+    }
+    // Kubernetes 1.20 and earlier do not have this version of disruption budgets.
+    match api.list::<PodDisruptionBudget>(&objects.selector()).await {
+        Ok(budgets) if budgets.is_empty() => results.push(api.create(&objects.disruption_budget()).await),
+        Err(StepError::Kubernetes(why)) if has_status(&why, 404) => {}
+        listed => results.push(listed.map(drop)),
+    }
+    match results.into_iter().collect() {
+        Ok(()) => Ok(None),
+        Err(StepError::Refused(why)) => Ok(Some(why)),
+        Err(why) => Err(why),
+    }
+}
+
+/// Deletes the pods of finished tasks, and a backup volume that would never get storage.
+async fn clean_up_tasks(api: &Api, objects: &Objects<'_>, look: &Observation) -> Result<(), StepError> {
+    let outdated = look.backup_volume.as_ref().filter(|claim| objects.is_outdated(claim));
+    for pod in look.finished_tasks.iter().chain(look.backups.iter().flatten().filter(|_| outdated.is_some()))
+    {
+        api.delete(pod, false).await?;
+    }
+    match outdated {
+        Some(claim) if claim.metadata.deletion_timestamp.is_none() => api.delete(claim, true).await,
+        _ => Ok(()),
     }
 }
 
 /// Runs one round: observes the cluster, selects a step and executes it. Returns the delay until the next round.
 async fn run_round(
     api: &Api,
-    mut cluster: RaftCluster,
-    furnish: bool,
+    cluster: &mut RaftCluster,
     memory: &mut RoundState,
 ) -> Result<Duration, StepError> {
-    let spec = &cluster.spec;
-    let recover = spec.recover_from.as_ref().map(|server| server.parse());
-    let wrong = match &recover {
-        Some(Err(_)) => Some("spec.recoverFrom must be a server ID, for example s1".to_owned()),
-        _ => spec.mode_error(),
-    };
-    if let Some(why) = wrong {
-        publish(api, &mut cluster, None, (NO_STEP, why), None, Progress::Stopped).await?;
-        return Ok(STABLE_INTERVAL);
-    }
-    let wanted = Desired { size: spec.replicas, backup: spec.backup, recover: recover.and_then(Result::ok) };
     let copy = cluster.clone();
-    let objects = Objects(&copy);
-    if furnish {
-        for service in objects.services() {
-            api.create(&service).await?;
-        }
-        match api.create(&objects.disruption_budget()).await {
-            Err(StepError::Kubernetes(why)) if has_status(&why, 404) => {
-                tracing::warn!(
-                    "Kubernetes is older than 1.21 and does not support the operator's disruption budget, \
-                     so draining nodes may stop several servers at once"
-                );
-            }
-            made => made?,
-        }
+    let mut objects = Objects::new(&copy);
+    let wanted = desired(cluster, &objects)?;
+    if memory.generation != cluster.metadata.generation {
+        (memory.generation, memory.failed) = (cluster.metadata.generation, None);
+        memory.refused_pods.clear();
     }
-    let look = Observation::collect(api, &objects, &mut memory.certificates).await?;
-    for pod in &look.finished_tasks {
-        api.delete(pod, false).await?;
-    }
+    let record = read_record(api, &mut objects).await?;
+    let refused_service = create_services(api, &objects, record.is_none()).await?;
+    let mut look = Observation::collect(api, &objects, record, &mut memory.certificates).await?;
+    clean_up_tasks(api, &objects, &look).await?;
+
+    // A refusal that has not been repeated concerns a pod that is no longer needed.
+    memory
+        .refused_pods
+        .retain(|server, (_, at)| !look.pods.contains_key(server) && at.elapsed() < 3 * RETRY_INTERVAL);
+    let recent = memory.refused_pods.iter().filter(|(_, (_, at))| at.elapsed() < RETRY_INTERVAL);
+    look.observed.refused = recent.map(|(server, _)| *server).collect();
     let step = plan(&look.observed, &wanted);
-    let progress = match step {
-        Step::Done => Progress::Done,
-        Step::Stop(_) => Progress::Stopped,
-        _ => Progress::Goes,
+    let refusal = match (&step, memory.refused_pods.values().next()) {
+        (Step::Stop(problem), _) => Some(explain_problem(problem, &look)),
+        (_, Some((refusal, _))) => Some(refusal.clone()),
+        _ => look.find_refusal(api).await?.or(refused_service),
     };
-    let words = messages_before(&step, &look);
-    let failed = memory.failed.take();
-    if failed.as_ref() != Some(&step) {
-        for word in words.iter().cloned() {
-            publish(api, &mut cluster, Some(&look), word, None, progress).await?;
-        }
+    execute_and_report(api, cluster, &objects, (&look, &step), refusal, memory).await
+}
+
+/// Executes a step and reports it, together with a problem that is already known.
+async fn execute_and_report(
+    api: &Api,
+    cluster: &mut RaftCluster,
+    objects: &Objects<'_>,
+    round @ (look, step): (&Observation, &Step),
+    refusal: Option<Refusal>,
+    memory: &mut RoundState,
+) -> Result<Duration, StepError> {
+    let mut messages = messages_before(step, look);
+    let (name, text) =
+        messages.last().cloned().unwrap_or((NO_STEP, "Updating the record of the servers".to_owned()));
+    let is_idle = matches!(step, Step::Wait(_) | Step::Stop(_) | Step::Done);
+    let is_retry = match step {
+        Step::CreatePod(server, _) if memory.refused_pods.contains_key(server) => true,
+        _ => memory.failed.take().as_ref() == Some(step),
+    };
+    if let (Some(refusal), Step::Wait(_)) = (&refusal, step) {
+        messages = vec![(name, refusal.message.clone())];
     }
-    let (name, text) = words.into_iter().last().unwrap_or((NO_STEP, String::new()));
-    match execute_step(api, &objects, &look, &step).await {
+    for message in messages.into_iter().filter(|_| !is_retry) {
+        publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
+    }
+    let (text, refusal) = match execute_step(api, objects, look, step).await {
         Ok(()) => {
-            for word in messages_after(&step) {
-                publish(api, &mut cluster, Some(&look), word, None, progress).await?;
+            for message in messages_after(step) {
+                publish(api, cluster, Some(round), message, refusal.as_ref()).await?;
             }
+            if let Step::Write(_) = step {
+                // The server may have a new template.
+                memory.refused_pods.clear();
+            }
+            let is_stable = *step == Step::Done || is_idle && refusal.is_some();
+            return Ok(if is_stable { STABLE_INTERVAL } else { CHANGING_INTERVAL });
         }
         // These errors are expected while a new server is joining, so do not report them.
-        Err(StepError::Transient(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {}
-        Err(StepError::Transient(why)) => {
-            publish(
-                api,
-                &mut cluster,
-                Some(&look),
-                (name, format!("{text}. Cannot proceed yet: {why}")),
-                None,
-                progress,
-            )
-            .await?;
-            memory.failed = Some(step);
-            return Ok(STABLE_INTERVAL);
+        Err(StepError::Transient(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {
+            return Ok(CHANGING_INTERVAL);
         }
         Err(StepError::Refused(why)) => {
-            publish(api, &mut cluster, Some(&look), (name, text), Some(&why), progress).await?;
-            memory.failed = Some(step);
-            return Ok(STABLE_INTERVAL);
+            if let Step::CreatePod(server, _) = step {
+                memory.refused_pods.insert(*server, (why, Instant::now()));
+                return Ok(CHANGING_INTERVAL);
+            }
+            (why.message.clone(), Some(why))
         }
-        Err(why) => return Err(why),
-    }
-    Ok(if progress == Progress::Goes { CHANGING_INTERVAL } else { STABLE_INTERVAL })
+        Err(why) => (format!("{text}. Cannot proceed yet: {why}"), refusal),
+    };
+    publish(api, cluster, Some(round), (name, text), refusal.as_ref()).await?;
+    memory.failed = Some(step.clone());
+    Ok(STABLE_INTERVAL)
 }

@@ -93,7 +93,7 @@ spec:
   template:
     metadata: {labels: {app: kv}}
     spec:
-      securityContext: {runAsUser: 65532, runAsGroup: 65532, runAsNonRoot: true, fsGroup: 65532}
+      securityContext: {runAsUser: 65532, runAsGroup: 65532, runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       # Run the servers on different nodes, so that they do not fail together.
       topologySpreadConstraints:
         - maxSkew: 1

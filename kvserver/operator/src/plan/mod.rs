@@ -10,13 +10,19 @@
 //! - A volume is deleted only after its server has left the cluster and stopped.
 //! - A membership change starts only after the previous one has finished.
 //! - Healthy servers are stopped one at a time, and a leader first transfers leadership.
+//! - A pod is created from its server's recorded [`Template`], so a lost pod comes back as it was.
+//! - A pod that Kubernetes refuses does not keep the other servers from starting.
 //!
 //! This crate uses no clock, no network and no Kubernetes API.
 
 mod planner;
+mod situation;
 mod state;
 mod step;
+mod upgrade;
 
 pub use planner::plan;
-pub use state::{Backup, Cluster, Desired, Newcomer, Observed, Pod, Record, Recovery, Stage, Volume};
+pub use state::{
+    Cluster, Desired, Failure, Newcomer, Observed, Pod, Record, Recovery, Stage, Task, Template, Volume,
+};
 pub use step::{Problem, StartMode, Step, WaitReason};

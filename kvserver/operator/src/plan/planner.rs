@@ -1,11 +1,12 @@
 //! Selects the next step.
 
+use super::situation::Situation;
 use crate::plan::{
-    Backup, Cluster, Desired, Newcomer, Observed, Pod, Problem, Record, Recovery, Stage, StartMode, Step,
-    Volume, WaitReason,
+    Cluster, Desired, Failure, Newcomer, Observed, Problem, Record, Recovery, Stage, StartMode, Step, Volume,
+    WaitReason,
 };
 use raftlab_types::Server;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Returns the next step from the `seen` state to the `wanted` one.
 pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
@@ -19,6 +20,7 @@ pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
                 stage: Stage::Volumes,
                 given: Server(wanted.size),
                 volumes: BTreeMap::new(),
+                templates: BTreeMap::new(),
                 newcomer: None,
                 recovery: None,
             })
@@ -27,96 +29,69 @@ pub fn plan(seen: &Observed, wanted: &Desired) -> Step {
         };
     };
     let none = Cluster::default();
-    let now = Planner { seen, wanted, record, cluster: seen.cluster.as_ref().unwrap_or(&none) };
-    if record.stage == Stage::Volumes {
-        return now.create_volumes();
-    }
+    let now = Situation { seen, wanted, record, cluster: seen.cluster.as_ref().unwrap_or(&none) };
     let steps = [
-        Planner::replace_dead_pods,
-        Planner::recover,
-        Planner::abandon_newcomer,
-        Planner::start_servers,
-        Planner::await_leader,
-        Planner::clean_up,
-        Planner::add_newcomer,
-        Planner::replace_lost,
-        Planner::resize,
-        Planner::await_clean_up,
-        Planner::roll_out,
+        Situation::adopt_templates,
+        Situation::create_volumes,
+        Situation::replace_dead_pods,
+        Situation::recover,
+        Situation::abandon_newcomer,
+        Situation::start_servers,
+        Situation::repair,
+        Situation::await_leader,
+        Situation::clean_up,
+        Situation::add_newcomer,
+        Situation::replace_lost,
+        Situation::resize,
+        Situation::await_clean_up,
+        Situation::roll_out,
     ];
     steps.iter().find_map(|step| step(&now)).unwrap_or(Step::Done)
 }
 
-struct Planner<'a> {
-    seen: &'a Observed,
-    wanted: &'a Desired,
-    record: &'a Record,
-    cluster: &'a Cluster,
-}
-
-impl Planner<'_> {
-    fn write(&self, change: impl FnOnce(&mut Record)) -> Step {
-        let mut record = self.record.clone();
-        change(&mut record);
-        Step::Write(record)
-    }
-
-    fn pod(&self, server: Server) -> Option<&Pod> {
-        self.seen.pods.get(&server)
-    }
-
-    /// Returns a server's volume. A different volume with the same name does not count.
-    fn volume(&self, server: Server) -> Option<&Volume> {
-        self.seen.volumes.get(&server).filter(|volume| self.record.volumes.get(&server) == Some(&volume.uid))
-    }
-
-    /// Returns whether a server's volume exists and is not being deleted.
-    fn has_volume(&self, server: Server) -> bool {
-        self.volume(server).is_some_and(|volume| !volume.terminating)
-    }
-
-    fn is_member(&self, server: Server) -> bool {
-        self.cluster.voters.contains(&server) || self.cluster.learners.contains(&server)
-    }
-
-    /// Returns the known voters.
-    fn voters(&self) -> BTreeSet<Server> {
-        if self.cluster.voters.is_empty() && self.record.stage == Stage::Servers {
-            (1..=self.record.founders.0).map(Server).collect()
-        } else {
-            self.cluster.voters.clone()
-        }
-    }
-
-    fn lost_voters(&self) -> Vec<Server> {
-        self.voters().into_iter().filter(|voter| !self.has_volume(*voter)).collect()
-    }
-
-    fn create_volumes(&self) -> Step {
-        for founder in (1..=self.record.founders.0).map(Server) {
-            match self.seen.volumes.get(&founder) {
-                None => return Step::CreateVolume(founder),
-                Some(volume) if volume.terminating => return Step::Wait(WaitReason::Volume(founder)),
-                Some(volume) if self.record.volumes.get(&founder) != Some(&volume.uid) => {
-                    return self.write(|record| drop(record.volumes.insert(founder, volume.uid.clone())));
-                }
-                Some(_) => {}
+impl Situation<'_> {
+    /// Creates the volumes of the initial members, and replaces those that are outdated.
+    fn create_volumes(&self) -> Option<Step> {
+        let stage = Some(self.record.stage).filter(|stage| *stage != Stage::Founded)?;
+        let for_founder = |founder: Server| {
+            if stage == Stage::Volumes || !self.record.volumes.contains_key(&founder) {
+                return self.provide_volume(founder);
             }
-        }
-        self.write(|record| record.stage = Stage::Servers)
+            // Forget the volume before deleting it. Otherwise it would count as lost.
+            self.volume(founder).filter(|volume| volume.outdated && !volume.terminating)?;
+            self.stop(founder).or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
+        };
+        let step = (1..=self.record.founders.0).map(Server).find_map(for_founder);
+        step.or_else(|| (stage == Stage::Volumes).then(|| self.write(|record| record.stage = Stage::Servers)))
+    }
+
+    /// Creates and records the volume of a server that has never run.
+    fn provide_volume(&self, server: Server) -> Option<Step> {
+        Some(match self.seen.volumes.get(&server) {
+            None => Step::CreateVolume(server),
+            Some(volume) if volume.terminating => {
+                self.stop(server).unwrap_or(Step::Wait(WaitReason::Volume(server)))
+            }
+            Some(volume) if volume.outdated => self.stop(server).unwrap_or(Step::DeleteVolume(server)),
+            Some(_) if self.has_volume(server) => return None,
+            Some(volume) => self.write(|record| drop(record.volumes.insert(server, volume.uid.clone()))),
+        })
     }
 
     /// Deletes a pod that has failed permanently, so that it can be replaced.
     fn replace_dead_pods(&self) -> Option<Step> {
-        let is_dead = |pod: &Pod| !pod.terminating && (pod.finished || !pod.up_to_date && !pod.running);
-        let (dead, _) = self.seen.pods.iter().find(|(_, pod)| is_dead(pod))?;
+        let mut pods = self.seen.pods.iter().filter(|(_, pod)| !pod.terminating);
+        let (dead, _) =
+            pods.find(|(server, pod)| pod.finished || !pod.running && self.needs_restart(**server))?;
         Some(Step::DeletePod(*dead))
     }
 
     /// Creates a new cluster from one volume, once per user request.
     fn recover(&self) -> Option<Step> {
         let Some(Recovery { server, done }) = self.record.recovery else {
-            let server = self.wanted.recover?;
+            // The recovery runs the server's image, so `repair` must first replace an unusable one.
+            let server =
+                self.wanted.recover.filter(|server| self.failure(*server) != Some(Failure::Image))?;
             let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
             return Some(if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
                 self.write(|record| record.recovery = Some(Recovery { server, done: false }))
@@ -132,42 +107,37 @@ impl Planner<'_> {
             // The other volumes contain the previous cluster's data. They are kept but no longer belong to any server.
             return Some(self.write(|record| {
                 record.volumes.retain(|other, _| *other == server);
+                record.stage = Stage::Founded;
                 (record.newcomer, record.recovery) = (None, Some(Recovery { server, done: true }));
             }));
         }
-        Some(match self.seen.pods.iter().next() {
-            Some((server, pod)) if pod.terminating => Step::Wait(WaitReason::Pod(*server)),
-            Some((server, _)) => Step::DeletePod(*server),
-            None => Step::Recover(server),
-        })
+        self.seen.pods.keys().find_map(|other| self.stop(*other)).or(Some(Step::Recover(server)))
     }
 
     /// Abandons the new server if it is no longer needed or cannot join.
     fn abandon_newcomer(&self) -> Option<Step> {
         let Newcomer { server, replaces } = self.record.newcomer?;
         self.cluster.leader.filter(|_| !self.cluster.changing && !self.is_member(server))?;
-        let noted = self.record.volumes.contains_key(&server);
+        let is_unusable = self.record.volumes.contains_key(&server)
+            && self.volume(server).is_none_or(|volume| volume.terminating || volume.outdated);
         let voters =
             self.cluster.voters.len() - usize::from(replaces.is_some_and(|gone| self.is_member(gone)));
-        if !(noted && !self.has_volume(server) || voters >= usize::from(self.wanted.size)) {
+        if !is_unusable && voters < usize::from(self.wanted.size) {
             return None;
         }
         // While the server is running, the cluster may still add it.
-        Some(match self.pod(server) {
-            Some(pod) if pod.terminating => Step::Wait(WaitReason::Pod(server)),
-            Some(_) => Step::DeletePod(server),
-            None => self.write(|record| record.newcomer = None),
-        })
+        self.stop(server).or_else(|| Some(self.write(|record| record.newcomer = None)))
     }
 
     /// Starts every server that belongs to the cluster and still has its volume.
     fn start_servers(&self) -> Option<Step> {
         let newcomer = self.record.newcomer;
         let server = self.record.volumes.keys().copied().find(|server| {
-            let belongs = self.cluster.leader.is_none()
-                || self.is_member(*server)
-                || newcomer.is_some_and(|newcomer| newcomer.server == *server);
-            belongs && self.has_volume(*server) && self.pod(*server).is_none()
+            let belongs = self.cluster.leader.is_none() || !self.has_left(*server);
+            belongs
+                && self.has_volume(*server)
+                && self.pod(*server).is_none()
+                && !self.seen.refused.contains(server)
         })?;
         let start = if server <= self.record.founders {
             StartMode::Bootstrap(self.record.founders)
@@ -188,8 +158,7 @@ impl Planner<'_> {
             let left = voters.into_iter().filter(|voter| !lost.contains(voter)).collect();
             return Some(Step::Stop(Problem::MajorityLost(left)));
         }
-        let runs = |server: &Server| self.pod(*server).is_some_and(|pod| pod.running && !pod.terminating);
-        if let Some(starts) = voters.iter().find(|voter| !lost.contains(voter) && !runs(voter)) {
+        if let Some(starts) = voters.iter().find(|voter| !lost.contains(voter) && !self.is_running(**voter)) {
             return Some(Step::Wait(WaitReason::Starting(*starts)));
         }
         Some(if self.record.stage == Stage::Servers && !lost.is_empty() {
@@ -213,12 +182,9 @@ impl Planner<'_> {
             return Some(self.write(|record| record.newcomer = None));
         }
         if !self.record.volumes.contains_key(&server) {
-            return Some(match self.seen.volumes.get(&server) {
-                Some(volume) => self.write(|record| drop(record.volumes.insert(server, volume.uid.clone()))),
-                None => Step::CreateVolume(server),
-            });
+            return self.provide_volume(server);
         }
-        if !self.pod(server).is_some_and(|pod| pod.running && !pod.terminating) {
+        if !self.is_running(server) {
             return Some(Step::Wait(WaitReason::Starting(server)));
         }
         // The server being replaced may still be the leader as long as it has its volume.
@@ -259,24 +225,9 @@ impl Planner<'_> {
         self.hand_over(server).unwrap_or(Step::Remove(server))
     }
 
-    /// Transfers leadership if this server is the leader and another one can take over.
-    fn hand_over(&self, from: Server) -> Option<Step> {
-        self.cluster.leader.filter(|leader| *leader == from)?;
-        let fit = |server: &Server| {
-            *server != from
-                && self.has_volume(*server)
-                && self.pod(*server).is_some_and(|pod| pod.ready && !pod.terminating)
-        };
-        // Prefer a server that is already up to date, so that leadership is not transferred again.
-        let others = self.cluster.voters.iter().copied().filter(fit);
-        let to =
-            others.min_by_key(|server| (!self.pod(*server).is_some_and(|pod| pod.up_to_date), *server))?;
-        Some(Step::Transfer { from, to })
-    }
-
     /// Returns whether a server has left the cluster and is not about to join.
     fn has_left(&self, server: Server) -> bool {
-        !self.is_member(server) && self.record.newcomer.is_none_or(|newcomer| newcomer.server != server)
+        !self.is_member(server) && !self.is_newcomer(server)
     }
 
     /// Stops servers that have left the cluster, and then deletes their volumes.
@@ -286,6 +237,17 @@ impl Planner<'_> {
             self.seen.pods.iter().find(|(server, pod)| gone(server) && !pod.terminating)
         {
             return Some(Step::DeletePod(*server));
+        }
+        // An unrecorded volume that a pod has used may hold the only copy of some data, so it is kept.
+        let is_stray = |(server, volume): &(&Server, &Volume)| {
+            volume.unused
+                && !volume.terminating
+                && **server <= self.record.given
+                && gone(server)
+                && self.volume(**server).is_none()
+        };
+        if let Some((server, _)) = self.seen.volumes.iter().find(is_stray) {
+            return Some(Step::DeleteVolume(*server));
         }
         let left = self.record.volumes.keys().copied().filter(gone);
         left.filter(|server| self.pod(*server).is_none()).find_map(|server| match self.volume(server) {
@@ -301,34 +263,5 @@ impl Planner<'_> {
         }
         let volume = self.record.volumes.keys().find(|server| self.has_left(**server))?;
         Some(Step::Wait(WaitReason::Volume(*volume)))
-    }
-
-    fn roll_out(&self) -> Option<Step> {
-        let members = || self.cluster.voters.iter().copied().rev();
-        let is = |server: Server, of: fn(&Pod) -> bool| self.pod(server).is_some_and(of);
-        if let Some(ends) = members().find(|server| is(*server, |pod| pod.terminating)) {
-            return Some(Step::Wait(WaitReason::Pod(ends)));
-        }
-        let is_outdated = |server: &Server| is(*server, |pod| !pod.up_to_date);
-        let is_ready = |server: &Server| is(*server, |pod| pod.ready);
-        if let Some(starts) = members().find(|server| !is_outdated(server) && !is_ready(server)) {
-            return Some(Step::Wait(WaitReason::Starting(starts)));
-        }
-        // Unhealthy servers are restarted first, and the leader last.
-        let next = members()
-            .filter(is_outdated)
-            .min_by_key(|server| (is_ready(server), Some(*server) == self.cluster.leader))?;
-        match self.seen.backup {
-            _ if !self.wanted.backup => {}
-            Backup::None => return Some(Step::Backup),
-            Backup::Running => return Some(Step::Wait(WaitReason::Backup)),
-            Backup::Failed => return Some(Step::Stop(Problem::BackupFailed)),
-            Backup::Complete => {}
-        }
-        Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)))
-    }
-
-    fn restart(&self, server: Server) -> Step {
-        if self.cluster.voters.len() > 2 { Step::DeletePod(server) } else { Step::Interrupt(server) }
     }
 }

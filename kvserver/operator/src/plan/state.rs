@@ -9,10 +9,21 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Desired {
     /// The number of servers.
     pub size: u8,
+    /// What every server should run.
+    pub template: Template,
     /// Whether to take a backup before an image change.
     pub backup: bool,
     /// The server whose volume is used to create a new cluster after the others are permanently lost.
     pub recover: Option<Server>,
+}
+
+/// The part of a pod that users choose. Changing it requires a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Template {
+    /// The container image.
+    pub image: String,
+    /// Everything else, such as resource limits. The plan only compares it.
+    pub settings: String,
 }
 
 /// The operator's persistent state. A write succeeds only if the record is unchanged since it was read.
@@ -26,6 +37,9 @@ pub struct Record {
     pub given: Server,
     /// The UID of each server's volume.
     pub volumes: BTreeMap<Server, String>,
+    /// What each server that has a volume runs. Version 0.1 did not record this.
+    #[serde(default)]
+    pub templates: BTreeMap<Server, Template>,
     /// The server that is being added.
     pub newcomer: Option<Newcomer>,
     /// The current or last recovery from a single volume.
@@ -72,8 +86,12 @@ pub struct Observed {
     pub pods: BTreeMap<Server, Pod>,
     /// The cluster as reported by its servers, if any responds.
     pub cluster: Option<Cluster>,
-    /// The state of the backup taken before an image change.
-    pub backup: Backup,
+    /// The servers whose pods Kubernetes has just refused to create.
+    pub refused: BTreeSet<Server>,
+    /// The check that the desired image can be pulled and contains the programs.
+    pub image_check: Task,
+    /// The backup taken before an image change.
+    pub backup: Task,
     /// Whether the recorded recovery has finished.
     pub recovered: bool,
 }
@@ -85,13 +103,20 @@ pub struct Volume {
     pub uid: String,
     /// Whether it is being deleted.
     pub terminating: bool,
+    /// Whether it is still waiting for storage of a size or class that is no longer desired. It has no data, and
+    /// Kubernetes does not allow changing it.
+    pub outdated: bool,
+    /// Whether it is certain that no pod has used it.
+    pub unused: bool,
 }
 
 /// The pod of a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Pod {
-    /// Whether it matches the desired image and settings.
-    pub up_to_date: bool,
+    /// The template from which it was created.
+    pub template: Template,
+    /// Why it does not run, unless it is merely starting.
+    pub failure: Option<Failure>,
     /// Whether its program is running.
     pub running: bool,
     /// Whether its server is a member of the cluster and has caught up.
@@ -100,6 +125,17 @@ pub struct Pod {
     pub terminating: bool,
     /// Whether it has terminated and will not be restarted.
     pub finished: bool,
+}
+
+/// Why a server does not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Failure {
+    /// Kubernetes refuses its pod, or has no node for it.
+    Placement,
+    /// Its image cannot be pulled, or lacks the program.
+    Image,
+    /// Its program keeps exiting.
+    Crash,
 }
 
 /// The state of the cluster as reported by its servers.
@@ -115,9 +151,9 @@ pub struct Cluster {
     pub changing: bool,
 }
 
-/// The state of the backup taken before an image change.
+/// The state of a pod that runs to completion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Backup {
+pub enum Task {
     /// Not started.
     #[default]
     None,

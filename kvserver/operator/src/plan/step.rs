@@ -8,7 +8,7 @@ use raftlab_types::Server;
 pub enum Step {
     /// Write the record, unless it has changed since it was read.
     Write(Record),
-    /// Create a server's volume, unless one with that name exists.
+    /// Create a server's volume, unless one with that name exists or the record has changed since it was read.
     CreateVolume(Server),
     /// Start a server on its volume, unless the record has changed since it was read.
     CreatePod(Server, StartMode),
@@ -18,7 +18,7 @@ pub enum Step {
     /// Delete the observed pod even though the cluster will be unavailable until it restarts. With one or two servers,
     /// this cannot be avoided.
     Interrupt(Server),
-    /// Delete the observed volume.
+    /// Delete the observed volume, unless it has changed since it was read.
     DeleteVolume(Server),
     /// Transfer leadership to another server.
     Transfer {
@@ -34,6 +34,8 @@ pub enum Step {
     Remove(Server),
     /// Bootstrap the cluster without these initial members, which were lost before it could be created.
     Bootstrap(Vec<Server>),
+    /// Check that the desired image can be pulled and contains the programs.
+    CheckImage,
     /// Take a backup.
     Backup,
     /// Create a new cluster from this server's volume, which is not in use by any pod.
@@ -70,6 +72,8 @@ pub enum WaitReason {
     Change,
     /// An election.
     Leader,
+    /// The check of the desired image.
+    ImageCheck,
     /// A backup.
     Backup,
 }
@@ -87,6 +91,8 @@ pub enum Problem {
     MajorityLost(Vec<Server>),
     /// A recovery was requested, but the majority has not been lost.
     NothingToRecover,
+    /// The desired image cannot be pulled, or lacks a program.
+    ImageUnusable,
     /// The backup before an image change failed.
     BackupFailed,
 }

@@ -7,7 +7,7 @@ mod world;
 
 use operator::plan::{Observed, Step, plan};
 use std::collections::HashSet;
-use world::{Disruptions, MISSING_IMAGE, StepBasis, World};
+use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Spec, StepBasis, World};
 
 /// The progress of one operator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -50,9 +50,9 @@ fn decide(before: &World, now: &World, seen: Observed) -> Operator {
     }
 }
 
-/// Explores all states, starting from cluster creation. Returns the number of states.
-fn explore(size: u8, together: usize, future: Disruptions) -> usize {
-    let first = (World::new(size, future), [Operator::Idle, Operator::Idle]);
+/// Explores all states, starting from cluster creation. Prints the number of states.
+fn explore(size: u8, together: usize, future: Disruptions) {
+    let first = (World::new(Spec::new(size, 0), future), [Operator::Idle, Operator::Idle]);
     let (mut found, mut open) = (HashSet::from([first.clone()]), vec![first]);
     let mut settled: HashSet<World> = HashSet::new();
     while let Some(state) = open.pop() {
@@ -64,27 +64,52 @@ fn explore(size: u8, together: usize, future: Disruptions) -> usize {
             }
         }
     }
-    found.len()
+    println!("{size} servers, {together} operators: {} states", found.len());
 }
 
-/// Runs the exploration with one operator and then with two, and prints the number of states.
+/// Runs the exploration with one operator and then with two.
 fn explore_all(size: u8, future: &Disruptions) {
     for together in [1, 2] {
-        println!("{together} operators: {} states", explore(size, together, future.clone()));
+        explore(size, together, future.clone());
     }
+}
+
+/// Returns a future in which only the spec changes.
+fn changes(specs: &[Spec]) -> Disruptions {
+    Disruptions { spec_changes: specs.to_vec(), ..Disruptions::default() }
 }
 
 #[test]
 fn size_can_change_during_a_membership_change() {
-    explore_all(1, &Disruptions { spec_changes: vec![(2, 0), (1, 0)], ..Disruptions::default() });
-    explore_all(1, &Disruptions { spec_changes: vec![(3, 0)], ..Disruptions::default() });
+    explore_all(1, &changes(&[Spec::new(2, 0), Spec::new(1, 0)]));
+    explore_all(1, &changes(&[Spec::new(3, 0)]));
 }
 
 #[test]
 fn image_changes_interrupt_only_small_clusters() {
-    explore_all(1, &Disruptions { spec_changes: vec![(1, 1)], ..Disruptions::default() });
-    explore_all(2, &Disruptions { spec_changes: vec![(2, 1)], ..Disruptions::default() });
-    explore(3, 1, Disruptions { spec_changes: vec![(3, MISSING_IMAGE), (3, 1)], ..Disruptions::default() });
+    explore_all(1, &changes(&[Spec::new(1, 1)]));
+    explore_all(2, &changes(&[Spec::new(2, 1)]));
+    explore(3, 1, changes(&[Spec::new(3, MISSING_IMAGE), Spec::new(3, 1)]));
+}
+
+#[test]
+fn recreated_pods_keep_their_image_until_their_turn() {
+    explore(3, 1, Disruptions { evictions: 2, ..changes(&[Spec::new(3, CRASHING_IMAGE)]) });
+    explore(3, 1, changes(&[Spec::new(3, CRASHING_IMAGE), Spec::new(3, 0)]));
+}
+
+#[test]
+fn a_refused_object_holds_back_nothing_else() {
+    explore(3, 1, Disruptions { refusals: 1, evictions: 1, ..Disruptions::default() });
+    explore(1, 1, Disruptions { refusals: 1, ..changes(&[Spec::new(2, 1)]) });
+    let oversized = Spec { is_oversized: true, ..Spec::new(3, 0) };
+    explore(3, 1, Disruptions { evictions: 1, ..changes(&[oversized, Spec::new(3, 0)]) });
+}
+
+#[test]
+fn volumes_without_storage_are_replaced_when_the_class_changes() {
+    let without_class = Spec { lacks_class: true, ..Spec::new(2, 0) };
+    explore_all(1, &Disruptions { late_bindings: 1, ..changes(&[without_class, Spec::new(2, 0)]) });
 }
 
 #[test]
@@ -98,7 +123,15 @@ fn lost_pods_and_volumes_are_replaced() {
 #[test]
 #[ignore = "takes several minutes"]
 fn several_concurrent_failures_are_handled() {
-    explore_all(3, &Disruptions { spec_changes: vec![(3, MISSING_IMAGE), (3, 1)], ..Disruptions::default() });
+    explore_all(3, &changes(&[Spec::new(3, MISSING_IMAGE), Spec::new(3, 1)]));
     explore_all(3, &Disruptions { losses: 1, deletions: 1, ..Disruptions::default() });
-    explore_all(3, &Disruptions { losses: 1, spec_changes: vec![(5, 0), (3, 0)], ..Disruptions::default() });
+    explore_all(3, &Disruptions { losses: 1, ..changes(&[Spec::new(5, 0), Spec::new(3, 0)]) });
+}
+
+#[test]
+#[ignore = "takes several minutes"]
+fn upgrades_survive_refusals_and_recreated_pods() {
+    explore(3, 1, Disruptions { refusals: 1, evictions: 1, ..changes(&[Spec::new(3, 1)]) });
+    explore(3, 1, Disruptions { evictions: 1, ..changes(&[Spec::new(3, CRASHING_IMAGE), Spec::new(3, 1)]) });
+    explore(3, 2, Disruptions { evictions: 1, ..changes(&[Spec::new(3, CRASHING_IMAGE)]) });
 }

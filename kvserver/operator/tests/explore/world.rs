@@ -1,17 +1,69 @@
 //! A model of the parts of Kubernetes and of a cluster's servers that the operator interacts with.
 
+mod events;
+mod settle;
+
 use operator::plan::{
-    Backup, Cluster, Desired, Newcomer, Observed, Pod, Problem, Record, Stage, StartMode, Step, Volume, plan,
+    Cluster, Desired, Failure, Newcomer, Observed, Pod, Record, StartMode, Step, Task, Template, Volume,
 };
 use raftlab_types::Server;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An image that does not exist because its name is misspelt.
 pub(crate) const MISSING_IMAGE: u8 = 9;
+/// An image that passes the operator's check, but whose server exits.
+pub(crate) const CRASHING_IMAGE: u8 = 8;
+
+/// What a user asks for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Spec {
+    pub(crate) size: u8,
+    pub(crate) image: u8,
+    /// Whether a pod needs more memory than the quota allows.
+    pub(crate) is_oversized: bool,
+    /// Whether the storage class does not exist.
+    pub(crate) lacks_class: bool,
+}
+
+impl Spec {
+    /// Returns a spec that works.
+    pub(crate) fn new(size: u8, image: u8) -> Spec {
+        Spec { size, image, ..Spec::default() }
+    }
+}
+
+fn template(image: u8, is_oversized: bool) -> Template {
+    Template { image: image.to_string(), settings: if is_oversized { "oversized" } else { "" }.to_owned() }
+}
+
+fn failure(image: u8) -> Option<Failure> {
+    match image {
+        MISSING_IMAGE => Some(Failure::Image),
+        CRASHING_IMAGE => Some(Failure::Crash),
+        _ => None,
+    }
+}
+
+/// An object that Kubernetes can refuse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Object {
+    Pod(Server),
+    Volume(Server),
+    Task,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct ModelVolume {
+    disk: u8,
+    ends: bool,
+    /// Whether it has no storage, because its class does not exist.
+    is_pending: bool,
+    unused: bool,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ModelPod {
-    program: u8,
+    image: u8,
     start: StartMode,
     /// The disk that the pod's server started with.
     disk: Option<u8>,
@@ -26,20 +78,26 @@ pub(crate) struct Disruptions {
     pub(crate) losses: u8,
     /// Volumes that a user deletes while their pods are running.
     pub(crate) deletions: u8,
-    /// Pods that are evicted.
+    /// Pods that are evicted, and must be recreated.
     pub(crate) evictions: u8,
-    /// Future changes to the desired size and image.
-    pub(crate) spec_changes: Vec<(u8, u8)>,
+    /// Objects that Kubernetes refuses to create for some time.
+    pub(crate) refusals: u8,
+    /// Pending volumes that get storage after all.
+    pub(crate) late_bindings: u8,
+    /// Future changes to the spec.
+    pub(crate) spec_changes: Vec<Spec>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct World {
-    pub(crate) size: u8,
-    pub(crate) program: u8,
-    pub(crate) future: Disruptions,
+    spec: Spec,
+    future: Disruptions,
+    /// The object that Kubernetes currently refuses.
+    refusing: Option<Object>,
+    /// The servers whose pods the operators remember as refused.
+    refused: BTreeSet<Server>,
     record: Option<Record>,
-    /// The disk behind each volume, and whether the volume is being deleted.
-    volumes: BTreeMap<Server, (u8, bool)>,
+    volumes: BTreeMap<Server, ModelVolume>,
     pods: BTreeMap<Server, ModelPod>,
     /// The number of volumes and pods created for each server.
     created: BTreeMap<Server, (u8, u8)>,
@@ -48,7 +106,12 @@ pub(crate) struct World {
     voters: BTreeSet<Server>,
     learner: Option<Newcomer>,
     leader: Option<Server>,
-    saved: u8,
+    has_lost_volumes: bool,
+    /// The images with which a server has started.
+    started: BTreeSet<u8>,
+    /// The images that have been checked, and those before which a backup was taken.
+    checked: BTreeSet<u8>,
+    saved: BTreeSet<u8>,
     /// The server that a user has selected for recovery after a majority was lost, and whether the new cluster has been
     /// created.
     recover: Option<(Server, bool)>,
@@ -58,7 +121,8 @@ pub(crate) struct World {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct StepBasis {
     record: Option<Record>,
-    program: u8,
+    spec: Spec,
+    volume: Option<ModelVolume>,
     /// The pod affected by the step, and the number of pods and volumes created for its server.
     pod: Option<ModelPod>,
     made: Option<(u8, u8)>,
@@ -69,10 +133,14 @@ impl World {
     pub(crate) fn step_basis(&self, step: &Step) -> StepBasis {
         let mut glimpse = StepBasis::default();
         match step {
-            Step::Write(_) | Step::Join(..) => glimpse.record = self.record.clone(),
-            Step::CreatePod(..) => (glimpse.record, glimpse.program) = (self.record.clone(), self.program),
-            Step::Backup => glimpse.program = self.program,
+            Step::Write(_) | Step::Join(..) | Step::CreatePod(..) => glimpse.record = self.record.clone(),
+            Step::CreateVolume(_) => {
+                (glimpse.record, glimpse.spec.lacks_class) = (self.record.clone(), self.spec.lacks_class);
+            }
+            Step::Backup | Step::CheckImage => glimpse.spec.image = self.spec.image,
             Step::DeletePod(server) | Step::Interrupt(server) | Step::DeleteVolume(server) => {
+                glimpse.volume =
+                    self.volumes.get(server).copied().filter(|_| matches!(step, Step::DeleteVolume(_)));
                 (glimpse.pod, glimpse.made) =
                     (self.pods.get(server).copied(), self.created.get(server).copied());
             }
@@ -89,26 +157,14 @@ impl World {
             voters: BTreeSet::new(),
             learner: None,
             leader: None,
+            refusing: None,
+            started: BTreeSet::new(),
             ..self.clone()
         }
     }
 
-    pub(crate) fn new(size: u8, future: Disruptions) -> World {
-        World {
-            size,
-            program: 0,
-            future,
-            record: None,
-            volumes: BTreeMap::new(),
-            pods: BTreeMap::new(),
-            created: BTreeMap::new(),
-            known_disks: BTreeMap::new(),
-            voters: BTreeSet::new(),
-            learner: None,
-            leader: None,
-            saved: 0,
-            recover: None,
-        }
+    pub(crate) fn new(spec: Spec, future: Disruptions) -> World {
+        World { spec, future, ..World::default() }
     }
 
     /// Returns whether the counters are still low enough that exploring further can lead to new states.
@@ -134,7 +190,8 @@ impl World {
         };
         let pod = |(server, pod): (&Server, &ModelPod)| {
             let seen = Pod {
-                up_to_date: pod.program == self.program,
+                template: template(pod.image, false),
+                failure: failure(pod.image),
                 running: pod.disk.is_some(),
                 ready: is_ready(*server),
                 terminating: pod.ends,
@@ -142,15 +199,30 @@ impl World {
             };
             (*server, seen)
         };
-        let volume = |(server, (disk, ends)): (&Server, &(u8, bool))| {
-            (*server, Volume { uid: disk.to_string(), terminating: *ends })
+        let volume = |(server, volume): (&Server, &ModelVolume)| {
+            let outdated = volume.is_pending && !self.spec.lacks_class;
+            (
+                *server,
+                Volume {
+                    uid: volume.disk.to_string(),
+                    terminating: volume.ends,
+                    outdated,
+                    unused: volume.unused,
+                },
+            )
         };
         Observed {
             record: self.record.clone(),
             volumes: self.volumes.iter().map(volume).collect(),
             pods: self.pods.iter().map(pod).collect(),
             cluster: None,
-            backup: if self.saved == self.program { Backup::Complete } else { Backup::None },
+            refused: self.refused.clone(),
+            image_check: match self.spec.image {
+                image if !self.checked.contains(&image) => Task::None,
+                MISSING_IMAGE => Task::Failed,
+                _ => Task::Complete,
+            },
+            backup: if self.saved.contains(&self.spec.image) { Task::Complete } else { Task::None },
             recovered: self.recover.is_some_and(|(_, done)| done),
         }
     }
@@ -167,7 +239,13 @@ impl World {
     }
 
     pub(crate) fn wanted(&self) -> Desired {
-        Desired { size: self.size, backup: true, recover: self.recover.map(|(server, _)| server) }
+        let template = template(self.spec.image, self.spec.is_oversized);
+        Desired {
+            size: self.spec.size,
+            template,
+            backup: true,
+            recover: self.recover.map(|(server, _)| server),
+        }
     }
 
     /// Returns whether a pod and a volume are unchanged, based on their versions as in Kubernetes.
@@ -182,20 +260,31 @@ impl World {
     pub(crate) fn act(&mut self, step: &Step, before: &StepBasis) {
         let made = |world: &World, server| world.created.get(&server).copied().unwrap_or_default();
         match step {
-            Step::Write(record) if self.record == before.record => self.record = Some(record.clone()),
-            Step::CreateVolume(server) if !self.volumes.contains_key(server) => {
+            Step::CreateVolume(server) if self.refusing == Some(Object::Volume(*server)) => {}
+            Step::Backup | Step::CheckImage if self.refusing == Some(Object::Task) => {}
+            Step::Write(record) if self.record == before.record => {
+                self.record = Some(record.clone());
+                self.refused.clear();
+            }
+            Step::CreateVolume(server)
+                if !self.volumes.contains_key(server) && self.record == before.record =>
+            {
                 let (disks, pods) = made(self, *server);
                 self.created.insert(*server, (disks + 1, pods));
-                self.volumes.insert(*server, (disks + 1, false));
+                self.volumes.insert(
+                    *server,
+                    ModelVolume {
+                        disk: disks + 1,
+                        ends: false,
+                        is_pending: before.spec.lacks_class,
+                        unused: true,
+                    },
+                );
             }
             Step::CreatePod(server, start)
                 if !self.pods.contains_key(server) && self.record == before.record =>
             {
-                let (disks, born) = made(self, *server);
-                self.created.insert(*server, (disks, born + 1));
-                let program = before.program;
-                let pod = ModelPod { program, start: *start, disk: None, ends: false, born: born + 1 };
-                self.pods.insert(*server, pod);
+                self.create_pod(*server, *start);
             }
             Step::DeletePod(server) if self.is_unchanged(*server, before) => {
                 let member =
@@ -209,11 +298,14 @@ impl World {
             Step::Interrupt(server) if self.is_unchanged(*server, before) => {
                 self.pods.entry(*server).and_modify(|pod| pod.ends = true);
             }
-            Step::DeleteVolume(server) if self.is_unchanged(*server, before) => {
+            Step::DeleteVolume(server)
+                if self.is_unchanged(*server, before)
+                    && self.volumes.get(server) == before.volume.as_ref() =>
+            {
                 let learner = self.learner.is_some_and(|newcomer| newcomer.server == *server);
                 assert!(!self.voters.contains(server) && !learner, "deleted the volume of member {server}");
                 if let Some(volume) = self.volumes.get_mut(server) {
-                    volume.1 = true;
+                    volume.ends = true;
                 }
             }
             Step::Transfer { from, to } if self.leader == Some(*from) && self.is_healthy(*to) => {
@@ -239,13 +331,41 @@ impl World {
             Step::Bootstrap(without) if self.voters.is_empty() => self.bootstrap(without),
             Step::Recover(server) => {
                 assert!(self.pods.is_empty(), "another program may be using the volume of {server}");
-                let disk = self.volumes[server].0;
+                let disk = self.volumes[server].disk;
                 (self.voters, self.known_disks) = ([*server].into(), [(*server, disk)].into());
                 (self.learner, self.recover) = (None, Some((*server, true)));
             }
-            Step::Backup => self.saved = before.program,
+            Step::CheckImage => drop(self.checked.insert(before.spec.image)),
+            Step::Backup => drop(self.saved.insert(before.spec.image)),
             _ => {}
         }
+    }
+
+    fn create_pod(&mut self, server: Server, start: StartMode) {
+        let record = self.record.as_ref().expect("pods are created from a record");
+        if let Some(volume) =
+            self.volumes.get_mut(&server).filter(|volume| volume.disk.to_string() == record.volumes[&server])
+        {
+            volume.unused = false;
+        }
+        let template = &record.templates[&server];
+        if !template.settings.is_empty() || self.refusing == Some(Object::Pod(server)) {
+            self.refused.insert(server);
+            return;
+        }
+        let image = template.image.parse().expect("images are numbers");
+        if !self.voters.is_empty() && !self.started.contains(&image) {
+            assert!(
+                image != MISSING_IMAGE && self.saved.contains(&image),
+                "{server} got its image too early: {self:#?}"
+            );
+        }
+        let born = &mut self.created.entry(server).or_default().1;
+        *born += 1;
+        self.pods.insert(server, ModelPod { image, start, disk: None, ends: false, born: *born });
+        self.refused.remove(&server);
+        let broken = self.pods.values().filter(|pod| failure(pod.image).is_some()).count();
+        assert!(self.voters.is_empty() || broken <= 1, "an unusable image stops several servers: {self:#?}");
     }
 
     /// Creates the cluster from the available initial members, if all except `without` are running and form a majority.
@@ -267,165 +387,5 @@ impl World {
             self.known_disks = there.iter().map(|(server, disk, _)| (*server, *disk)).collect();
             self.voters = all;
         }
-    }
-
-    /// Returns all successor states that arise without operator steps, failures or user requests.
-    pub(crate) fn events(&self) -> Vec<World> {
-        let mut next = Vec::new();
-        let mut then = |change: &dyn Fn(&mut World)| {
-            let mut world = self.clone();
-            change(&mut world);
-            if world != *self {
-                next.push(world);
-            }
-        };
-        for (server, pod) in &self.pods {
-            if pod.ends {
-                then(&|world| world.lose_pod(*server));
-            } else if let (None, Some((disk, _))) = (pod.disk, self.volumes.get(server))
-                && pod.program != MISSING_IMAGE
-            {
-                then(&|world| world.pods.get_mut(server).expect("the pod exists").disk = Some(*disk));
-            }
-        }
-        for (server, (_, ends)) in &self.volumes {
-            if *ends && !self.pods.contains_key(server) {
-                then(&|world| world.volumes.retain(|other, _| other != server));
-            }
-        }
-        then(&|world| world.bootstrap(&[]));
-        if self.leader.is_none() && self.is_majority(&self.voters, None) {
-            then(&|world| world.leader = world.voters.iter().copied().find(|voter| world.is_healthy(*voter)));
-        }
-        if let (Some(_), Some(newcomer)) = (self.leader, self.learner) {
-            let replaced = newcomer.replaces;
-            then(&|world| {
-                world.learner = None;
-                if world.is_healthy(newcomer.server) {
-                    world.voters.retain(|voter| Some(*voter) != replaced);
-                    world.voters.insert(newcomer.server);
-                    world.leader = world.leader.filter(|leader| world.voters.contains(leader));
-                }
-            });
-        } else if self.leader.is_some() {
-            for (server, pod) in &self.pods {
-                let StartMode::Join(replaces) = pod.start else { continue };
-                // A former member does not ask to rejoin on its own.
-                if pod.disk.is_some() && !self.known_disks.contains_key(server) && !pod.ends {
-                    then(&|world| {
-                        world.known_disks.insert(*server, pod.disk.expect("the server is running"));
-                        world.learner = Some(Newcomer { server: *server, replaces });
-                    });
-                }
-            }
-        }
-        next
-    }
-
-    fn lose_pod(&mut self, server: Server) {
-        self.pods.remove(&server);
-        self.leader = self.leader.filter(|leader| *leader != server && self.is_majority(&self.voters, None));
-    }
-
-    /// Returns the states after each possible failure or user request.
-    pub(crate) fn disruptions(&self) -> Vec<World> {
-        let mut next = Vec::new();
-        let mut then = |change: &dyn Fn(&mut World)| {
-            let mut world = self.clone();
-            change(&mut world);
-            next.push(world);
-        };
-        for server in self.volumes.keys().filter(|_| self.future.losses > 0) {
-            then(&|world| {
-                world.future.losses -= 1;
-                world.volumes.remove(server);
-                world.lose_pod(*server);
-            });
-        }
-        for server in self.volumes.keys().filter(|_| self.future.deletions > 0) {
-            then(&|world| {
-                world.future.deletions -= 1;
-                world.volumes.get_mut(server).expect("the volume exists").1 = true;
-            });
-        }
-        for server in self.pods.keys().filter(|_| self.future.evictions > 0) {
-            then(&|world| {
-                world.future.evictions -= 1;
-                world.lose_pod(*server);
-            });
-        }
-        if let Some((size, program)) = self.future.spec_changes.first().copied() {
-            then(&|world| {
-                world.future.spec_changes.remove(0);
-                (world.size, world.program) = (size, program);
-            });
-        }
-        next
-    }
-
-    /// Runs a single operator that observes everything at once, until nothing changes. Returns all intermediate states.
-    ///
-    /// # Panics
-    /// Panics if the result is not the desired state.
-    pub(crate) fn settle(&self, known: &dyn Fn(&World) -> bool) -> Vec<World> {
-        let mut way = vec![self.clone()];
-        loop {
-            let world = way.last().expect("the path is not empty");
-            if known(world) {
-                return way;
-            }
-            assert!(way.len() < 200, "the operator does not terminate: {:#?}", &way[190..]);
-            let next = match world.events().into_iter().next() {
-                Some(next) => next,
-                None => {
-                    let seen = Observed { cluster: world.query_servers(), ..world.observe() };
-                    let step = plan(&seen, &world.wanted());
-                    let mut next = world.clone();
-                    match &step {
-                        Step::Done => return world.check_done(way.clone()),
-                        Step::Stop(problem) => match world.check_stopped(problem) {
-                            Some(left) if world.recover.is_none() => next.recover = Some((left, false)),
-                            _ => return way,
-                        },
-                        Step::Wait(_) if world.program == MISSING_IMAGE => {
-                            let begun =
-                                world.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
-                            assert!(
-                                !begun || world.leader.is_some(),
-                                "the operator restarts too many servers: {world:#?}"
-                            );
-                            return way;
-                        }
-                        step => next.act(step, &world.step_basis(step)),
-                    }
-                    assert!(next != *world, "{step:?} has no effect: {world:#?}");
-                    next
-                }
-            };
-            way.push(next);
-        }
-    }
-
-    fn check_done(&self, way: Vec<World>) -> Vec<World> {
-        let current = self.pods.values().all(|pod| pod.program == self.program);
-        assert!(
-            self.voters.len() == usize::from(self.size) && self.voters.iter().eq(self.pods.keys()) && current,
-            "the result is not the desired state: {self:#?}"
-        );
-        way
-    }
-
-    /// Checks that a majority is lost. Returns a server that still has its volume.
-    fn check_stopped(&self, problem: &Problem) -> Option<Server> {
-        let has_disk = |voter: &&Server| {
-            let disk = self.volumes.get(voter).map(|(disk, _)| disk);
-            disk.is_some_and(|disk| self.known_disks.get(voter).is_none_or(|met| met == disk))
-        };
-        let count = self.voters.iter().filter(has_disk).count();
-        let Problem::MajorityLost(left) = problem else {
-            panic!("stopped unexpectedly ({problem:?}): {self:#?}")
-        };
-        assert!(count * 2 <= self.voters.len(), "stopped without a reason ({problem:?}): {self:#?}");
-        left.first().copied().filter(|left| self.voters.contains(left))
     }
 }

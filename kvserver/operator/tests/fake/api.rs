@@ -22,6 +22,8 @@ pub(crate) struct Store {
     version: u64,
     /// Every status of a cluster, as `kubectl get --watch` would show it.
     pub(crate) watched: Vec<Value>,
+    /// The objects that cannot be created, by kind and name, with the status code and the message.
+    pub(crate) refused: BTreeMap<(&'static str, &'static str), (StatusCode, &'static str)>,
 }
 
 type Answer = Result<Value, (StatusCode, &'static str)>;
@@ -79,7 +81,12 @@ impl Store {
         let (kind, name, sub) = (parts.next().unwrap_or_default(), parts.next(), parts.next());
         let Some(name) = name else {
             return if method == Method::POST {
-                self.create(kind, body.clone())
+                let name = body["metadata"]["name"].as_str().unwrap_or_default();
+                match self.refused.iter().find(|(object, _)| **object == (kind, name)) {
+                    Some((_, refusal)) => Err(*refusal),
+                    None if query.contains("dryRun") => Ok(body.clone()),
+                    None => self.create(kind, body.clone()),
+                }
             } else {
                 let chosen = self.list(kind).into_iter().filter(|object| is_selected(object, query));
                 Ok(json!({ "metadata": {}, "items": chosen.collect::<Vec<_>>() }))
@@ -97,6 +104,13 @@ impl Store {
                 self.watched.push(object["status"].clone());
                 Ok(self.put(kind, object))
             }
+            (&Method::PATCH, None) if differs(&body["metadata"], "uid") => CONFLICT,
+            (&Method::PATCH, None) => {
+                for (key, value) in body["metadata"].as_object().into_iter().flatten() {
+                    object["metadata"][key] = value.clone();
+                }
+                Ok(self.put(kind, object))
+            }
             (&Method::DELETE, _) => {
                 let wanted = &body["preconditions"];
                 if differs(wanted, "uid") || differs(wanted, "resourceVersion") {
@@ -109,9 +123,12 @@ impl Store {
     }
 }
 
-/// Returns whether an object matches a request's label selector.
+/// Returns whether an object matches a request's selector.
 fn is_selected(object: &Value, query: &str) -> bool {
     let query = percent_encoding::percent_decode_str(query).decode_utf8_lossy().into_owned();
+    if let Some((_, uid)) = query.split_once("fieldSelector=involvedObject.uid=") {
+        return object["involvedObject"]["uid"] == uid;
+    }
     let Some(label) = query.split('&').find_map(|one| one.strip_prefix("labelSelector=")) else {
         return true;
     };

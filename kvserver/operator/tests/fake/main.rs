@@ -5,9 +5,10 @@
 mod api;
 mod manifests;
 mod node;
+mod refusals;
 
 use api::FakeApi;
-use node::{GONE, IMAGE, Node, OLD_IMAGE};
+use node::{GONE, IMAGE, NEXT_IMAGE, Node, OLD_IMAGE};
 use operator::{Api, run};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -78,11 +79,39 @@ impl Kubernetes {
 
     /// Waits until the operator reports this text.
     async fn wait_for_message(&self, what: &str) {
+        self.wait_until(what, || self.cluster()["status"]["message"].to_string().contains(what)).await;
+    }
+
+    /// Waits until a refusal appears as a condition, in the column that `kubectl get` prints, and as an event.
+    async fn wait_for_refusal(&self, reason: &str, what: &str) {
+        let has_text = |text: &Value| text.as_str().is_some_and(|text| text.contains(what));
+        let is_reported = || {
+            let (status, events) = (self.cluster()["status"].take(), self.api.lock().list("events"));
+            let condition = &status["conditions"][1];
+            let is_event = |event: &Value| {
+                event["type"] == "Warning" && event["reason"] == reason && has_text(&event["message"])
+            };
+            condition["reason"] == reason
+                && has_text(&condition["message"])
+                && has_text(&status["problem"])
+                && events.iter().any(is_event)
+        };
+        self.wait_until(what, is_reported).await;
+    }
+
+    async fn wait_until(&self, what: &str, holds: impl Fn() -> bool) {
         let end = Instant::now() + TEST_TIMEOUT;
-        while !self.cluster()["status"]["message"].to_string().contains(what) {
-            assert!(Instant::now() < end, "the operator has not reported `{what}`: {:#}", self.cluster());
+        while !holds() {
+            assert!(Instant::now() < end, "timed out waiting for `{what}`: {:#}", self.cluster());
             sleep(Duration::from_millis(50)).await;
         }
+    }
+
+    /// Returns a field of each server's pod.
+    fn pod_field(&self, pointer: &str) -> Vec<Value> {
+        let pods = self.api.lock().list("pods");
+        let servers = pods.iter().filter(|pod| pod["metadata"]["labels"]["raftlab.io/role"] == "server");
+        servers.map(|pod| pod.pointer(pointer).cloned().unwrap_or_default()).collect()
     }
 
     /// Makes the certificates appear one year old, and checks that they are renewed with the same keys.
@@ -158,10 +187,25 @@ fn misspelt_image_stops_no_server() {
         spawn_local(run(kubernetes.start_operator()));
         kubernetes.wait_until_ready().await;
         kubernetes.patch("image", "kvsrever".into());
-        kubernetes.wait_for_message("image not found").await;
+        kubernetes.wait_for_refusal("ImageUnusable", "Cannot pull image kvsrever: image not found").await;
         assert_ne!(kubernetes.cluster()["status"]["leader"], "-");
-        kubernetes.patch("image", IMAGE.into());
+
+        // Pods that are lost now come back with the image that they had.
+        let before = kubernetes.pod_field("/metadata/uid");
+        for pod in ["kv-s1", "kv-s2"] {
+            kubernetes.api.lock().delete("pods", pod).expect("the pod exists");
+        }
+        let is_new = |(now, before): (&Value, &Value)| now != before;
+        kubernetes
+            .wait_until("both pods are recreated", || {
+                let now = kubernetes.pod_field("/metadata/uid");
+                now.len() == 3 && now.iter().zip(&before).take(2).all(is_new)
+            })
+            .await;
+        assert_eq!(kubernetes.pod_field("/spec/containers/0/image"), [IMAGE; 3]);
+        kubernetes.patch("image", NEXT_IMAGE.into());
         kubernetes.wait_until_ready().await;
+        assert_eq!(kubernetes.pod_field("/spec/containers/0/image"), [NEXT_IMAGE; 3]);
 
         // The service for etcd clients is available as soon as it is enabled.
         kubernetes.patch("etcd", true.into());
@@ -207,6 +251,12 @@ fn lost_majority_requires_a_user_decision() {
         kubernetes.patch("recoverFrom", "s1".into());
         kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s4", "s5"]);
+        let kept = kubernetes.cluster()["status"]["kept"].to_string();
+        assert!(
+            kept.contains("persistentvolumeclaim/kv-s4: the data of s4")
+                && kept.contains("configmap/kv-record"),
+            "{kept}"
+        );
     });
 }
 

@@ -11,6 +11,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
@@ -19,6 +20,8 @@ use tempfile::TempDir;
 
 /// The image that contains the binaries built in this workspace.
 pub(crate) const IMAGE: &str = "kvserver";
+/// Another name for the same binaries.
+pub(crate) const NEXT_IMAGE: &str = "kvserver:next";
 /// The image that contains an earlier version's binaries, taken from the `RAFTLAB_OLD_PROGRAMS` directory.
 pub(crate) const OLD_IMAGE: &str = "kvserver:1";
 
@@ -85,7 +88,7 @@ impl Drop for Node {
 /// Returns the path of a program in an image, if this node has the image.
 fn program(image: &Value, name: &str) -> Option<PathBuf> {
     match image.as_str()? {
-        IMAGE => Some(built(name)),
+        IMAGE | NEXT_IMAGE => Some(built(name)),
         OLD_IMAGE => Some(Path::new(&std::env::var_os("RAFTLAB_OLD_PROGRAMS")?).join(name)),
         _ => None,
     }
@@ -203,8 +206,14 @@ impl Kubelet {
     /// Starts a pod's program once its volume exists.
     fn run(&self, name: &str, pod: &Value) -> Option<Process> {
         let (spec, container) = (&pod["spec"], &pod["spec"]["containers"][0]);
-        let claim =
-            spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str().expect("pods have a volume");
+        let mut command = command(program(&container["image"], container["command"][0].as_str()?)?);
+        let says = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
+        let start = |command: &mut Command| {
+            Process::start(command, says.expect("the output file is created")).expect("the program starts")
+        };
+        let Some(claim) = spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str() else {
+            return Some(start(command.args(container["args"].as_array()?.iter().filter_map(Value::as_str))));
+        };
         let api = self.api.lock();
         let data = self.volume(api.get("persistentvolumeclaims", claim)?);
         let secret = api.get("secrets", spec["volumes"][1]["secret"]["secretName"].as_str()?)?.clone();
@@ -231,18 +240,13 @@ impl Kubelet {
                 .replace("/certificates", &certificates.to_string_lossy())
                 .replace("/data", &data.to_string_lossy())
         };
-        let mut command = command(program(&container["image"], container["command"][0].as_str()?)?);
         command.args(container["args"].as_array()?.iter().map(here)).env("KVSERVER_STORAGE_DATA", &data);
         // Heartbeats may be late while other tests are running.
         command.env("KVSERVER_RAFT_ELECTION_TIMEOUT", "1s");
         for one in container["env"].as_array()? {
             command.env(one["name"].as_str()?, here(&one["value"]));
         }
-        let says = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
-        Some(
-            Process::start(&mut command, says.expect("the output file is created"))
-                .expect("the program starts"),
-        )
+        Some(start(&mut command))
     }
 }
 

@@ -1,0 +1,99 @@
+//! Questions about the observed state that all parts of the plan ask.
+
+use crate::plan::{Cluster, Desired, Observed, Pod, Record, Stage, Step, Template, Volume, WaitReason};
+use raftlab_types::Server;
+use std::collections::BTreeSet;
+
+/// The state of a cluster that has a record.
+pub(super) struct Situation<'a> {
+    pub(super) seen: &'a Observed,
+    pub(super) wanted: &'a Desired,
+    pub(super) record: &'a Record,
+    pub(super) cluster: &'a Cluster,
+}
+
+impl Situation<'_> {
+    /// Returns the step that changes the record. Exactly the servers with a volume then have a template.
+    pub(super) fn write(&self, change: impl FnOnce(&mut Record)) -> Step {
+        let mut record = self.record.clone();
+        change(&mut record);
+        record.templates.retain(|server, _| record.volumes.contains_key(server));
+        for server in record.volumes.keys() {
+            record.templates.entry(*server).or_insert_with(|| self.template(*server).clone());
+        }
+        Step::Write(record)
+    }
+
+    /// Returns what a server runs. A new server gets a template that is known to work, if there is one.
+    pub(super) fn template(&self, server: Server) -> &Template {
+        let known =
+            |server: Server| self.record.templates.get(&server).or_else(|| Some(&self.pod(server)?.template));
+        let wanted = &self.wanted.template;
+        known(server)
+            .or_else(|| {
+                self.seen.pods.values().any(|pod| pod.ready && pod.template == *wanted).then_some(wanted)
+            })
+            .or_else(|| Some(&self.pod(self.cluster.leader?)?.template))
+            .or_else(|| self.record.volumes.keys().find_map(|other| known(*other)))
+            .unwrap_or(wanted)
+    }
+
+    pub(super) fn pod(&self, server: Server) -> Option<&Pod> {
+        self.seen.pods.get(&server)
+    }
+
+    pub(super) fn is_running(&self, server: Server) -> bool {
+        self.pod(server).is_some_and(|pod| pod.running && !pod.terminating)
+    }
+
+    pub(super) fn is_ready(&self, server: Server) -> bool {
+        self.pod(server).is_some_and(|pod| pod.ready && !pod.terminating)
+    }
+
+    /// Returns the next step in stopping a server, if it has a pod.
+    pub(super) fn stop(&self, server: Server) -> Option<Step> {
+        let is_stopping = self.pod(server)?.terminating;
+        Some(if is_stopping { Step::Wait(WaitReason::Pod(server)) } else { Step::DeletePod(server) })
+    }
+
+    /// Returns a server's volume. A different volume with the same name does not count.
+    pub(super) fn volume(&self, server: Server) -> Option<&Volume> {
+        self.seen.volumes.get(&server).filter(|volume| self.record.volumes.get(&server) == Some(&volume.uid))
+    }
+
+    /// Returns whether a server's volume exists and is not being deleted.
+    pub(super) fn has_volume(&self, server: Server) -> bool {
+        self.volume(server).is_some_and(|volume| !volume.terminating)
+    }
+
+    pub(super) fn is_member(&self, server: Server) -> bool {
+        self.cluster.voters.contains(&server) || self.cluster.learners.contains(&server)
+    }
+
+    pub(super) fn is_newcomer(&self, server: Server) -> bool {
+        self.record.newcomer.is_some_and(|newcomer| newcomer.server == server)
+    }
+
+    /// Returns the known voters.
+    pub(super) fn voters(&self) -> BTreeSet<Server> {
+        if self.cluster.voters.is_empty() && self.record.stage == Stage::Servers {
+            (1..=self.record.founders.0).map(Server).collect()
+        } else {
+            self.cluster.voters.clone()
+        }
+    }
+
+    pub(super) fn lost_voters(&self) -> Vec<Server> {
+        self.voters().into_iter().filter(|voter| !self.has_volume(*voter)).collect()
+    }
+
+    /// Transfers leadership if this server is the leader and another one can take over.
+    pub(super) fn hand_over(&self, from: Server) -> Option<Step> {
+        self.cluster.leader.filter(|leader| *leader == from)?;
+        let is_fit = |server: &Server| *server != from && self.has_volume(*server) && self.is_ready(*server);
+        // Prefer a server that is already up to date, so that leadership is not transferred again.
+        let others = self.cluster.voters.iter().copied().filter(is_fit);
+        let to = others.min_by_key(|server| (*self.template(*server) != self.wanted.template, *server))?;
+        Some(Step::Transfer { from, to })
+    }
+}

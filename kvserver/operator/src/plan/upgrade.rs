@@ -1,0 +1,104 @@
+//! Gives the servers the desired image and settings, one at a time.
+//!
+//! A server's turn begins when the record assigns it the new template. Until then, its pod is recreated from the old
+//! one, so a template that does not work stops at most one server.
+
+use super::situation::Situation;
+use crate::plan::{Failure, Problem, Stage, Step, Task, Template, WaitReason};
+use raftlab_types::Server;
+
+impl Situation<'_> {
+    /// Records the templates of servers that version 0.1 created.
+    pub(super) fn adopt_templates(&self) -> Option<Step> {
+        (!self.record.templates.keys().eq(self.record.volumes.keys())).then(|| self.write(|_| {}))
+    }
+
+    pub(super) fn failure(&self, server: Server) -> Option<Failure> {
+        match self.pod(server) {
+            Some(pod) => pod.failure,
+            None => self.seen.refused.contains(&server).then_some(Failure::Placement),
+        }
+    }
+
+    /// Returns whether a server's pod was created from an earlier template than the recorded one.
+    pub(super) fn needs_restart(&self, server: Server) -> bool {
+        self.pod(server).is_some_and(|pod| pod.template != *self.template(server))
+    }
+
+    /// Changes the template of a server that cannot run, in situations that would keep `roll_out` from being reached:
+    /// too few servers can run to elect a leader, or the server is about to join.
+    pub(super) fn repair(&self) -> Option<Step> {
+        let servers = || self.record.volumes.keys().copied().filter(|server| self.has_volume(*server));
+        let can_run =
+            servers().filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server)).count();
+        let size = Some(self.voters().len()).filter(|size| *size > 0).unwrap_or(self.record.volumes.len());
+        // The first election needs all initial members.
+        let is_down =
+            self.cluster.leader.is_none() && (can_run * 2 <= size || self.record.stage == Stage::Servers);
+        servers().filter(|server| is_down || self.is_newcomer(*server)).find_map(|server| {
+            let (old, mut new) = (self.template(server), self.wanted.template.clone());
+            if self.failure(server)? == Failure::Placement {
+                new.image.clone_from(&old.image);
+            }
+            let has_change = |other: &Server| {
+                let its = self.template(*other);
+                its.image == new.image && old.image != new.image
+                    || its.settings == new.settings && old.settings != new.settings
+            };
+            // If other servers already have the change, it must have worked for one of them.
+            let mut earlier = servers().filter(has_change).peekable();
+            let may_work = earlier.peek().is_none()
+                || earlier.any(|other| self.is_running(other) && !self.needs_restart(other));
+            (new != *old && may_work).then(|| self.assign(server, new.clone()))
+        })
+    }
+
+    pub(super) fn roll_out(&self) -> Option<Step> {
+        let voters = || self.cluster.voters.iter().copied().rev();
+        if let Some(stopping) = voters().find(|server| self.pod(*server).is_some_and(|pod| pod.terminating)) {
+            return Some(Step::Wait(WaitReason::Pod(stopping)));
+        }
+        let is_assigned = |server: Server| *self.template(server) == self.wanted.template;
+        if let Some(next) = voters().find(|server| is_assigned(*server) && self.needs_restart(*server)) {
+            return Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)));
+        }
+        // A server that fails with an earlier template may need the new one, so do not wait for it.
+        let is_starting = |server: Server| !self.is_running(server) && self.failure(server).is_none();
+        let must_wait = |server: &Server| {
+            if is_assigned(*server) { !self.is_ready(*server) } else { is_starting(*server) }
+        };
+        if let Some(starting) = voters().find(must_wait) {
+            return Some(Step::Wait(WaitReason::Starting(starting)));
+        }
+        // An interrupted turn is finished first. Unhealthy servers come next, and the leader last.
+        let next = voters().filter(|server| !is_assigned(*server)).min_by_key(|server| {
+            let is_leader = Some(*server) == self.cluster.leader;
+            (!self.needs_restart(*server), self.is_running(*server), self.is_ready(*server), is_leader)
+        })?;
+        Some(self.assign(next, self.wanted.template.clone()))
+    }
+
+    /// Records a server's new template. Before the first server gets an image, checks it and takes a backup.
+    fn assign(&self, server: Server, template: Template) -> Step {
+        if self.record.templates.values().all(|known| known.image != template.image) {
+            match self.seen.image_check {
+                Task::None => return Step::CheckImage,
+                Task::Running => return Step::Wait(WaitReason::ImageCheck),
+                Task::Failed => return Step::Stop(Problem::ImageUnusable),
+                Task::Complete => {}
+            }
+            match self.seen.backup {
+                _ if !self.wanted.backup || self.cluster.leader.is_none() => {}
+                Task::None => return Step::Backup,
+                Task::Running => return Step::Wait(WaitReason::Backup),
+                Task::Failed => return Step::Stop(Problem::BackupFailed),
+                Task::Complete => {}
+            }
+        }
+        self.write(|record| drop(record.templates.insert(server, template)))
+    }
+
+    fn restart(&self, server: Server) -> Step {
+        if self.cluster.voters.len() > 2 { Step::DeletePod(server) } else { Step::Interrupt(server) }
+    }
+}

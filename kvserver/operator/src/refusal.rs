@@ -1,0 +1,229 @@
+//! Explains why Kubernetes refuses an object or cannot run it, and what to do about it.
+//!
+//! Kubernetes has no machine-readable causes for most refusals, so they are recognized by their text. An unknown text is
+//! still reported, with a general remedy.
+
+use crate::plan::Failure;
+use k8s_openapi::api::core::v1::{ContainerState, Event, Pod};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use std::fmt;
+
+/// A problem that only a user can solve.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The reason of the `Refused` condition and of the event.
+    pub reason: &'static str,
+    /// What failed, why, and what to do.
+    pub message: String,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+/// The reason for exceeding a quota.
+pub(crate) const QUOTA_EXCEEDED: &str = "QuotaExceeded";
+/// The reason for an object that belongs to somebody else.
+pub(crate) const NAME_TAKEN: &str = "NameTaken";
+
+impl Refusal {
+    /// Returns a refusal by the operator or the servers.
+    pub(crate) fn general(message: String) -> Refusal {
+        Refusal { reason: "CannotBeDone", message }
+    }
+
+    /// Explains an error from the API server, unless it is temporary. `action` is, for example, "create Pod kv-s1".
+    pub(crate) fn from_api(action: &str, code: u16, text: &str) -> Option<Refusal> {
+        let has = |words: &str| text.contains(words);
+        let is_volume = action.contains("PersistentVolumeClaim");
+        let (reason, remedy) = match code {
+            // Both end by themselves: the first while a quota or a namespace is new, the second with the namespace.
+            403 if has("status unknown for quota") || has("being terminated") => return None,
+            403 if has("exceeded quota") && is_volume => {
+                (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.storage.size")
+            }
+            403 if has("exceeded quota") && (has("cpu=") || has("memory=")) => {
+                (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.resources")
+            }
+            403 if has("exceeded quota") => (QUOTA_EXCEEDED, "Raise the namespace's quota"),
+            403 if has("failed quota") => ("ResourcesRequired", "Set these values in spec.resources"),
+            403 if has("PodSecurity") => (
+                "PodSecurity",
+                "The pods meet the `restricted` profile of Kubernetes 1.34; enforce that version",
+            ),
+            403 if has(" cannot ") && has(" resource ") => {
+                ("Forbidden", "Apply the manifests of this version of the operator, which include its role")
+            }
+            400 | 403 | 422 if has("webhook") || has("AdmissionPolicy") => {
+                ("AdmissionDenied", "Change the spec to meet that policy, or exempt this cluster from it")
+            }
+            400 | 403 | 422 if is_volume => ("InvalidStorage", "Correct spec.storage; a valid size is 10Gi"),
+            400 | 403 | 422 if action.contains("Pod ") => {
+                ("InvalidPod", "Correct spec.resources or spec.image")
+            }
+            400 | 403 | 422 => ("Forbidden", "Ask the administrator of the namespace to allow it"),
+            _ => return None,
+        };
+        // The API server repeats the object's name before the cause.
+        let marks = ["is forbidden: ", "is invalid: ", "cannot be handled as a PersistentVolumeClaim: "];
+        let cause = marks.iter().find_map(|mark| text.split_once(mark)).map_or(text, |(_, cause)| cause);
+        Some(Refusal { reason, message: format!("Cannot {action}: {}. {remedy}", sentence(cause)) })
+    }
+
+    pub(crate) fn name_taken(kind: &str, name: &str, owner: Option<&String>) -> Refusal {
+        let message = match owner {
+            Some(owner) => format!(
+                "Cannot create {kind} {name}: the cluster {owner} uses that name. Give this cluster another name"
+            ),
+            None => format!(
+                "Cannot create {kind} {name}: one exists that does not belong to this cluster. Rename it, or give \
+                 this cluster another name"
+            ),
+        };
+        Refusal { reason: NAME_TAKEN, message }
+    }
+
+    /// Explains why a volume claim is still pending, based on its events.
+    pub(crate) fn from_claim_events(claim: &str, events: &[Event]) -> Option<Refusal> {
+        let is_failure =
+            |event: &&Event| matches!(event.reason.as_deref(), Some("ProvisioningFailed" | "FailedBinding"));
+        let latest = events.iter().filter(is_failure).max_by_key(|event| event.last_timestamp.clone())?;
+        let cause = sentence(latest.message.as_deref()?);
+        let (reason, remedy) = if cause.contains("storageclass") || cause.contains("no storage class") {
+            ("StorageClassNotFound", "Set spec.storage.class to one that `kubectl get storageclass` lists")
+        } else {
+            ("ProvisioningFailed", "Provide the storage, or change spec.storage")
+        };
+        Some(Refusal { reason, message: format!("Volume {claim} has no storage: {cause}. {remedy}") })
+    }
+
+    /// Explains why a pod cannot run, unless it is merely starting.
+    pub(crate) fn from_pod(pod: &Pod) -> Option<Refusal> {
+        let (name, spec) = (pod.name_any(), pod.spec.as_ref()?);
+        let image = spec.containers.first()?.image.as_deref()?;
+        let cause = pod_problem(pod).unwrap_or_default();
+        let (reason, message) = match failure(pod)? {
+            // The volume's own events have the cause, and usually it only takes a moment.
+            Failure::Placement if cause.contains("unbound immediate PersistentVolumeClaims") => return None,
+            Failure::Placement => (
+                "Unschedulable",
+                format!("No node can run {name}: {cause}. Add or uncordon a node, or lower spec.resources"),
+            ),
+            Failure::Image => match missing_program(pod) {
+                Some(program) => (
+                    "ImageUnusable",
+                    format!(
+                        "Image {image} does not contain `{program}`. Set spec.image to an image that does"
+                    ),
+                ),
+                None => (
+                    "ImageUnusable",
+                    format!(
+                        "Cannot pull image {image}: {cause}. Correct spec.image, or make the image available"
+                    ),
+                ),
+            },
+            Failure::Crash => (
+                "Crashing",
+                format!(
+                    "{name} exits with image {image}: {cause}. See `kubectl logs {name}`; if a change to the spec \
+                     caused this, undo it"
+                ),
+            ),
+        };
+        Some(Refusal { reason, message })
+    }
+}
+
+/// Returns text on one line and without a final period.
+fn sentence(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
+}
+
+/// Returns each container's name with its current and previous state.
+fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
+    let all = pod
+        .status
+        .iter()
+        .flat_map(|status| status.init_container_statuses.iter().chain(&status.container_statuses).flatten());
+    let stopped =
+        all.filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
+    stopped.flat_map(|container| {
+        container.state.iter().chain(&container.last_state).map(|state| (container.name.as_str(), state))
+    })
+}
+
+/// Returns the program that the container runtime did not find. Containers are named after their programs.
+fn missing_program(pod: &Pod) -> Option<&str> {
+    container_states(pod).find_map(|(program, state)| {
+        let text = state.terminated.as_ref().and_then(|ended| ended.message.as_ref());
+        let text = text.or_else(|| state.waiting.as_ref()?.message.as_ref())?;
+        (text.contains("executable file") && text.contains("not found")).then_some(program)
+    })
+}
+
+/// Returns why a pod does not run, unless it is merely starting.
+pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
+    let pull_errors = ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
+    let cannot_pull = |state: &ContainerState| {
+        state
+            .waiting
+            .as_ref()
+            .and_then(|waiting| waiting.reason.as_deref())
+            .is_some_and(|why| pull_errors.contains(&why))
+    };
+    if missing_program(pod).is_some() || container_states(pod).any(|(_, state)| cannot_pull(state)) {
+        Some(Failure::Image)
+    } else if pod.metadata.deletion_timestamp.is_some() {
+        None
+    } else if container_states(pod)
+        .any(|(_, state)| state.terminated.as_ref().is_some_and(|end| end.exit_code != 0))
+    {
+        Some(Failure::Crash)
+    } else {
+        unscheduled(pod).map(|_| Failure::Placement)
+    }
+}
+
+fn unscheduled(pod: &Pod) -> Option<&str> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let text =
+        conditions.find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.as_deref()?;
+    // The rest describes which pods could be preempted.
+    text.split(" preemption:").next()
+}
+
+/// A pod that is still terminating this many seconds after its grace period is assumed to be on an unresponsive node.
+const TERMINATION_SLACK_SECONDS: i64 = 60;
+
+/// Returns the reason Kubernetes gives for a pod failing to run or to terminate, falling back to its program's last
+/// output.
+pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
+    let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
+    let deadline = pod.metadata.deletion_timestamp.as_ref().map(|time| time.0.as_second());
+    if let (Some(node), Some(deadline)) = (node, deadline)
+        && Timestamp::now().as_second() > deadline + TERMINATION_SLACK_SECONDS
+    {
+        return Some(format!(
+            "its node {node} is not responding. If the node is permanently lost, run: kubectl delete node {node}"
+        ));
+    }
+    let ended = container_states(pod).find_map(|(_, state)| {
+        let end = state.terminated.as_ref().filter(|end| end.exit_code != 0)?;
+        // The output of a program that was killed does not say why.
+        end.reason
+            .as_deref()
+            .filter(|why| *why == "OOMKilled")
+            .or(end.message.as_deref())
+            .or(end.reason.as_deref())
+    });
+    let waiting = container_states(pod).find_map(|(_, state)| {
+        let waiting = state.waiting.as_ref()?;
+        waiting.message.as_deref().or(waiting.reason.as_deref())
+    });
+    // The last line contains the error.
+    Some(sentence(ended.or(waiting).or_else(|| unscheduled(pod))?.trim().lines().last()?))
+}

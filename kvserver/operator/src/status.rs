@@ -1,0 +1,153 @@
+//! Writes the resource's status and its events.
+
+use crate::api::{Api, StepError};
+use crate::objects::is_unused;
+use crate::observation::Observation;
+use crate::plan::{Stage, Step};
+use crate::refusal::Refusal;
+use crate::report::{NO_STEP, StepMessage};
+use crate::resource::{Condition, RaftCluster, SAFE, Status, is_for_lessons};
+use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::jiff::Timestamp;
+use kube::{Resource, ResourceExt};
+use serde_json::json;
+
+/// Writes the status if it has changed, and emits an event for each new message. `round` is what the operator has
+/// observed and decided; without it, the status keeps what it says about the servers.
+pub(crate) async fn publish(
+    api: &Api,
+    resource: &mut RaftCluster,
+    round: Option<(&Observation, &Step)>,
+    (step, message): StepMessage,
+    refusal: Option<&Refusal>,
+) -> Result<(), StepError> {
+    let old = resource.status.clone().unwrap_or_default();
+    let mut status = Status {
+        phase: "Stopped".to_owned(),
+        mode: if is_for_lessons() { &resource.spec.mode } else { SAFE }.to_owned(),
+        step: step.to_owned(),
+        observed_generation: resource.metadata.generation.unwrap_or_default(),
+        message,
+        ..old.clone()
+    };
+    if let Some((look, step)) = round {
+        let cluster = look.observed.cluster.as_ref();
+        let founded = look.observed.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
+        status.phase = match step {
+            Step::Stop(_) => "Stopped",
+            _ if !founded => "Creating",
+            Step::Done => "Ready",
+            _ => "Changing",
+        }
+        .to_owned();
+        status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
+        status.leader =
+            cluster.and_then(|cluster| cluster.leader).map(|leader| leader.to_string()).unwrap_or_default();
+        status.kept = kept(look);
+    }
+    if status.leader.is_empty() {
+        status.leader = NO_STEP.to_owned();
+    }
+    let has_leader = status.leader != NO_STEP;
+    let (reason, refused) =
+        refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
+    let warning = size_warning(resource.spec.replicas).unwrap_or_default();
+    let writes = if has_leader { "The cluster accepts writes" } else { "There is no leader" };
+    status.conditions = vec![
+        condition(&old, "Ready", has_leader, "Leader", writes),
+        condition(&old, "Refused", refusal.is_some(), reason, refused),
+        condition(&old, "Warning", !warning.is_empty(), "EvenSize", &warning),
+    ];
+    status.problem = if refusal.is_some() { refused } else { &warning }.to_owned();
+    if status == old {
+        return Ok(());
+    }
+    api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
+    if status.message != old.message && status.message != refused {
+        let reason = if status.step == NO_STEP { &status.phase } else { &status.step };
+        emit(api, resource, "Normal", reason, &status.message).await;
+    }
+    for new in status.conditions[1..].iter().filter(|new| new.status == "True") {
+        if !old.conditions.iter().any(|old| old.kind == new.kind && old.message == new.message) {
+            emit(api, resource, "Warning", &new.reason, &new.message).await;
+        }
+    }
+    resource.status = Some(status);
+    Ok(())
+}
+
+fn size_warning(size: u8) -> Option<String> {
+    match size {
+        2 => Some("With 2 servers, writes stop if either one fails. Set spec.replicas to 3".to_owned()),
+        4.. if size.is_multiple_of(2) => Some(format!(
+            "{size} servers tolerate no more failures than {}, but need a larger majority. Use an odd number",
+            size - 1
+        )),
+        _ => None,
+    }
+}
+
+/// Lists the objects that would remain if the resource were deleted now.
+fn kept(look: &Observation) -> Vec<String> {
+    let recorded = |server| look.observed.record.as_ref()?.volumes.get(server);
+    let volumes = look.volumes.iter().map(|(server, claim)| {
+        let purpose = if recorded(server) == claim.uid().as_ref() {
+            format!("the data of {server}")
+        } else {
+            "no longer used, but may hold data. Delete it when you do not need it".to_owned()
+        };
+        (claim, purpose)
+    });
+    let volumes = volumes.chain(look.backup_volume.iter().map(|claim| (claim, "backups".to_owned())));
+    let remaining =
+        volumes.filter(|(claim, _)| claim.metadata.deletion_timestamp.is_none() && !is_unused(claim));
+    let name = &look.name;
+    remaining
+        .map(|(claim, purpose)| format!("persistentvolumeclaim/{}: {purpose}", claim.name_any()))
+        .chain([
+            format!("configmap/{name}-record: which volume belongs to which server"),
+            format!("secret/{name}-certificates: the certificates of servers and clients"),
+            format!("secret/{name}-authority: the certificate authority"),
+        ])
+        .collect()
+}
+
+fn condition(old: &Status, kind: &str, holds: bool, reason: &str, message: &str) -> Condition {
+    let status = if holds { "True" } else { "False" };
+    let before = old.conditions.iter().find(|before| before.kind == kind && before.status == status);
+    let since = before.map_or_else(|| now().to_string(), |before| before.last_transition_time.clone());
+    Condition {
+        kind: kind.to_owned(),
+        status: status.to_owned(),
+        reason: reason.to_owned(),
+        message: message.to_owned(),
+        last_transition_time: since,
+    }
+}
+
+/// Returns the current time in whole seconds, the precision that Kubernetes uses.
+fn now() -> Timestamp {
+    let now = Timestamp::now();
+    Timestamp::from_second(now.as_second()).unwrap_or(now)
+}
+
+async fn emit(api: &Api, resource: &RaftCluster, kind: &str, reason: &str, message: &str) {
+    tracing::info!("{}: {message}", resource.name_any());
+    let number = Timestamp::now().as_microsecond();
+    let event = json!({
+        "metadata": { "name": format!("{}.{number:x}", resource.name_any()) },
+        "involvedObject": resource.object_ref(&()),
+        "type": kind,
+        "reason": reason,
+        "message": message,
+        "source": { "component": "kv-operator" },
+        "firstTimestamp": now().to_string(),
+        "lastTimestamp": now().to_string(),
+        "count": 1,
+    });
+    let event: Event = serde_json::from_value(event).expect("the JSON matches the Kubernetes schema");
+    // Events are informational, so continue if this fails.
+    if let Err(why) = api.create(&event).await {
+        tracing::warn!("{why}");
+    }
+}

@@ -1,0 +1,96 @@
+//! Checks that the operator reaches the desired state, or stops for a good reason.
+
+use super::{Object, World, failure};
+use operator::plan::{Observed, Problem, Stage, Step, plan};
+use raftlab_types::Server;
+
+impl World {
+    /// Runs a single operator that observes everything at once, until nothing changes. Returns all intermediate states.
+    ///
+    /// # Panics
+    /// Panics if the result is not the desired state.
+    pub(crate) fn settle(&self, known: &dyn Fn(&World) -> bool) -> Vec<World> {
+        let mut way = vec![self.clone()];
+        loop {
+            let world = way.last().expect("the path is not empty");
+            assert!(way.len() < 200, "the operator does not terminate: {:#?}", &way[190..]);
+            if known(world) {
+                return way;
+            }
+            match world.events().into_iter().next().or_else(|| world.after_next_step()) {
+                Some(next) => way.push(next),
+                None => return way,
+            }
+        }
+    }
+
+    fn after_next_step(&self) -> Option<World> {
+        let step = plan(&Observed { cluster: self.query_servers(), ..self.observe() }, &self.wanted());
+        let mut next = self.clone();
+        next.act(&step, &self.step_basis(&step));
+        if next != *self {
+            return Some(next);
+        }
+        // Kubernetes refuses an object until the operator can do nothing else.
+        if self.refusing.is_some() || !self.refused.is_empty() && !self.spec.is_oversized {
+            self.check_others_run();
+            return Some(World { refusing: None, refused: Default::default(), ..next });
+        }
+        match step {
+            Step::Done => self.check_done(),
+            Step::Stop(Problem::MajorityLost(left)) => {
+                let left = self.check_majority_lost(&left).filter(|_| self.recover.is_none())?;
+                return Some(World { recover: Some((left, false)), ..next });
+            }
+            Step::Wait(_) | Step::Stop(Problem::ImageUnusable)
+                if failure(self.spec.image).is_some() || self.spec.is_oversized || self.spec.lacks_class =>
+            {
+                let is_founded = self.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
+                assert!(
+                    !is_founded || self.leader.is_some(),
+                    "the operator stops too many servers: {self:#?}"
+                );
+            }
+            step => panic!("{step:?} has no effect: {self:#?}"),
+        }
+        None
+    }
+
+    /// Checks that a refusal holds back no other member.
+    fn check_others_run(&self) {
+        for voter in self.voters.iter().filter(|voter| self.volumes.contains_key(voter)) {
+            let is_refused = self.refused.contains(voter) || self.refusing == Some(Object::Pod(*voter));
+            assert!(is_refused || self.pods.contains_key(voter), "{voter} was not started: {self:#?}");
+        }
+    }
+
+    fn check_done(&self) {
+        let current = self.pods.values().all(|pod| pod.image == self.spec.image);
+        assert!(
+            self.voters.len() == usize::from(self.spec.size)
+                && self.voters.iter().eq(self.pods.keys())
+                && current,
+            "the result is not the desired state: {self:#?}"
+        );
+        assert!(
+            self.recover.is_some() || self.voters.iter().eq(self.volumes.keys()),
+            "a volume is left behind: {self:#?}"
+        );
+    }
+
+    /// Returns a server that still has its volume.
+    fn check_majority_lost(&self, left: &[Server]) -> Option<Server> {
+        let has_disk = |voter: &&Server| {
+            let disk = self.volumes.get(voter).map(|volume| volume.disk);
+            disk.is_some_and(|disk| self.known_disks.get(voter).is_none_or(|met| *met == disk))
+        };
+        let count = self.voters.iter().filter(has_disk).count();
+        assert!(count * 2 <= self.voters.len(), "stopped without a reason: {self:#?}");
+        // Before the cluster exists, only failures can take its volumes.
+        assert!(
+            !self.voters.is_empty() || self.has_lost_volumes,
+            "replaced volumes count as lost: {self:#?}"
+        );
+        left.first().copied().filter(|left| self.voters.contains(left))
+    }
+}
