@@ -39,10 +39,12 @@ pub(crate) async fn execute_step(
             delete_pod(api, look, *server).await
         }
         Step::Interrupt(server) => delete_pod(api, look, *server).await,
-        Step::DeleteVolume(server) => match look.volumes.get(server) {
-            Some(volume) => api.delete(volume, true).await,
-            None => Ok(()),
-        },
+        Step::DeleteVolume(server) if is_record_unchanged(api, objects, look).await? => {
+            match look.volumes.get(server) {
+                Some(volume) => api.delete(volume, true).await,
+                None => Ok(()),
+            }
+        }
         Step::Transfer { to, .. } => Ok(look.servers.transfer(*to).await?),
         Step::Join(server, replaces) if is_record_unchanged(api, objects, look).await? => {
             Ok(look.servers.join(*server, objects.address(*server), *replaces).await?)
@@ -60,6 +62,7 @@ pub(crate) async fn execute_step(
             api.create(&objects.recovery_pod(*server, given, &template(server))).await
         }
         Step::CreateVolume(_)
+        | Step::DeleteVolume(_)
         | Step::CreatePod(..)
         | Step::Join(..)
         | Step::Wait(_)

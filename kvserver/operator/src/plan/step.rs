@@ -18,7 +18,7 @@ pub enum Step {
     /// Delete the observed pod even though the cluster will be unavailable until it restarts. With one or two servers,
     /// this cannot be avoided.
     Interrupt(Server),
-    /// Delete the observed volume, unless it has changed since it was read.
+    /// Delete the observed volume, unless it or the record has changed since it was read.
     DeleteVolume(Server),
     /// Transfer leadership to another server.
     Transfer {

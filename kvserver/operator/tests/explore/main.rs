@@ -52,7 +52,7 @@ fn decide(before: &World, now: &World, seen: Observed) -> Operator {
 
 /// Explores all states, starting from cluster creation. Prints the number of states.
 fn explore(size: u8, together: usize, future: Disruptions) {
-    let first = (World::new(Spec::new(size, 0), future), [Operator::Idle, Operator::Idle]);
+    let first = (World::new(Spec::new(size, 0), future, together), [Operator::Idle, Operator::Idle]);
     let (mut found, mut open) = (HashSet::from([first.clone()]), vec![first]);
     let mut settled: HashSet<World> = HashSet::new();
     while let Some(state) = open.pop() {
@@ -110,6 +110,7 @@ fn a_refused_object_holds_back_nothing_else() {
 fn volumes_without_storage_are_replaced_when_the_class_changes() {
     let without_class = Spec { lacks_class: true, ..Spec::new(2, 0) };
     explore_all(1, &Disruptions { late_bindings: 1, ..changes(&[without_class, Spec::new(2, 0)]) });
+    explore(3, 1, changes(&[Spec { size: 3, ..without_class }, Spec::new(3, 0)]));
 }
 
 #[test]

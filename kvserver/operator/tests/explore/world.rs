@@ -106,7 +106,9 @@ pub(crate) struct World {
     voters: BTreeSet<Server>,
     learner: Option<Newcomer>,
     leader: Option<Server>,
-    has_lost_volumes: bool,
+    /// Whether the cluster may lack volumes before it exists: because of a failure, or because one operator recorded an
+    /// empty volume while another, which had read a later spec, deleted it.
+    may_lack_volumes: bool,
     /// The images with which a server has started.
     started: BTreeSet<u8>,
     /// The images that have been checked, and those before which a backup was taken.
@@ -139,8 +141,10 @@ impl World {
             }
             Step::Backup | Step::CheckImage => glimpse.spec.image = self.spec.image,
             Step::DeletePod(server) | Step::Interrupt(server) | Step::DeleteVolume(server) => {
-                glimpse.volume =
-                    self.volumes.get(server).copied().filter(|_| matches!(step, Step::DeleteVolume(_)));
+                if let Step::DeleteVolume(_) = step {
+                    (glimpse.record, glimpse.volume) =
+                        (self.record.clone(), self.volumes.get(server).copied());
+                }
                 (glimpse.pod, glimpse.made) =
                     (self.pods.get(server).copied(), self.created.get(server).copied());
             }
@@ -163,8 +167,8 @@ impl World {
         }
     }
 
-    pub(crate) fn new(spec: Spec, future: Disruptions) -> World {
-        World { spec, future, ..World::default() }
+    pub(crate) fn new(spec: Spec, future: Disruptions, operators: usize) -> World {
+        World { spec, future, may_lack_volumes: operators > 1, ..World::default() }
     }
 
     /// Returns whether the counters are still low enough that exploring further can lead to new states.
@@ -300,7 +304,8 @@ impl World {
             }
             Step::DeleteVolume(server)
                 if self.is_unchanged(*server, before)
-                    && self.volumes.get(server) == before.volume.as_ref() =>
+                    && self.volumes.get(server) == before.volume.as_ref()
+                    && self.record == before.record =>
             {
                 let learner = self.learner.is_some_and(|newcomer| newcomer.server == *server);
                 assert!(!self.voters.contains(server) && !learner, "deleted the volume of member {server}");

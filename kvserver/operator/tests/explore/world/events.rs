@@ -78,7 +78,7 @@ impl World {
         for server in self.volumes.keys().filter(|_| self.future.losses > 0) {
             then(&|world| {
                 world.future.losses -= 1;
-                world.has_lost_volumes = true;
+                world.may_lack_volumes = true;
                 world.volumes.remove(server);
                 world.lose_pod(*server);
             });
@@ -86,7 +86,7 @@ impl World {
         for server in self.volumes.keys().filter(|_| self.future.deletions > 0) {
             then(&|world| {
                 world.future.deletions -= 1;
-                world.has_lost_volumes = true;
+                world.may_lack_volumes = true;
                 world.volumes.get_mut(server).expect("the volume exists").ends = true;
             });
         }

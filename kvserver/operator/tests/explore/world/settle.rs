@@ -86,9 +86,8 @@ impl World {
         };
         let count = self.voters.iter().filter(has_disk).count();
         assert!(count * 2 <= self.voters.len(), "stopped without a reason: {self:#?}");
-        // Before the cluster exists, only failures can take its volumes.
         assert!(
-            !self.voters.is_empty() || self.has_lost_volumes,
+            !self.voters.is_empty() || self.may_lack_volumes,
             "replaced volumes count as lost: {self:#?}"
         );
         left.first().copied().filter(|left| self.voters.contains(left))
