@@ -65,7 +65,7 @@ pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
     file.seek(SeekFrom::Start(0))?;
     if whole < TITLE.len() as u64 || file.read_exact(&mut title).is_err() || title != TITLE {
         return Err(wrong(
-            "not a backup file. `kv backup` creates backups; use `kv import` to load an export",
+            "not a backup file. `kv backup` and `etcdctl snapshot save` create backups; use `kv import` to load an export",
         ));
     }
     let cut = "the backup is truncated or corrupted. Use another copy";

@@ -382,6 +382,8 @@ pub trait NodeRpc {
     ) -> Result<Pairs, NodeError>;
     /// Returns how many [`Command`] variants this server can decode. Later versions only append new variants.
     async fn known_commands() -> u32;
+    /// Like `pairs`, as of an earlier revision.
+    async fn pairs_at(prefix: Bytes, after: Option<Bytes>, revision: Revision) -> StoreResult<Pairs>;
 }
 
 /// A client for the [`NodeRpc`] calls of one server.

@@ -2,11 +2,13 @@
 
 use crate::bytes::bytes_parser;
 use crate::keys::Value;
+use crate::reads::Selection;
 use crate::requester::{RESPONSE_TIMEOUT, Requester};
 use crate::service::ServiceCommand;
 use crate::store::KeySelection;
+use crate::subcommands::{ClusterCommand, LeaseCommand, TlsCommand};
 use crate::{
-    Failure, backup, cluster, keys, load, lock, servers, service, show, status, store, tls, transfer,
+    Failure, backup, cluster, keys, load, lock, restart, servers, service, show, status, store, tls, transfer,
 };
 use clap::{CommandFactory, Parser, Subcommand};
 use kv_cluster::protocol::Consistency;
@@ -37,7 +39,8 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_name = "DIR")]
     tls: Option<PathBuf>,
     /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the lock or for
-    /// leadership (no limit by default; `0s` tries once).
+    /// leadership (no limit by default; `0s` tries once). For `cluster restart`: how long to wait for each server (5m by
+    /// default).
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
     /// Read consistency: `strong` is linearizable, `leader` may be briefly stale after a leader change, `stale` reads
@@ -62,7 +65,7 @@ enum Command {
         #[arg(long, value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
         lease: Option<i64>,
     },
-    /// Print the value of a key.
+    /// Print the value of a key, or list all keys with a prefix.
     Get {
         /// The key.
         #[arg(value_parser = bytes_parser())]
@@ -73,9 +76,12 @@ enum Command {
         /// Print the value unchanged and without a trailing newline, even to a terminal.
         #[arg(long, conflicts_with = "json")]
         raw: bool,
-        /// Print the value as of this revision.
-        #[arg(long, value_name = "REVISION")]
+        /// Read as of this revision.
+        #[arg(long, visible_alias = "revision", value_name = "REVISION")]
         rev: Option<i64>,
+        /// List all keys that start with KEY, like `kv list`.
+        #[arg(long, conflicts_with = "raw")]
+        prefix: bool,
     },
     /// Delete a key, or all keys with a prefix.
     Delete {
@@ -111,6 +117,9 @@ enum Command {
         /// Print one JSON object per line.
         #[arg(long)]
         json: bool,
+        /// Read as of this revision.
+        #[arg(long, visible_alias = "revision", value_name = "REVISION")]
+        rev: Option<i64>,
     },
     /// Write every key to a file, as JSON.
     Export {
@@ -119,6 +128,9 @@ enum Command {
         /// Only include keys with this prefix.
         #[arg(long, default_value = "", value_parser = bytes_parser())]
         prefix: Bytes,
+        /// Export the keys as of this revision. To undo a deletion, import the revision before it.
+        #[arg(long, visible_alias = "rev", value_name = "REVISION")]
+        revision: Option<i64>,
     },
     /// Back up the whole store to a file at a single revision, including leases and history. Use `kvserver restore` to
     /// create a new cluster from the backup.
@@ -220,122 +232,6 @@ enum Command {
     Tls(TlsCommand),
 }
 
-#[derive(Subcommand)]
-enum LeaseCommand {
-    /// Create a lease and print its ID.
-    Grant {
-        /// Time until the lease expires unless it is renewed.
-        #[arg(value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
-        seconds: u32,
-    },
-    /// Renew a lease once.
-    Renew {
-        /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
-        lease: i64,
-    },
-    /// Keep renewing a lease until Ctrl-C.
-    KeepAlive {
-        /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
-        lease: i64,
-    },
-    /// List all leases with their TTL.
-    List {
-        /// Print one JSON object per line.
-        #[arg(long)]
-        json: bool,
-    },
-    /// Revoke a lease and delete its keys.
-    Revoke {
-        /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
-        lease: i64,
-    },
-    /// Show the remaining TTL of a lease.
-    Show {
-        /// The lease ID.
-        #[arg(value_parser = kv_cluster::json::parse_lease_id, allow_hyphen_values = true)]
-        lease: i64,
-    },
-}
-
-#[derive(Subcommand)]
-enum ClusterCommand {
-    /// Add a server that was started with `--cluster-join`. It catches up on all data before it is promoted to voter.
-    Join {
-        /// The new server, for example s4.
-        server: String,
-        /// Address at which servers and clients reach the new server: `host:port`. Not needed for a former member.
-        address: Option<String>,
-        /// Remove this server in the same step, for example because it lost its disk.
-        #[arg(long, value_name = "SERVER")]
-        instead_of: Option<String>,
-    },
-    /// Remove a server. If it is the leader, it transfers leadership first.
-    Leave {
-        /// The server, for example s3.
-        server: String,
-    },
-    /// List the servers as the leader sees them, with their role and lag.
-    Peers {
-        /// Print JSON.
-        #[arg(long)]
-        json: bool,
-    },
-    /// Check whether a server can be stopped safely now. The exit code is 0 for yes and 1 for no.
-    MayStop {
-        /// The server, for example s2.
-        server: String,
-        /// Wait up to --timeout until the server can be stopped.
-        #[arg(long)]
-        wait: bool,
-    },
-    /// Create a new cluster even though some of its initial members are not responding. By default, bootstrapping waits
-    /// for all of them, because a missing server may hold data.
-    Bootstrap {
-        /// All missing servers, for example s1,s4.
-        #[arg(long, required = true, value_delimiter = ',')]
-        without: Vec<String>,
-    },
-    /// Finish an upgrade once all servers run this version. The cluster gains revisions, transactions, watches and
-    /// leases, and cannot be downgraded afterwards.
-    FinalizeUpgrade,
-    /// Transfer leadership, for example before maintenance. Writes are briefly delayed but do not fail.
-    Transfer {
-        /// The new leader, for example s2. Defaults to the most up-to-date server.
-        server: Option<String>,
-    },
-}
-
-#[derive(Subcommand)]
-enum TlsCommand {
-    /// Create a certificate authority and certificates for the servers and for `kv`. Run it again to add servers;
-    /// existing files are kept.
-    Init {
-        /// Directory for the files.
-        #[arg(value_name = "DIR")]
-        folder: PathBuf,
-        /// Servers, each with the host names and IP addresses of its HTTP API: `s1=10.0.0.1,kv1.example`.
-        #[arg(required = true)]
-        servers: Vec<String>,
-        /// Make this user ID the owner of the files, for example 65532 for the `kvserver` container image. By default,
-        /// only you can read the keys.
-        #[cfg(unix)]
-        #[arg(long, value_name = "NUMBER")]
-        owner: Option<u32>,
-    },
-    /// Renew certificates for another ten years, keeping the same keys and certificate authority. The old certificates
-    /// remain valid.
-    Renew {
-        /// Directory containing the certificates.
-        #[arg(value_name = "DIR")]
-        folder: PathBuf,
-        /// Servers to renew (all by default). Host names and addresses after `=` replace the old ones.
-        servers: Vec<String>,
-    },
-}
-
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { servers, cluster: name, tls, timeout, consistency, command } = arguments;
     match command {
@@ -370,7 +266,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let shows_why = matches!(command, Command::Status { .. });
     let done = match command {
         Command::Put { key, value, lease } => keys::put(&asking, key, value, lease).await,
-        Command::Get { key, json, raw, rev: Some(revision) } => {
+        Command::Get { key: prefix, json, rev, prefix: true, .. } | Command::List { prefix, json, rev } => {
+            keys::list(&asking, Selection { prefix: &prefix, how: consistency, revision: rev }, json).await
+        }
+        Command::Get { key, json, raw, rev: Some(revision), .. } => {
             keys::get_at(&asking, key, revision, keys::OutputFormat::new(json, raw)).await
         }
         Command::Txn { json } => store::txn(&asking, json).await,
@@ -399,7 +298,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             lock::elect(&asking, turn(&name, ttl), &value).await
         }
         Command::Elect { name, value: None, .. } => lock::leader(&asking, &name).await,
-        Command::Get { key, json, raw, rev: None } => {
+        Command::Get { key, json, raw, rev: None, .. } => {
             keys::get(&asking, key, consistency, keys::OutputFormat::new(json, raw)).await
         }
         Command::Compact { revision } => store::compact(&asking, revision).await,
@@ -407,9 +306,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Delete { which } => keys::delete(&asking, which.key).await,
         Command::Append { key, value } => keys::append(&asking, key, value).await,
         Command::Cas { key, from, to } => keys::cas(&asking, key, from, to).await,
-        Command::List { prefix, json } => keys::list(&asking, &prefix, consistency, json).await,
-        Command::Export { file, prefix } => {
-            transfer::export(&asking, file.as_deref(), &prefix, consistency).await
+        Command::Export { file, prefix, revision } => {
+            transfer::export(
+                &asking,
+                file.as_deref(),
+                Selection { prefix: &prefix, how: consistency, revision },
+            )
+            .await
         }
         Command::Backup { file } => backup::backup(&asking, &file).await,
         Command::Import { file, delimiter } => transfer::import(&asking, &file, delimiter).await,
@@ -425,6 +328,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             ClusterCommand::Peers { json } => cluster::peers(&asking, json).await,
             ClusterCommand::MayStop { server, wait } => {
                 cluster::may_stop(&asking, asking.resolve_server(&server).await?, wait).await
+            }
+            ClusterCommand::Restart { allow_downtime, command } => {
+                restart::restart(&asking, &command, allow_downtime, timeout).await
             }
             ClusterCommand::Bootstrap { without } => {
                 cluster::bootstrap(&asking, asking.resolve_servers(&without).await?).await

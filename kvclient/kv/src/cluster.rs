@@ -17,7 +17,7 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 1_000;
 /// A server that lags by no more than this many entries catches up almost immediately.
 const MAX_LAG: u64 = 1_000;
 /// Interval between attempts while an operation is in progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) async fn transfer(asking: &Requester, to: Option<Server>) -> Result<(), Failure> {
     let leader = asking.ask(async |node| node.transfer(context(), to).await).await?;
@@ -125,7 +125,19 @@ pub(crate) async fn peers(asking: &Requester, as_json: bool) -> Result<(), Failu
 }
 
 pub(crate) async fn may_stop(asking: &Requester, server: Server, wait: bool) -> Result<(), Failure> {
-    let end = Instant::now() + asking.timeout;
+    match request_stop_permit(asking, server, if wait { asking.timeout } else { Duration::ZERO }).await? {
+        None => print(&format!("yes: the other servers still form a quorum without {server}\n")),
+        Some(why) => Err(Failure::No(format!("no: {why}"))),
+    }
+}
+
+/// Asks for permission to stop a server until it is granted or time is up. Returns the last reason for refusing it.
+pub(crate) async fn request_stop_permit(
+    asking: &Requester,
+    server: Server,
+    within: Duration,
+) -> Result<Option<String>, Failure> {
+    let end = Instant::now() + within;
     loop {
         let asked = asking.cluster.request(async |node| node.may_stop(context(), server).await).await;
         let why = match asked {
@@ -134,11 +146,10 @@ pub(crate) async fn may_stop(asking: &Requester, server: Server, wait: bool) -> 
             // Either there is no leader yet, or the leader runs an earlier version that lacks this call.
             _ => reason_not_to_stop(&leader_status(asking).await?, server)?,
         };
-        match why {
-            None => return print(&format!("yes: the other servers still form a quorum without {server}\n")),
-            Some(why) if !wait || Instant::now() >= end => return Err(Failure::No(format!("no: {why}"))),
-            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
+        if why.is_none() || Instant::now() >= end {
+            return Ok(why);
         }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -178,7 +189,7 @@ fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<Stri
 }
 
 /// Returns the leader's status, which includes its view of all servers.
-async fn leader_status(asking: &Requester) -> Result<NodeStatus, Failure> {
+pub(crate) async fn leader_status(asking: &Requester) -> Result<NodeStatus, Failure> {
     asking
         .ask(async |node| {
             let status = node.status(context()).await?;

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::bytes::{as_text_pair, bytes_parser, quoted};
-use crate::reads::Pages;
+use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
 use crate::show::{escape_line, json, print, print_bytes, value_bytes};
 use clap::Args;
@@ -222,15 +222,10 @@ pub(crate) async fn cas(asking: &Requester, key: Bytes, from: Bytes, to: Bytes) 
     Err(Failure::No(format!("{} {held}; nothing was changed", quoted(&key))))
 }
 
-pub(crate) async fn list(
-    asking: &Requester,
-    prefix: &Bytes,
-    how: Consistency,
-    as_json: bool,
-) -> Result<(), Failure> {
+pub(crate) async fn list(asking: &Requester, selection: Selection<'_>, as_json: bool) -> Result<(), Failure> {
     let width = io::stdout().is_terminal().then(terminal_size::terminal_size).flatten();
     let width = width.map_or(usize::MAX, |(width, _)| width.0.into());
-    let mut pages = Pages::new(asking, prefix, how);
+    let mut pages = Pages::new(asking, selection);
     while let Some(page) = pages.next().await? {
         for Pair { key, value, .. } in &page.pairs {
             if as_json {

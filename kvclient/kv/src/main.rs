@@ -20,12 +20,14 @@ mod lock;
 mod output;
 mod reads;
 mod requester;
+mod restart;
 mod servers;
 mod service;
 mod show;
 mod signals;
 mod status;
 mod store;
+mod subcommands;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod tls;

@@ -4,7 +4,7 @@ use crate::Failure;
 use crate::requester::Requester;
 use kv_cluster::protocol::{Consistency, NodeError, Pairs, ReadInfo};
 use kv_cluster::{HiddenPairs, NodeClient};
-use kv_store::{Bytes, Done, Keys, Read, ReadResult};
+use kv_store::{Bytes, Done, Keys, Read, ReadResult, Revision};
 use labrpc::context;
 
 /// Maximum number of keys per response. Servers return fewer if the values are large.
@@ -68,6 +68,15 @@ impl Requester {
     }
 }
 
+/// Which pairs to read.
+#[derive(Clone, Copy)]
+pub(crate) struct Selection<'a> {
+    pub(crate) prefix: &'a Bytes,
+    pub(crate) how: Consistency,
+    /// `None` reads the current pairs.
+    pub(crate) revision: Option<Revision>,
+}
+
 /// All keys with a prefix, in order, page by page.
 pub(crate) struct Pages<'a> {
     asking: &'a Requester,
@@ -80,6 +89,8 @@ pub(crate) struct Pages<'a> {
 enum NextRequest {
     /// The pairs after this key.
     Pairs(Option<Bytes>),
+    /// The pairs after this key at an earlier revision.
+    PairsAt(Option<Bytes>, Revision),
     /// The next page of text pairs from older servers, which can list only text. Holds the number of keys so far and
     /// the last key.
     Texts(u64, Option<String>),
@@ -89,14 +100,19 @@ enum NextRequest {
 }
 
 impl<'a> Pages<'a> {
-    pub(crate) fn new(asking: &'a Requester, prefix: &'a Bytes, how: Consistency) -> Pages<'a> {
-        Pages { asking, prefix, how, next: NextRequest::Pairs(None) }
+    pub(crate) fn new(
+        asking: &'a Requester,
+        Selection { prefix, how, revision }: Selection<'a>,
+    ) -> Pages<'a> {
+        let next = revision.map_or(NextRequest::Pairs(None), |revision| NextRequest::PairsAt(None, revision));
+        Pages { asking, prefix, how, next }
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<Pairs>, Failure> {
         loop {
             let page = match std::mem::replace(&mut self.next, NextRequest::End) {
                 NextRequest::Pairs(after) => self.fetch_pairs(after).await?,
+                NextRequest::PairsAt(after, revision) => Some(self.fetch_pairs_at(after, revision).await?),
                 NextRequest::Texts(count, after) => Some(self.fetch_text_pairs(count, after).await?),
                 NextRequest::Hidden(pairs) => self.fetch_hidden_pairs(pairs).await?,
                 NextRequest::End => return Ok(None),
@@ -123,6 +139,24 @@ impl<'a> Pages<'a> {
                 _ => NextRequest::End,
             },
         };
+        Ok(page)
+    }
+
+    async fn fetch_pairs_at(&mut self, after: Option<Bytes>, revision: Revision) -> Result<Pairs, Failure> {
+        if revision < 1 {
+            return Err(Failure::Usage(format!("invalid revision {revision}; the first revision is 1")));
+        }
+        let prefix = self.prefix;
+        let ask =
+            async |node: &NodeClient| node.pairs_at(context(), prefix.clone(), after.clone(), revision).await;
+        let too_old =
+            "cannot list an earlier revision: the servers run an earlier version. Upgrade one of them";
+        let page =
+            self.asking.ask_if_supported(ask).await?.ok_or_else(|| Failure::Cluster(too_old.to_owned()))?;
+        let page = page.map_err(crate::store::store_error)?;
+        if let Some(last) = page.pairs.last().filter(|_| page.more) {
+            self.next = NextRequest::PairsAt(Some(last.key.clone()), revision);
+        }
         Ok(page)
     }
 

@@ -4,13 +4,13 @@ use crate::Failure;
 use crate::bytes::as_text_pair;
 use crate::keys::validate_pair;
 use crate::output::{Output, is_stdout};
-use crate::reads::Pages;
+use crate::reads::{Pages, Selection};
 use crate::requester::Requester;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use kv_cluster::protocol::{Consistency, Pairs, TEXT_ONLY_MESSAGE};
 use kv_cluster::transfer::{AnyEntry, Batch, BinaryBatch, Entry, Export, Format, SkippedKeys};
-use kv_store::{Bytes, Pair};
+use kv_store::Pair;
 use kvclient::{KvClient, KvError};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -24,13 +24,13 @@ const IMPORT_CLIENTS: usize = 32;
 pub(crate) async fn export(
     asking: &Requester,
     file: Option<&Path>,
-    prefix: &Bytes,
-    how: Consistency,
+    selection: Selection<'_>,
 ) -> Result<(), Failure> {
     let path = file.unwrap_or(Path::new("-"));
-    let mut pages = Pages::new(asking, prefix, how);
+    let mut pages = Pages::new(asking, selection);
     let first = pages.next().await?;
-    let lacks = how == Consistency::Stale && !asking.has_majority().await;
+    let lacks =
+        selection.revision.is_none() && selection.how == Consistency::Stale && !asking.has_majority().await;
     if lacks && path.is_file() {
         let path = path.display();
         return Err(Failure::Usage(format!(
@@ -39,7 +39,7 @@ pub(crate) async fn export(
         )));
     }
     let mut out = Output::create(path)?;
-    let count = write(first, pages, Pages::new(asking, prefix, how), &mut out).await?;
+    let count = write(first, pages, Pages::new(asking, selection), &mut out).await?;
     let name = out.name.clone();
     out.finish()?;
     if !is_stdout(path) {

@@ -1,5 +1,5 @@
-# Runs every etcdctl command against a fresh raftlab cluster and a fresh etcd cluster, and compares the output.
-# Values that differ between any two clusters are masked: member and lease IDs, terms, sizes, hashes, times and versions.
+# Runs every etcdctl and etcdutl command against a fresh raftlab cluster and a fresh etcd cluster, and compares the output.
+# Values that differ between any two clusters are masked: member and lease IDs, terms, sizes and times.
 
 # Runs etcdctl, and prints the command, its output, and its exit code.
 e() {
@@ -90,6 +90,10 @@ transactions() {
     with $'\nput t 5\nput t 6\n\n\n' txn
     with $'\nput t 5\ndel t\n\n\n' txn
     with $'value("missing") != "x"\n\nput t never\n\nput t value-of-a-missing-key\n\n' txn
+    # etcd does not notice that these change a key twice.
+    with $'\nput u 5\ndel u --from-key\n\n\n' txn
+    e put u 6
+    with $'\ndel u --from-key --prev-kv\nput u 7\n\n\n' txn -w json
     e get t
 }
 
@@ -167,19 +171,22 @@ locks_and_elections() {
     e get chief --prefix
 }
 
+# Prints the ID of the member with this peer port.
+member_at() { etcdctl --endpoints "$servers" member list | awk -F', ' -v port=":$1" '$4 ~ port "$" { print $1 }'; }
+members() { e member list | common | sort; }
+
 cluster() {
     local id
     e endpoint health
     e endpoint health --cluster
     e endpoint status
-    e endpoint status --cluster -w json
+    e endpoint status --cluster -w json | common | sed 's/,{"Endpoint"/\n&/g' | tr -d '[],' | sort
     servers=http://${servers%%,*} e endpoint status
-    e endpoint hashkv
-    e member list | common | sort
+    # Later revisions have lease IDs, which are part of the hash.
+    e endpoint hashkv --rev 20
+    e endpoint hashkv --rev 3
+    members
     e member list -w json | grep -o '"name"[^}]*' | sort
-    lacks member update 123abc --peer-urls http://127.0.0.1:1
-    e member remove 123abc
-    e member promote 123abc
     e alarm list
     e alarm disarm
     e defrag
@@ -187,13 +194,82 @@ cluster() {
     id=$(etcdctl --endpoints "$servers" endpoint status | awk -F', ' '$5 == "false" { print $2; exit }')
     e move-leader "$id"
     e endpoint health
-    e snapshot save "$work/snapshot"
-    servers=${servers%%,*} lacks snapshot save "$work/snapshot"
     e version
+}
+
+# Adds a fourth server as a learner, starts, promotes and removes it.
+membership() {
+    local id port=$((first + 14))
+    # etcd refuses changes until its members have been connected for five seconds.
+    sleep 6
+    e member update 123abc --peer-urls http://127.0.0.1:1
+    e member remove 123abc
+    e member promote 123abc
+    e member add s4 --peer-urls 127.0.0.1:1
+    e member add s4 --peer-urls "http://127.0.0.1:$((first + 11))"
+    e member add s4 --peer-urls "http://127.0.0.1:$port" --learner | sed '/CLUSTER=/s/s[1-4]=/NAME=/g'
+    id=$(member_at $port)
+    members
+    e member promote "$id"
+    start_server 4
+    within 30 etcdctl --endpoints "127.0.0.1:$((first + 4))" get a --consistency s
+    sleep 2
+    members
+    get 4 /readyz/non_learner
+    e member promote "$id"
+    e member promote "$id"
+    members
+    servers=127.0.0.1:$((first + 4)) e get t
+    sleep 6
+    e member remove "$id"
+    e member add s5 --peer-urls http://127.0.0.1:2 | sed '/CLUSTER=/s/s[1-5]=/NAME=/g'
+    e member update "$(member_at 2)" --peer-urls http://127.0.0.1:3
+    members
+    e member remove "$(member_at 3)"
+    members
+}
+
+# Prints the response of server n to a GET request.
+get() {
+    printf '\n$ GET %s\n' "$2"
+    curl --silent --noproxy '*' --write-out '\n%{http_code}\n' "127.0.0.1:$((first + $1))$2" | sort
+}
+
+health_checks() {
+    local path
+    for path in /version /health '/health?serializable=true' /livez '/livez?verbose' /readyz '/readyz?verbose' \
+        '/readyz?verbose&exclude=non_learner&exclude=unknown' '/readyz/linearizable_read?verbose'; do
+        get 1 "$path"
+    done
+    # The metrics that etcd's dashboard and alerts use. Only a leader measures round trips.
+    get "$(leader)" /metrics | grep -oE "^($(paste -s -d '|' "$here/dashboard-metrics"))\b" | uniq
+}
+
+snapshots() {
+    rm -rf "$work/restored"
+    e snapshot save "$work/snapshot"
+    servers=${servers%%,*} e snapshot save "$work/snapshot" | grep -v '^{"level":"info"'
+    u snapshot status "$work/snapshot" | cut -d , -f 2
+    u snapshot restore "$work/snapshot" --data-dir "$work/restored" | grep -vP '\tinfo\t'
+    head -c -1 "$work/snapshot" >"$work/truncated"
+    u snapshot restore "$work/truncated" --data-dir "$work/restored/again" | grep -vP '\tinfo\t'
+}
+
+# Runs etcdutl like `e` runs etcdctl.
+u() {
+    printf '\n$ etcdutl %s\n' "$*"
+    etcdutl "$@" 2>&1 || echo "exit code $?"
+}
+
+# Its progress bar and its measurements differ from run to run.
+load_checks() {
+    e check datascale --auto-compact --auto-defrag | grep -aoE '^(\$.*|PASS|FAIL.*|exit.*|Compacted|Defragmented)'
+    timeout 90 etcdctl --endpoints "$servers" check perf 2>&1 | grep -aoE '(PASS|FAIL)(: [A-Za-z]+)?'
 }
 
 # User and role commands, on a cluster that has neither.
 users() {
+    e auth status
     e auth disable
     e user list
     e user get nobody
@@ -208,16 +284,17 @@ common() {
     # etcdctl logs each error as JSON before printing it.
     sed -E 's/^\{"level.*"error":"rpc error: (.*)"\}/\1/
         s/127\.0\.0\.1:[0-9]+/SERVER/g; s/\b[0-9a-f]{13,16}\b/ID/g; s/\b[0-9]{15,20}\b/ID/g
-        s/("(member_id|leader)":|"MemberID" : )[0-9]+/\1ID/g; s/^[0-9a-f]+, started/ID, started/
+        s/("(member_id|leader)":|"MemberID" : )[0-9]+/\1ID/g; s/^[0-9a-f]+, ((un)?started)/ID, \1/
+        s/^Member +[0-9a-f]+ /Member ID /; s/in cluster +/in cluster /; s/(member (update|promote|remove)) [0-9a-f]{1,2}\b/\1 ID/
         s/move-leader [0-9a-f]+$/move-leader ID/; s/from [0-9a-f]+ to [0-9a-f]+$/from ID to ID/
         s/("?(raft_term|raftTerm|RaftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse)"?) ?: ?[0-9]+/\1: N/g
-        s/^((http:..)?SERVER, )[0-9a-fID]+, 3\.4\..*/\1.../; s/(SERVER, )[0-9]+$/\1HASH/; s/3\.4\.[0-9]+/VERSION/g
+        s/^((http:..)?SERVER, )[0-9a-fID]+, (3\.5\.[0-9]+), .*/\1\3/
         s/took = .*/took = TIME/; s/remaining\((100|9[0-9])s/remaining(TIME/'
 }
 
 every_command() {
     local part
-    for part in keys_and_values transactions watches leases locks_and_elections cluster users; do
+    for part in keys_and_values transactions watches leases locks_and_elections cluster health_checks snapshots membership users load_checks; do
         echo "== $part"
         $part
     done 2>&1 | common

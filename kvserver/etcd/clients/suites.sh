@@ -55,7 +55,7 @@ python_suite() {
         tar -x -C "$folder" -f "$folder"/etcd3-*.tar.gz --strip-components 1 --wildcards '*/tests/*'
     fi
     sed -i "s/etcd3\.client(\(port=[0-9]*\)\?)/etcd3.client(port=$((first + 1)))/" "$folder/tests/test_etcd3.py"
-    { (cd "$folder" && PYTHON_ETCD_HTTP_URL=http://127.0.0.1:$((first + 1)) TEST_ETCD_VERSION=v3.4.23 \
+    { (cd "$folder" && PYTHON_ETCD_HTTP_URL=http://127.0.0.1:$((first + 1)) TEST_ETCD_VERSION=v3.5.30 \
         venv/bin/python -m pytest -v --tb=short tests) || true; } 2>&1 | tee "$work/python.log" |
         sed -nE 's/^[^ ]*::(test_\w+) (PASSED|FAILED|ERROR).*/\1 \2/p' | sed 's/PASSED/ok/' | judge python
 }

@@ -50,6 +50,10 @@ pub struct Settings {
     pub snapshot_bytes: u64,
     /// The number of entries kept in the log after a snapshot, for slightly lagging followers.
     pub trailing_entries: u64,
+    /// Revisions that were replaced longer ago than this are compacted.
+    pub max_history_age: Option<Duration>,
+    /// All but this many revisions are compacted.
+    pub max_history_revisions: Option<u64>,
     /// Whether writes are synced to disk. If not, a power failure can lose acknowledged writes.
     pub fsync: bool,
     /// The size of the log's files. Each is filled with zeros before it is used.
@@ -83,6 +87,8 @@ impl Settings {
             max_entries: 256,
             snapshot_bytes: 64 << 20,
             trailing_entries: 10_240,
+            max_history_age: None,
+            max_history_revisions: None,
             fsync: true,
             segment_bytes: raft_wal::Options::default().segment_bytes,
             reserve_bytes: None,

@@ -42,7 +42,7 @@ impl Refusal {
         let (reason, remedy) = match code {
             // Both end by themselves: the first while a quota or a namespace is new, the second with the namespace.
             403 if has("status unknown for quota") || has("being terminated") => return None,
-            403 if has("exceeded quota") && is_volume => {
+            403 if has("exceeded quota") && has("storage=") => {
                 (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.storage.size")
             }
             403 if has("exceeded quota") && (has("cpu=") || has("memory=")) => {
@@ -224,6 +224,7 @@ pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
         let waiting = state.waiting.as_ref()?;
         waiting.message.as_deref().or(waiting.reason.as_deref())
     });
-    // The last line contains the error.
-    Some(sentence(ended.or(waiting).or_else(|| unscheduled(pod))?.trim().lines().last()?))
+    let lines = ended.or(waiting).or_else(|| unscheduled(pod))?.trim().lines();
+    // A hint may follow the error.
+    Some(sentence(lines.clone().rfind(|line| line.starts_with("error")).or(lines.last())?))
 }

@@ -29,7 +29,7 @@ pub(crate) fn run() -> Result<(), Failure> {
         Some(("check", options)) => check::main(&settings(options)?),
         Some(("restore", options)) => {
             let file = options.get_one::<PathBuf>("backup").cloned().unwrap_or_default();
-            restore::main(&settings(options)?, &expand_path(file)?)
+            restore::main(&settings(options)?, &expand_path(file)?, options.get_flag("bump-revision"))
         }
         Some(("recover", options)) => recover::main(&settings(options)?, options.get_flag("yes")),
         Some(("adopt", options)) => adopt::main(&settings(options)?),
@@ -87,7 +87,8 @@ fn command() -> Command {
         .subcommand(
             with_settings(
                 Command::new("restore").about(
-                    "Create a new cluster from a `kv backup` file in this server's empty data directory",
+                    "Create a new cluster in this server's empty data directory, from a `kv backup` file or an etcd \
+                     snapshot",
                 ),
             )
             .arg(
@@ -95,8 +96,12 @@ fn command() -> Command {
                     .value_name("BACKUP")
                     .required(true)
                     .value_parser(value_parser!(PathBuf))
-                    .help("The backup file"),
-            ),
+                    .help("The file; `-` is standard input"),
+            )
+            .arg(Arg::new("bump-revision").long("bump-revision").action(ArgAction::SetTrue).help(
+                "Skip the revisions that may have been used after an etcd snapshot was taken, so that clients notice \
+                 the lost writes. Always done for a `kv backup` file",
+            )),
         )
         .subcommand(
             Command::new("completion")

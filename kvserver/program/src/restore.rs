@@ -1,18 +1,79 @@
-//! `kvserver restore`: creates a new cluster from a backup.
+//! `kvserver restore`: creates a new cluster from a backup or an etcd snapshot.
 
 use crate::Failure;
 use crate::settings::Settings;
 use kv_cluster::backup;
+use kv_node::etcd::{EtcdSnapshot, is_etcd_snapshot};
 use std::fs::File;
-use std::io::{self, BufReader, Write};
+use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, Write};
 use std::path::Path;
 
-pub(crate) fn main(settings: &Settings, file: &Path) -> Result<(), Failure> {
+/// The first bytes of files that contain a backup, and the command that extracts it.
+const WRAPPERS: [(&[u8], &str); 5] = [
+    (b"age-encryption.org/", "age --decrypt --identity KEY"),
+    (b"-----BEGIN AGE ", "age --decrypt --identity KEY"),
+    (b"\x1f\x8b", "gunzip --stdout"),
+    (b"\x28\xb5\x2f\xfd", "unzstd --stdout"),
+    (b"\xfd7zXZ", "unxz --stdout"),
+];
+
+/// Verifies a backup, and returns its data.
+fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
+    // A stream is kept in memory, because it may have been decrypted and must not reach a temporary file.
+    let mut bytes = Vec::new();
+    if file == Path::new("-") {
+        if io::stdin().is_terminal() {
+            return Err(io::Error::other("standard input is a terminal. Pipe a backup into this command"));
+        }
+        io::stdin().read_to_end(&mut bytes)?;
+    } else if file.is_file() {
+        return verify(File::open(file)?, bump_revision);
+    } else {
+        File::open(file)?.read_to_end(&mut bytes)?;
+    }
+    verify(Cursor::new(bytes), bump_revision)
+}
+
+fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Result<Box<dyn Read>> {
+    let mut bytes = Vec::new();
+    if (&mut file).take(32).read_to_end(&mut bytes)? == 0 {
+        return Err(io::Error::other("it is empty. Check the command that produced it"));
+    }
+    if let Some((_, command)) = WRAPPERS.iter().find(|(start, _)| bytes.starts_with(start)) {
+        return Err(io::Error::other(format!(
+            "it is encrypted or compressed. Run `{command} FILE | kvserver restore -`"
+        )));
+    }
+    if !is_etcd_snapshot(&bytes) {
+        return Ok(Box::new(BufReader::new(backup::open(file)?)));
+    }
+    file.read_to_end(&mut bytes)?;
+    let snapshot = EtcdSnapshot::read(&bytes, bump_revision)?;
+    if !snapshot.has_checksum {
+        eprintln!(
+            "warning: the file has no checksum. If it was copied from etcd's data directory, it may lack the latest \
+             writes; `etcdctl snapshot save` includes them"
+        );
+    }
+    if snapshot.has_authentication {
+        eprintln!(
+            "warning: etcd's users and roles are not restored, so every client will have full access. Require certificates"
+        );
+    }
+    Ok(Box::new(Cursor::new(snapshot.backup)))
+}
+
+pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Result<(), Failure> {
     let settings = settings.offline_settings().map_err(|why| Failure::usage(vec![why]))?;
-    let (me, shown) = (settings.me, file.display());
-    let opened = File::open(file).and_then(backup::open);
-    let held = opened.map_err(|why| Failure::usage(vec![format!("cannot restore {shown}: {why}")]))?;
-    let keys = kv_node::restore(&settings, BufReader::new(held))
+    let me = settings.me;
+    let shown = if file == Path::new("-") {
+        "the backup from standard input".to_owned()
+    } else {
+        file.display().to_string()
+    };
+    let data = open(file, bump_revision)
+        .map_err(|why| Failure::usage(vec![format!("cannot restore {shown}: {why}")]))?;
+    let keys = kv_node::restore(&settings, data)
         .map_err(|why| Failure::failed(format!("cannot restore {shown}: {why}")))?;
     let others: Vec<String> =
         settings.members.keys().filter(|server| **server != me).map(ToString::to_string).collect();

@@ -57,6 +57,17 @@ impl Store {
         store
     }
 
+    /// Returns the oldest of the latest `count` revisions. Revisions that a restore has skipped do not count.
+    pub fn oldest_of_latest(&self, count: u64) -> Revision {
+        let mut oldest = self.revision.saturating_sub_unsigned(count.saturating_sub(1));
+        for (last, first) in self.gaps.iter().rev() {
+            if oldest < *first {
+                oldest = oldest.saturating_sub(first - last - 1);
+            }
+        }
+        oldest
+    }
+
     /// Compacts the oldest revisions until the history fits its size limit. The latest revision is always kept.
     pub(crate) fn limit_history(&mut self) {
         while self.changes.bytes > self.history {
@@ -134,7 +145,7 @@ impl Store {
             // The state before the compacted revision is no longer available.
             let has_old = change.revision > self.compacted;
             let versions = self.keys.get(&change.key);
-            let event = versions.and_then(|all| event(&change.key, all, change.revision, has_old));
+            let event = versions.and_then(|all| event(change, all, has_old));
             bytes += event.as_ref().map_or(0, Event::value_bytes);
             events.extend(event);
         }
@@ -142,9 +153,14 @@ impl Store {
     }
 }
 
-fn event(key: &Bytes, versions: &Versions, revision: Revision, has_old: bool) -> Option<Event> {
-    let new = versions.at(revision)?;
-    let old = versions.at(revision - 1).filter(|_| has_old).and_then(|old| old.pair(key));
+fn event(change: &Change, versions: &Versions, has_old: bool) -> Option<Event> {
+    let Change { revision, order, ref key, .. } = *change;
+    let new = versions.created_by(revision, order)?;
+    // As in etcd, the previous pair is the one before the whole revision, and a new key has none.
+    let old = versions
+        .at(revision - 1)
+        .filter(|_| has_old && new.created != revision)
+        .and_then(|old| old.pair(key));
     Some(match new.pair(key) {
         Some(pair) => Event::Put(pair, old),
         None => Event::Delete(key.clone(), revision, old),

@@ -25,6 +25,24 @@ impl Planned<'_> {
             one => look(one),
         }
     }
+
+    /// Checks that no put preserves the value or lease of a key that an earlier operation deletes. etcd crashes if one
+    /// does.
+    fn check_preserved_keys(&self) -> Result<(), Refusal> {
+        let mut deletes: Vec<&Delete> = Vec::new();
+        self.try_for_each(&mut |one| {
+            match one {
+                Planned::Delete(delete) => deletes.push(delete),
+                Planned::Put(put)
+                    if put.preserves() && deletes.iter().any(|one| one.keys.contains(&put.key)) =>
+                {
+                    return Err(Refusal::NothingToKeep);
+                }
+                _ => {}
+            }
+            Ok(())
+        })
+    }
 }
 
 /// The revision being written, and the number of changes in it.
@@ -50,16 +68,22 @@ impl Store {
         let done = match command {
             Command::Do(operation) => {
                 operation.check()?;
-                let planned = self.plan(operation);
-                // If both a write and a read are invalid, etcd reports the write error.
-                planned.try_for_each(&mut |one| {
-                    if let Planned::Put(put) = one { self.check_put(put) } else { Ok(()) }
-                })?;
-                planned.try_for_each(&mut |one| match one {
-                    Planned::Read(read) => self.check_revision(read),
-                    _ => Ok(()),
-                })?;
+                self.perform(&self.plan_and_check(operation)?, &mut writing).done
+            }
+            Command::DoOverlapping(operation) => {
+                operation.check_like_etcd()?;
+                let planned = self.plan_and_check(operation)?;
+                planned.check_preserved_keys()?;
                 self.perform(&planned, &mut writing).done
+            }
+            Command::SetMetadata { name, from, to } => {
+                let holds = self.metadata.get(name) == from.as_ref();
+                match to {
+                    _ if !holds => None,
+                    Some(value) => self.metadata.insert(name.clone(), value.clone()),
+                    None => self.metadata.remove(name),
+                };
+                Done::Txn(holds, Vec::new())
             }
             Command::Compact(revision) => {
                 if *revision <= self.compacted {
@@ -101,12 +125,7 @@ impl Store {
     /// # Panics
     /// Panics if the operation [can write](Operation::only_reads).
     pub fn execute_read_only(&self, operation: &Operation) -> Result<Answer, Refusal> {
-        let planned = self.plan(operation);
-        planned.try_for_each(&mut |one| match one {
-            Planned::Read(read) => self.check_revision(read),
-            _ => Ok(()),
-        })?;
-        Ok(self.evaluate(&planned))
+        Ok(self.evaluate(&self.plan_and_check(operation)?))
     }
 
     fn evaluate(&self, planned: &Planned<'_>) -> Answer {
@@ -136,8 +155,20 @@ impl Store {
         }
     }
 
+    fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<Planned<'a>, Refusal> {
+        let planned = self.plan(operation);
+        // If both a write and a read are invalid, etcd reports the write error.
+        planned.try_for_each(&mut |one| {
+            if let Planned::Put(put) = one { self.check_put(put) } else { Ok(()) }
+        })?;
+        planned.try_for_each(&mut |one| {
+            if let Planned::Read(read) = one { self.check_revision(read) } else { Ok(()) }
+        })?;
+        Ok(planned)
+    }
+
     fn check_put(&self, put: &Put) -> Result<(), Refusal> {
-        if (put.value.is_none() || put.lease.is_none()) && self.current(&put.key).is_none() {
+        if put.preserves() && self.current(&put.key).is_none() {
             return Err(Refusal::NothingToKeep);
         }
         let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
@@ -223,7 +254,7 @@ impl Store {
         let before = self.keys.get(key).is_some_and(|versions| versions.last().value.is_some());
         self.count = self.count + u64::from(new.value.is_some()) - u64::from(before);
         self.bytes += new.bytes(key);
-        self.changes.push(new.modified, key, new.value.as_deref().map_or(0, <[u8]>::len));
+        self.changes.push((new.modified, new.order), key, new.value.as_deref().map_or(0, <[u8]>::len));
         match self.keys.get_mut(key) {
             Some(versions) => versions.push(new),
             None => {

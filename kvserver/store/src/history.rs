@@ -13,6 +13,8 @@ const CHANGE_OVERHEAD: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
     pub(crate) revision: Revision,
+    /// The position within the revision.
+    pub(crate) order: u32,
     pub(crate) size: u32,
     pub(crate) key: Bytes,
 }
@@ -31,10 +33,10 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn push(&mut self, revision: Revision, key: &Bytes, value: usize) {
+    pub(crate) fn push(&mut self, (revision, order): (Revision, u32), key: &Bytes, value: usize) {
         let size = u32::try_from(key.len() + value + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
         self.bytes += u64::from(size);
-        self.all.push_back(Change { revision, size, key: key.clone() });
+        self.all.push_back(Change { revision, order, size, key: key.clone() });
     }
 
     /// Returns the position of the first change at or after this revision.

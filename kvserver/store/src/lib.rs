@@ -10,7 +10,7 @@
 //!
 //! Invariants:
 //! - The state depends only on the executed commands. The store uses no clock, no randomness and no files.
-//! - A command changes each key at most once, and all its changes have the same revision.
+//! - All changes of a command have the same revision. Only [`Command::DoOverlapping`] can change a key more than once.
 //! - Commands are atomic: a refused command changes nothing.
 //!
 //! Decision: all versions are in memory, in one map by key, and a separate list records which key changed at which
@@ -39,4 +39,5 @@ pub use request::{
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;
 pub use validate::MAX_OPERATIONS;
+pub use versions::Version;
 pub use waiting::Waiters;

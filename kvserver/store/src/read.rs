@@ -25,9 +25,20 @@ impl Store {
     /// # Errors
     /// Returns an error if the revision is not available.
     pub fn page(&self, keys: &Keys, revision: Revision, most: usize) -> Result<Vec<Pair>, Refusal> {
+        Ok(self.scan_at(keys, revision)?.take(most).collect())
+    }
+
+    /// Returns the pairs in this key range as of `revision`, in key order.
+    ///
+    /// # Errors
+    /// Returns an error if the revision is not available.
+    pub fn scan_at(
+        &self,
+        keys: &Keys,
+        revision: Revision,
+    ) -> Result<impl Iterator<Item = Pair> + use<'_>, Refusal> {
         self.check_revision(&Read { revision: Some(revision), ..Read::of(keys.clone()) })?;
-        let pairs = self.in_range(keys).filter_map(|(key, versions)| versions.at(revision)?.pair(key));
-        Ok(pairs.take(most).collect())
+        Ok(self.in_range(keys).filter_map(move |(key, versions)| versions.at(revision)?.pair(key)))
     }
 
     /// Returns the current pairs in this key range, in key order.

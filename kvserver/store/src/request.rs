@@ -131,6 +131,13 @@ pub struct Put {
     pub previous: bool,
 }
 
+impl Put {
+    /// Whether it preserves the key's value or lease, so that the key must exist.
+    pub(crate) fn preserves(&self) -> bool {
+        self.value.is_none() || self.lease.is_none()
+    }
+}
+
 /// Deletes pairs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delete {
@@ -239,11 +246,23 @@ pub enum Command {
         /// Its time to live in seconds.
         seconds: i64,
     },
+    /// Executes a transaction that may both put and delete a key, in the cases in which etcd allows it. See
+    /// [`Operation::check_like_etcd`].
+    DoOverlapping(Operation),
+    /// Sets or removes a metadata value if it is as expected. The result is that of a transaction without operations.
+    SetMetadata {
+        /// The name of the value.
+        name: String,
+        /// The expected value.
+        from: Option<Bytes>,
+        /// The new value.
+        to: Option<Bytes>,
+    },
 }
 
 impl Command {
     /// The number of command kinds in this version.
-    pub const KINDS: u32 = 5;
+    pub const KINDS: u32 = 7;
     /// The number of command kinds in the first version that included this store.
     pub const KINDS_IN_FIRST_VERSION: u32 = 4;
 
@@ -254,6 +273,13 @@ impl Command {
 
     /// Returns how many command kinds a server must support to decode this command.
     pub fn needs(&self) -> u32 {
-        if matches!(self, Command::GrantNegative { .. }) { 5 } else { Command::KINDS_IN_FIRST_VERSION }
+        match self {
+            Command::Do(_) | Command::Compact(_) | Command::Grant { .. } | Command::Revoke(_) => {
+                Command::KINDS_IN_FIRST_VERSION
+            }
+            Command::GrantNegative { .. } => 5,
+            Command::DoOverlapping(_) => 6,
+            Command::SetMetadata { .. } => 7,
+        }
     }
 }

@@ -8,6 +8,7 @@ use crate::store::Lease;
 use crate::versions::{Version, Versions};
 use crate::{Bytes, LeaseId, Revision, Store};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -27,8 +28,10 @@ pub struct Head {
 /// A key with its versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyHistory {
-    key: Bytes,
-    versions: Vec<Version>,
+    /// The key.
+    pub key: Bytes,
+    /// Its versions, oldest first.
+    pub versions: Vec<Version>,
 }
 
 /// The maximum number of keys scanned per call, so that other work can run. Deleted keys count too, even if they are
@@ -40,6 +43,8 @@ const MAX_SCANNED_KEYS: usize = 5_000;
 pub struct Snapshot {
     /// The metadata, which is written first.
     pub head: Head,
+    /// The values that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.
+    pub metadata: BTreeMap<String, Bytes>,
     after: Bound<Bytes>,
     /// The keys collected for the next part, and their size in bytes.
     part: (Vec<KeyHistory>, usize),
@@ -66,7 +71,13 @@ impl Store {
         self.readers.push(Arc::downgrade(&floor));
         let (revision, compacted, gaps) = (self.revision, self.compacted, self.gaps.clone());
         let head = Head { revision, compacted, gaps, leases: self.leases().collect() };
-        Snapshot { head, after: Bound::Unbounded, part: Default::default(), floor }
+        Snapshot {
+            head,
+            metadata: self.metadata.clone(),
+            after: Bound::Unbounded,
+            part: Default::default(),
+            floor,
+        }
     }
 }
 
@@ -118,6 +129,11 @@ impl StoreBuilder {
         StoreBuilder { store, changes: Vec::new() }
     }
 
+    /// Sets the values of [`Snapshot::metadata`].
+    pub fn set_metadata(&mut self, metadata: BTreeMap<String, Bytes>) {
+        self.store.metadata = metadata;
+    }
+
     /// Adds the next keys.
     pub fn add(&mut self, kept: Vec<KeyHistory>) {
         for KeyHistory { key, versions } in kept {
@@ -138,8 +154,8 @@ impl StoreBuilder {
     /// Returns the restored store.
     pub fn finish(mut self) -> Store {
         self.changes.sort_unstable_by_key(|(revision, order, ..)| (*revision, *order));
-        for (revision, _, key, value) in self.changes {
-            self.store.changes.push(revision, &key, value);
+        for (revision, order, key, value) in self.changes {
+            self.store.changes.push((revision, order), &key, value);
         }
         self.store
     }

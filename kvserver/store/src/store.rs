@@ -24,6 +24,8 @@ pub struct Store {
     pub(crate) bytes: u64,
     pub(crate) changes: Changes,
     pub(crate) leases: BTreeMap<LeaseId, Lease>,
+    /// State that the servers replicate for their own use. It has no revisions, and clients' reads do not see it.
+    pub(crate) metadata: BTreeMap<String, Bytes>,
     /// For each snapshot in progress, the oldest revision that it needs.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) history: u64,
@@ -55,6 +57,7 @@ impl Store {
             bytes: 0,
             changes: Changes::default(),
             leases: BTreeMap::new(),
+            metadata: BTreeMap::new(),
             readers: Vec::new(),
             history: bytes,
         }
@@ -90,6 +93,16 @@ impl Store {
     /// Returns the current value of a key.
     pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
         self.keys.get(key)?.last().value.as_ref()
+    }
+
+    /// Returns a value that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.
+    pub fn metadata(&self, name: &str) -> Option<&Bytes> {
+        self.metadata.get(name)
+    }
+
+    /// Removes a metadata value before a new cluster is created from this store.
+    pub fn take_metadata(&mut self, name: &str) -> Option<Bytes> {
+        self.metadata.remove(name)
     }
 
     /// Returns all leases, with their time to live in seconds.

@@ -1,6 +1,6 @@
 //! Validates operations without access to the store.
 
-use crate::{Bytes, Keys, Operation, Refusal, Txn};
+use crate::{Bytes, Delete, Keys, Operation, Refusal, Txn};
 use std::collections::BTreeSet;
 
 /// The maximum number of conditions in a transaction, and of operations in each of its branches. A nested transaction
@@ -16,6 +16,16 @@ impl Operation {
         check(self, MAX_OPERATIONS)?;
         // A single put or delete cannot change a key twice.
         if let Operation::Txn(_) = self { changes(std::slice::from_ref(self)).map(drop) } else { Ok(()) }
+    }
+
+    /// Like [`check`](Self::check), but with the two gaps in etcd's search for keys that are changed twice: it ignores
+    /// deletions without an upper bound, and those in a nested transaction that follows the one with the put.
+    ///
+    /// # Errors
+    /// Returns an error if etcd refuses the operation.
+    pub fn check_like_etcd(&self) -> Result<(), Refusal> {
+        check(self, MAX_OPERATIONS)?;
+        changes_seen_by_etcd(std::slice::from_ref(self)).map(drop)
     }
 }
 
@@ -56,16 +66,22 @@ impl<'a> Changes<'a> {
 
     /// Adds the changes of a later operation in the same branch. Deleting a key twice is allowed, because the second
     /// deletion has no effect.
-    fn append(&mut self, mut next: Changes<'a>) -> Result<(), Refusal> {
-        let twice = !self.written.is_disjoint(&next.written)
-            || Changes::overlaps(&self.written, &next.deleted)
-            || Changes::overlaps(&next.written, &self.deleted);
-        if twice {
+    fn append(&mut self, next: Changes<'a>) -> Result<(), Refusal> {
+        if self.conflicts_with_writes(&next) || Changes::overlaps(&self.written, &next.deleted) {
             return Err(Refusal::ChangedTwice);
         }
-        self.written.append(&mut next.written);
-        self.deleted.append(&mut next.deleted);
+        self.merge(next);
         Ok(())
+    }
+
+    /// Whether `next` writes a key that these changes write or delete.
+    fn conflicts_with_writes(&self, next: &Changes<'_>) -> bool {
+        !self.written.is_disjoint(&next.written) || Changes::overlaps(&next.written, &self.deleted)
+    }
+
+    fn merge(&mut self, mut other: Changes<'a>) {
+        self.written.append(&mut other.written);
+        self.deleted.append(&mut other.deleted);
     }
 }
 
@@ -79,12 +95,38 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, Refusal> {
             Operation::Delete(delete) => Changes { written: BTreeSet::new(), deleted: vec![&delete.keys] },
             Operation::Txn(txn) => {
                 // Only one of the branches is executed, so both may change the same keys.
-                let (mut one, mut other) = (changes(&txn.success)?, changes(&txn.failure)?);
-                one.written.append(&mut other.written);
-                one.deleted.append(&mut other.deleted);
-                one
+                let mut both = changes(&txn.success)?;
+                both.merge(changes(&txn.failure)?);
+                both
             }
         })?;
+    }
+    Ok(all)
+}
+
+/// Like [`changes`], but in etcd's order: a branch's own deletions, then its nested transactions, then its own puts.
+fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, Refusal> {
+    let mut sorted: Vec<&Operation> = operations.iter().collect();
+    sorted.sort_by_key(|operation| {
+        (matches!(operation, Operation::Put(_)), matches!(operation, Operation::Txn(_)))
+    });
+    let mut all = Changes::default();
+    for operation in sorted {
+        let mut next = Changes::default();
+        match operation {
+            Operation::Read(_) | Operation::Delete(Delete { keys: Keys::From(_), .. }) => {}
+            Operation::Delete(delete) => next.deleted.push(&delete.keys),
+            Operation::Put(put) => next.written = [&put.key].into(),
+            Operation::Txn(txn) => {
+                for branch in [&txn.success, &txn.failure] {
+                    next.merge(changes_seen_by_etcd(branch)?);
+                }
+            }
+        }
+        if all.conflicts_with_writes(&next) {
+            return Err(Refusal::ChangedTwice);
+        }
+        all.merge(next);
     }
     Ok(all)
 }

@@ -5,15 +5,19 @@ use serde::{Deserialize, Serialize};
 
 /// The state of a key between two changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Version {
-    pub(crate) modified: Revision,
+pub struct Version {
+    /// The revision of the change.
+    pub modified: Revision,
     /// The position of the change within its revision.
-    pub(crate) order: u32,
+    pub order: u32,
     /// `None` if the key was deleted, in which case the fields below are 0.
-    pub(crate) value: Option<Bytes>,
-    pub(crate) created: Revision,
-    pub(crate) version: i64,
-    pub(crate) lease: LeaseId,
+    pub value: Option<Bytes>,
+    /// The revision at which the key was created.
+    pub created: Revision,
+    /// The number of writes since then.
+    pub version: i64,
+    /// The lease to which the key is attached; 0 for none.
+    pub lease: LeaseId,
 }
 
 impl Version {
@@ -22,7 +26,8 @@ impl Version {
         (key.len() + self.value.as_deref().map_or(0, <[u8]>::len) + size_of::<Version>()) as u64
     }
 
-    pub(crate) fn pair(&self, key: &Bytes) -> Option<Pair> {
+    /// Returns the pair, unless this version is a deletion.
+    pub fn pair(&self, key: &Bytes) -> Option<Pair> {
         let Version { modified, created, version, lease, .. } = *self;
         let (key, value) = (key.clone(), self.value.clone()?);
         Some(Pair { key, value, created, modified, version, lease })
@@ -78,6 +83,12 @@ impl Versions {
         self.count_up_to(revision).checked_sub(1).map(|place| self.get(place))
     }
 
+    /// Returns the version that one change created.
+    pub(crate) fn created_by(&self, revision: Revision, order: u32) -> Option<&Version> {
+        let candidates = self.count_up_to(revision - 1)..self.count_up_to(revision);
+        candidates.map(|place| self.get(place)).find(|one| one.order == order)
+    }
+
     /// Returns the versions up to `until` that are visible at or after revision `floor`: the state of the key at
     /// `floor`, and every later change.
     pub(crate) fn visible(
@@ -88,13 +99,13 @@ impl Versions {
         (self.count_obsolete(floor)..self.count_up_to(until)).map(|place| self.get(place))
     }
 
-    /// Returns the number of versions that are not visible at or after `floor`. A deletion at `floor` itself can still
-    /// be watched, but without the deleted value.
+    /// Returns the number of versions that are not visible at or after `floor`. Every change at `floor` itself can
+    /// still be watched, but without the previous value.
     fn count_obsolete(&self, floor: Revision) -> usize {
         let known = self.count_up_to(floor);
-        let is_gone = |last: &Version| last.value.is_none() && last.modified < floor;
         match known.checked_sub(1) {
-            Some(last) if !is_gone(self.get(last)) => last,
+            Some(last) if self.get(last).modified == floor => self.count_up_to(floor - 1),
+            Some(last) if self.get(last).value.is_some() => last,
             _ => known,
         }
     }

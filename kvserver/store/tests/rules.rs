@@ -59,3 +59,47 @@ fn nested_transactions_share_the_operation_limit() {
     assert_eq!(nested(MAX_OPERATIONS - 3, 4), Err(Refusal::TooManyOperations));
     assert_eq!(nested(MAX_OPERATIONS + 1, 0), Err(Refusal::TooManyOperations));
 }
+
+#[test]
+fn a_key_is_changed_twice_only_where_etcd_allows_it() {
+    let write = |value: Option<&str>| {
+        Operation::Put(Put { key: "k".into(), value: value.map(Into::into), lease: Some(0), previous: false })
+    };
+    let delete = |keys| Operation::Delete(Delete { keys, previous: false });
+    let (one, all) = (|| delete(Keys::One("k".into())), || delete(Keys::all()));
+    let txn = |success| Operation::Txn(Txn { success, ..Txn::default() });
+    let new = || write(Some("new"));
+    for (operations, expected) in [
+        (vec![new(), all()], Ok("put 2, delete")),
+        (vec![all(), new(), all()], Ok("delete, put 1, delete")),
+        (vec![txn(vec![new()]), txn(vec![one()])], Ok("put 2, delete")),
+        (vec![txn(vec![one()]), txn(vec![new()])], Err(Refusal::ChangedTwice)),
+        (vec![new(), txn(vec![one()])], Err(Refusal::ChangedTwice)),
+        (vec![new(), all(), new()], Err(Refusal::ChangedTwice)),
+        (vec![all(), write(None)], Err(Refusal::NothingToKeep)),
+    ] {
+        let (mut store, operation) = (Store::default(), txn(operations));
+        store.execute(&put("k", b"old")).expect("the put is valid");
+        assert_eq!(store.execute(&Command::Do(operation.clone())), Err(Refusal::ChangedTwice));
+        let result = store.execute(&Command::DoOverlapping(operation.clone()));
+        let describe = |event| match event {
+            Event::Put(pair, _) => format!("put {}", pair.version),
+            Event::Delete(..) => "delete".to_owned(),
+        };
+        let (events, _) = store.events(&Keys::all(), 3, 10).expect("the revision is available");
+        let events = events.into_iter().map(describe).collect::<Vec<_>>().join(", ");
+        assert_eq!(result.map(|_| &*events), expected, "{operation:?}");
+        assert_eq!(store.count(), u64::from(expected.is_err()));
+    }
+}
+
+#[test]
+fn metadata_changes_only_from_the_expected_value_and_has_no_revision() {
+    let mut store = Store::default();
+    for (from, to, holds) in [(None, Some("a"), true), (None, Some("b"), false), (Some("a"), None, true)] {
+        let command =
+            Command::SetMetadata { name: "n".to_owned(), from: from.map(Into::into), to: to.map(Into::into) };
+        assert_eq!(store.execute(&command), Ok(Answer { revision: 1, done: Done::Txn(holds, Vec::new()) }));
+        assert_eq!(store.metadata("n").is_some(), to.is_some());
+    }
+}

@@ -1,8 +1,16 @@
 //! Snapshots that are read while commands continue to execute.
 
-use crate::random::command;
+use crate::random;
 use fastrand::Rng;
 use kv_store::*;
+
+/// Returns a random command, which may change a key twice.
+fn command(chance: &mut Rng, last: Revision) -> Command {
+    match random::command(chance, last) {
+        Command::Do(operation) => Command::DoOverlapping(operation),
+        other => other,
+    }
+}
 
 /// Returns the complete snapshot of a store as bytes.
 fn snapshot_bytes(store: &mut Store) -> Vec<u8> {
@@ -119,6 +127,8 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
     ] {
         assert_eq!(events(from), told, "{from}");
     }
+    let oldest: Vec<_> = (1..=6).map(|count| store.oldest_of_latest(count)).collect();
+    assert_eq!(oldest, [201, 200, 101, 100, 2, 1]);
     // Compacting beyond a gap removes it.
     store.execute(&Command::Compact(150)).expect("the revision has not been compacted yet");
     assert_eq!(store.compacted(), 200);
@@ -176,6 +186,8 @@ fn a_restored_store_behaves_like_the_original() {
         }
         assert_eq!(snapshot_bytes(&mut restored), snapshot_bytes(&mut store), "seed {seed}");
         assert_eq!(restored.count(), store.count());
+        let events = |store: &Store| store.events(&Keys::all(), store.compacted(), usize::MAX);
+        assert_eq!(events(&restored), events(&store), "seed {seed}");
         while store.free_memory(1_000) || restored.free_memory(1_000) {}
         assert_eq!(restored.bytes(), store.bytes(), "seed {seed}");
     }

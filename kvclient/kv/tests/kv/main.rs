@@ -3,8 +3,11 @@
 mod backup;
 #[cfg(unix)]
 mod bytes;
+mod history;
 mod lock;
 mod lost_response;
+#[cfg(unix)]
+mod restart;
 mod store;
 mod tls;
 mod unresponsive;

@@ -5,9 +5,11 @@
 //!
 //! Invariant: once released, a metric name keeps its meaning, because dashboards and alerts depend on it.
 
+mod etcd;
 mod families;
 mod format;
 
+pub use etcd::{EtcdMetrics, MethodMetrics, Traffic};
 pub use families::Kind;
 use families::{ByCommand, ByPeer, Command, Gauges, Peer, Request};
 use kv_cluster::Expiry;
@@ -32,6 +34,8 @@ pub struct Metrics {
     registry: Registry,
     gauges: Gauges,
     applied: ByCommand,
+    /// The metrics for etcd's dashboards.
+    pub etcd: EtcdMetrics,
     /// Elections started by this server.
     pub elections: Counter,
     /// Number of servers that can fail, in any combination, before the cluster can no longer write. Only the leader
@@ -80,6 +84,7 @@ impl Default for Metrics {
         let metrics = Metrics {
             gauges,
             applied: ByCommand::default(),
+            etcd: EtcdMetrics::default(),
             elections: Counter::default(),
             failure_tolerance: Gauge::default(),
             leader_changes: Counter::default(),
@@ -177,6 +182,7 @@ impl Metrics {
     /// Records the round-trip time of a message to another server.
     pub fn record_round_trip(&self, peer: Server, took: Duration) {
         self.round_trips.get_or_create(&Peer::new(peer)).observe(took.as_secs_f64());
+        self.etcd.record_round_trip(peer, took);
     }
 
     /// Sets the expiry times of the server's certificates.
@@ -191,6 +197,24 @@ impl Metrics {
             Format::OpenMetrics => text,
             Format::Text => format::to_legacy_format(&text),
         }
+    }
+
+    /// Returns all metrics, also under etcd's names, in [`Format::Text`].
+    pub fn render_for_etcd(&self, status: &NodeStatus, store: &kv_store::Store) -> String {
+        let mut shared = Registry::default();
+        shared.register(
+            "etcd_server_leader_changes_seen",
+            "Leader changes seen",
+            self.leader_changes.clone(),
+        );
+        shared.register(
+            "etcd_disk_wal_fsync_duration_seconds",
+            "Time to sync the log to disk",
+            self.fsync.clone(),
+        );
+        let help = "Time to apply a command to the store, which is in memory";
+        shared.register("etcd_disk_backend_commit_duration_seconds", help, self.apply.clone());
+        self.etcd.render(shared, status, store) + &self.render_as(Format::Text, status)
     }
 
     /// Returns all metrics as text. `status` is the server's current status.

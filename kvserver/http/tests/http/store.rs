@@ -84,7 +84,9 @@ impl FakeNode {
                 let lasts = leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
                 NodeRpcResponse::Renew(Ok(lasts.collect()))
             }
-            NodeRpcRequest::KnownCommands {} => unreachable!("the HTTP API has no commands of its own"),
+            NodeRpcRequest::KnownCommands {} | NodeRpcRequest::PairsAt { .. } => {
+                unreachable!("the HTTP API has no commands of its own")
+            }
             NodeRpcRequest::Leases {} => NodeRpcResponse::Leases(Ok(self.machine.store.leases().collect())),
             NodeRpcRequest::Remaining { lease } => NodeRpcResponse::Remaining(Ok(self
                 .machine

@@ -32,9 +32,9 @@ impl EncodedEvent {
     }
 }
 
-/// Identifies an encoded event. A revision changes a key at most once; the last field indicates whether the previous
-/// pair is included.
-type EventKey = (Revision, kv_store::Bytes, bool);
+/// Identifies an encoded event. The flags say whether it is a put, because a revision may both put and delete a key, and
+/// whether the previous pair is included.
+type EventKey = (Revision, kv_store::Bytes, bool, bool);
 
 /// The cache of recently encoded events.
 #[derive(Clone, Default)]
@@ -42,7 +42,8 @@ pub(crate) struct EventCache(Rc<RefCell<BTreeMap<EventKey, Arc<EncodedEvent>>>>)
 
 impl EventCache {
     pub(crate) fn encode(&self, event: kv_store::Event, with_previous: bool) -> Arc<EncodedEvent> {
-        let name = (event.revision(), event.key().clone(), with_previous);
+        let name =
+            (event.revision(), event.key().clone(), matches!(event, kv_store::Event::Put(..)), with_previous);
         let mut cache = self.0.borrow_mut();
         if let Some(known) = cache.get(&name) {
             return known.clone();

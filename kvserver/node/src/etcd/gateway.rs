@@ -1,21 +1,22 @@
 //! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming methods return one
 //! response per line.
 
-use crate::etcd::cluster::VERSION;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::json;
+use crate::etcd::maintenance::{CLUSTER_VERSION, VERSION};
 use crate::etcd::methods::{self, Call};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use bytes::{Buf, Bytes};
 use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt};
-use http::{Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::Frame;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kv_http::metrics::Format;
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,7 +29,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// The maximum size of a body. It is larger than gRPC's limit, because base64 adds a third.
 const MAX_BODY_BYTES: usize = 3 << 20;
-const JSON: http::HeaderValue = http::HeaderValue::from_static("application/json");
+const JSON: HeaderValue = HeaderValue::from_static("application/json");
+const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 /// The timeout for reading request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -52,9 +54,13 @@ pub(crate) async fn serve<N: Node>(
 }
 
 fn response(status: StatusCode, value: &Value) -> Response<Body> {
-    let mut response = Response::new(Full::from(value.to_string()).boxed());
+    text_response(status, JSON, value.to_string())
+}
+
+fn text_response(status: StatusCode, content_type: HeaderValue, body: String) -> Response<Body> {
+    let mut response = Response::new(Full::from(body).boxed());
     *response.status_mut() = status;
-    response.headers_mut().insert("content-type", JSON);
+    response.headers_mut().insert("content-type", content_type);
     response
 }
 
@@ -63,25 +69,22 @@ fn error_response(why: &Status) -> Response<Body> {
     response(code.http_status(), &json!({"error": text, "message": text, "code": *code as u16}))
 }
 
-/// Reports whether the cluster is accepting requests, for load balancers and monitoring. With `serializable=true`,
-/// reports whether this server can serve reads from its local data; `exclude=NOSPACE` ignores that alarm.
-async fn health<N: Node>(ctx: &ServerContext<N>, query: &str) -> Response<Body> {
-    let asks = |option| query.split('&').any(|one| one == option);
-    let knows_leader = ctx.replica().map(|replica| replica.raft().state().leader_id.is_some());
-    let problem = if !asks("exclude=NOSPACE") && !ctx.node.full_disks().await.is_empty() {
-        Some("ALARM NOSPACE".into())
-    } else if asks("serializable=true") {
-        knows_leader.err().map(|why| why.text)
-    } else if knows_leader == Ok(false) {
-        // A health check must respond promptly instead of waiting to confirm that there is no leader.
-        Some("RAFT NO LEADER".into())
-    } else {
-        ctx.catch_up().await.err().map(|why| why.text)
+/// Handles a GET request.
+async fn get<N: Node>(ctx: &ServerContext<N>, path: &str, query: &str) -> Result<Response<Body>, Status> {
+    let (content_type, (status, body)) = match path {
+        "/version" => (
+            JSON,
+            (StatusCode::OK, format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"{CLUSTER_VERSION}"}}"#)),
+        ),
+        "/health" => (JSON, ctx.health(query).await),
+        "/metrics" => {
+            let status = ctx.node_status().await;
+            let text = ctx.with_store(|store| ctx.node.metrics().render_for_etcd(&status, store))?;
+            (HeaderValue::from_static(Format::Text.content_type()), (StatusCode::OK, text))
+        }
+        _ => (TEXT, ctx.probe(path, query).await.ok_or(Status::new(Code::NotFound, "Not Found"))?),
     };
-    match problem {
-        None => response(StatusCode::OK, &json!({"health": "true"})),
-        Some(why) => response(StatusCode::SERVICE_UNAVAILABLE, &json!({"health": "false", "reason": why})),
-    }
+    Ok(text_response(status, content_type, body))
 }
 
 pub(crate) async fn handle<N: Node, B>(ctx: ServerContext<N>, request: Request<B>) -> Response<Body>
@@ -91,11 +94,8 @@ where
 {
     let (path, method) = (request.uri().path(), request.method());
     if *method == Method::GET {
-        return match path {
-            "/version" => response(StatusCode::OK, &json!({"etcdserver": VERSION, "etcdcluster": "3.4.0"})),
-            "/health" => health(&ctx, request.uri().query().unwrap_or_default()).await,
-            _ => error_response(&Status::new(Code::NotFound, "Not Found")),
-        };
+        let found = get(&ctx, path, request.uri().query().unwrap_or_default()).await;
+        return found.unwrap_or_else(|why| error_response(&why));
     }
     let Some(method) = methods::method_for_path(path).filter(|_| *method == Method::POST) else {
         return error_response(&Status::new(Code::NotFound, "Not Found"));
@@ -159,7 +159,7 @@ async fn stream<N: Node>(ctx: ServerContext<N>, call: Call, body: Bytes) -> Resp
     *response.status_mut() = status;
     response.headers_mut().insert("content-type", JSON);
     // Otherwise nginx would buffer the lines.
-    response.headers_mut().insert("x-accel-buffering", http::HeaderValue::from_static("no"));
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
 }
 
@@ -203,7 +203,7 @@ impl ResponseStream for LineStream {
     async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
         let line = json!({"result": value(&answer)?});
         let sent = self.0.send(Ok(format!("{line}\n").into())).await;
-        sent.map_err(|_| Status::new(Code::Unavailable, "the caller has disconnected"))
+        sent.map_err(|_| Status::disconnected())
     }
 
     async fn disconnected(&mut self) {

@@ -124,7 +124,7 @@ async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status
         match poll_fn(|context| stream.poll_capacity(context)).await {
             Some(Ok(_)) => {}
             Some(Err(why)) => return Err(disconnected(why)),
-            None => return Err(Status::new(Code::Unavailable, "the caller has disconnected")),
+            None => return Err(Status::disconnected()),
         }
     }
     stream.send_data(bytes, false).map_err(disconnected)
@@ -159,7 +159,7 @@ impl Body {
 }
 
 fn disconnected(_: h2::Error) -> Status {
-    Status::new(Code::Unavailable, "the caller has disconnected")
+    Status::disconnected()
 }
 
 impl RequestStream for Body {

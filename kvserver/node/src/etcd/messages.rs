@@ -153,12 +153,16 @@ messages! {
     LeaseTimeToLiveRequest { 1 ID: int64, 2 keys: bool, }
     LeaseTimeToLiveResponse { 1 header: ResponseHeader, 2 ID: int64, 3 TTL: int64, 4 grantedTTL: int64, 5 keys: [bytes], }
     LeaseLeasesRequest {}
+    Lease { 1 ID: int64, 2 TTL: int64, }
     LeaseStatus { 1 ID: int64, }
     LeaseLeasesResponse { 1 header: ResponseHeader, 2 leases: [LeaseStatus], }
 
     Member { 1 ID: uint64, 2 name: string, 3 peerURLs: [string], 4 clientURLs: [string], 5 isLearner: bool, }
     MemberIdRequest { 1 ID: uint64, }
-    MemberListRequest {}
+    MemberListRequest { 1 linearizable: bool, }
+    MemberAddRequest { 1 peerURLs: [string], 2 isLearner: bool, }
+    MemberAddResponse { 1 header: ResponseHeader, 2 member: Member, 3 members: [Member], }
+    MemberUpdateRequest { 1 ID: uint64, 2 peerURLs: [string], }
     MembersResponse { 1 header: ResponseHeader, 2 members: [Member], }
 
     AlarmRequest { 1 action: "Named::<AlarmAction>", 2 memberID: uint64, 3 alarm: "Named::<AlarmType>", }
@@ -175,11 +179,14 @@ messages! {
     HashResponse { 1 header: ResponseHeader, 2 hash: uint32, }
     HashKVRequest { 1 revision: int64, }
     HashKVResponse { 1 header: ResponseHeader, 2 hash: uint32, 3 compact_revision: int64, }
+    SnapshotRequest {}
+    SnapshotResponse { 1 header: ResponseHeader, 2 remaining_bytes: uint64, 3 blob: bytes, }
     MoveLeaderRequest { 1 targetID: uint64, }
     MoveLeaderResponse { 1 header: ResponseHeader, }
 
     AuthRequest {}
     AuthResponse { 1 header: ResponseHeader, }
+    AuthStatusResponse { 1 header: ResponseHeader, 2 enabled: bool, 3 authRevision: uint64, }
 
     LockRequest { 1 name: bytes, 2 lease: int64, }
     LockResponse { 1 header: ResponseHeader, 2 key: bytes, }

@@ -2,12 +2,15 @@
 
 use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
 use crate::etcd::messages::{
-    AuthRequest, AuthResponse, HealthCheckRequest, HealthCheckResponse, MemberListRequest, StatusRequest,
+    AuthRequest, AuthResponse, AuthStatusResponse, HealthCheckRequest, HealthCheckResponse, StatusRequest,
 };
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
+use kv_http::metrics::{EtcdMetrics, MethodMetrics};
+use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -25,9 +28,35 @@ const SERVING: HealthCheckResponse = HealthCheckResponse { status: 1 };
 /// How long a stream that requires a leader stays open after the leader is lost.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Handles a call. A call that requires a leader is rejected if there is none, and its stream ends soon after the
-/// leader is lost.
+/// Records the end of a call when it is dropped, which may happen before the call returns.
+struct CallEnd<'a>(&'a MethodMetrics, Option<Code>);
+
+impl Drop for CallEnd<'_> {
+    fn drop(&mut self) {
+        self.0.record_end(self.1.map(|code| format!("{code:?}")));
+    }
+}
+
+/// Handles a call, and records it in the metrics.
 pub(crate) async fn handle_call<N: Node>(
+    ctx: &ServerContext<N>,
+    call: &Call,
+    requests: impl RequestStream,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    let mut end = ctx.methods.get(&*call.method).map(|metrics| {
+        metrics.started.inc();
+        CallEnd(metrics, Some(Code::Canceled))
+    });
+    let result = dispatch_with_leader(ctx, call, requests, responses).await;
+    if let Some(end) = &mut end {
+        end.1 = result.as_ref().err().map(|why| why.code);
+    }
+    result
+}
+
+/// A call that requires a leader is rejected if there is none, and its stream ends soon after the leader is lost.
+async fn dispatch_with_leader<N: Node>(
     ctx: &ServerContext<N>,
     call: &Call,
     requests: impl RequestStream,
@@ -116,21 +145,20 @@ async fn dispatch<N: Node>(
             unary(requests, responses, async |leader| ctx.resign(leader).await).await
         }
         ("etcdserverpb.Cluster", "MemberList") => {
-            unary(requests, responses, async |_: MemberListRequest| ctx.members().await).await
+            unary(requests, responses, async |all| ctx.list_members(&all).await).await
+        }
+        ("etcdserverpb.Cluster", "MemberAdd") => {
+            unary(requests, responses, async |member| ctx.add_member(&member).await).await
+        }
+        ("etcdserverpb.Cluster", "MemberUpdate") => {
+            unary(requests, responses, async |member| ctx.update_member(&member).await).await
         }
         ("etcdserverpb.Cluster", "MemberRemove") => {
-            unary(requests, responses, async |member| ctx.remove(&member).await).await
+            unary(requests, responses, async |member| ctx.remove_member(&member).await).await
         }
         ("etcdserverpb.Cluster", "MemberPromote") => {
-            unary(requests, responses, async |member| ctx.promote(&member).await).await
+            unary(requests, responses, async |member| ctx.promote_member(&member).await).await
         }
-        ("etcdserverpb.Cluster", "MemberAdd") => Err(Status::unsupported(
-            "servers join automatically; start the new server with --cluster-join and the address of a \
-             member",
-        )),
-        ("etcdserverpb.Cluster", "MemberUpdate") => Err(Status::unsupported(
-            "servers advertise their own addresses; change that server's settings and restart it",
-        )),
         ("etcdserverpb.Maintenance", "Status") => {
             unary(requests, responses, async |_: StatusRequest| ctx.status().await).await
         }
@@ -149,10 +177,14 @@ async fn dispatch<N: Node>(
         ("etcdserverpb.Maintenance", "MoveLeader") => {
             unary(requests, responses, async |to| ctx.move_leader(&to).await).await
         }
-        ("etcdserverpb.Maintenance", "Snapshot") => Err(Status::unsupported(
-            "there is no bbolt database for `etcdctl snapshot restore` to read; create a backup with `kv backup`, \
-             and restore it with `kvserver restore`",
+        ("etcdserverpb.Maintenance", "Snapshot") => ctx.send_snapshot(responses).await,
+        ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
+            "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier version, one at a time",
         )),
+        ("etcdserverpb.Auth", "AuthStatus") => {
+            let status = AuthStatusResponse { header: ctx.current_header(), enabled: false, authRevision: 1 };
+            unary(requests, responses, async |_: AuthRequest| Ok(status)).await
+        }
         ("etcdserverpb.Auth", "Authenticate") => {
             Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"))
         }
@@ -187,51 +219,76 @@ fn check_health(health: &HealthCheckRequest) -> Result<HealthCheckResponse, Stat
     if health.service.is_empty() { Ok(SERVING) } else { Err(Status::new(Code::NotFound, "unknown service")) }
 }
 
-/// Returns the method for a JSON path after `/v3`.
+/// The paths of the JSON gateway after `/v3`, and their methods.
+const ROUTES: &[(&str, &str)] = &[
+    ("kv/range", "etcdserverpb.KV/Range"),
+    ("kv/put", "etcdserverpb.KV/Put"),
+    ("kv/deleterange", "etcdserverpb.KV/DeleteRange"),
+    ("kv/txn", "etcdserverpb.KV/Txn"),
+    ("kv/compaction", "etcdserverpb.KV/Compact"),
+    ("watch", "etcdserverpb.Watch/Watch"),
+    ("lease/grant", "etcdserverpb.Lease/LeaseGrant"),
+    ("lease/revoke", "etcdserverpb.Lease/LeaseRevoke"),
+    ("kv/lease/revoke", "etcdserverpb.Lease/LeaseRevoke"),
+    ("lease/keepalive", "etcdserverpb.Lease/LeaseKeepAlive"),
+    ("lease/timetolive", "etcdserverpb.Lease/LeaseTimeToLive"),
+    ("kv/lease/timetolive", "etcdserverpb.Lease/LeaseTimeToLive"),
+    ("lease/leases", "etcdserverpb.Lease/LeaseLeases"),
+    ("kv/lease/leases", "etcdserverpb.Lease/LeaseLeases"),
+    ("lock/lock", "v3lockpb.Lock/Lock"),
+    ("lock/unlock", "v3lockpb.Lock/Unlock"),
+    ("election/campaign", "v3electionpb.Election/Campaign"),
+    ("election/proclaim", "v3electionpb.Election/Proclaim"),
+    ("election/leader", "v3electionpb.Election/Leader"),
+    ("election/observe", "v3electionpb.Election/Observe"),
+    ("election/resign", "v3electionpb.Election/Resign"),
+    ("cluster/member/add", "etcdserverpb.Cluster/MemberAdd"),
+    ("cluster/member/remove", "etcdserverpb.Cluster/MemberRemove"),
+    ("cluster/member/update", "etcdserverpb.Cluster/MemberUpdate"),
+    ("cluster/member/list", "etcdserverpb.Cluster/MemberList"),
+    ("cluster/member/promote", "etcdserverpb.Cluster/MemberPromote"),
+    ("maintenance/alarm", "etcdserverpb.Maintenance/Alarm"),
+    ("maintenance/status", "etcdserverpb.Maintenance/Status"),
+    ("maintenance/defragment", "etcdserverpb.Maintenance/Defragment"),
+    ("maintenance/hash", "etcdserverpb.Maintenance/HashKV"),
+    ("maintenance/snapshot", "etcdserverpb.Maintenance/Snapshot"),
+    ("maintenance/transfer-leadership", "etcdserverpb.Maintenance/MoveLeader"),
+    ("auth/authenticate", "etcdserverpb.Auth/Authenticate"),
+    ("auth/disable", "etcdserverpb.Auth/AuthDisable"),
+    ("auth/user/list", "etcdserverpb.Auth/UserList"),
+    ("auth/role/list", "etcdserverpb.Auth/RoleList"),
+    ("auth/user/get", "etcdserverpb.Auth/UserGet"),
+    ("auth/role/get", "etcdserverpb.Auth/RoleGet"),
+    ("auth/status", "etcdserverpb.Auth/AuthStatus"),
+    ("maintenance/downgrade", "etcdserverpb.Maintenance/Downgrade"),
+];
+
+/// Returns the method for a path of the JSON gateway.
 pub(crate) fn method_for_path(path: &str) -> Option<&'static str> {
     let path = path.strip_prefix("/v3beta/").or_else(|| path.strip_prefix("/v3/"))?;
-    Some(match path {
-        "kv/range" => "etcdserverpb.KV/Range",
-        "kv/put" => "etcdserverpb.KV/Put",
-        "kv/deleterange" => "etcdserverpb.KV/DeleteRange",
-        "kv/txn" => "etcdserverpb.KV/Txn",
-        "kv/compaction" => "etcdserverpb.KV/Compact",
-        "watch" => "etcdserverpb.Watch/Watch",
-        "lease/grant" => "etcdserverpb.Lease/LeaseGrant",
-        "lease/revoke" | "kv/lease/revoke" => "etcdserverpb.Lease/LeaseRevoke",
-        "lease/keepalive" => "etcdserverpb.Lease/LeaseKeepAlive",
-        "lease/timetolive" | "kv/lease/timetolive" => "etcdserverpb.Lease/LeaseTimeToLive",
-        "lease/leases" | "kv/lease/leases" => "etcdserverpb.Lease/LeaseLeases",
-        "lock/lock" => "v3lockpb.Lock/Lock",
-        "lock/unlock" => "v3lockpb.Lock/Unlock",
-        "election/campaign" => "v3electionpb.Election/Campaign",
-        "election/proclaim" => "v3electionpb.Election/Proclaim",
-        "election/leader" => "v3electionpb.Election/Leader",
-        "election/observe" => "v3electionpb.Election/Observe",
-        "election/resign" => "v3electionpb.Election/Resign",
-        "cluster/member/add" => "etcdserverpb.Cluster/MemberAdd",
-        "cluster/member/remove" => "etcdserverpb.Cluster/MemberRemove",
-        "cluster/member/update" => "etcdserverpb.Cluster/MemberUpdate",
-        "cluster/member/list" => "etcdserverpb.Cluster/MemberList",
-        "cluster/member/promote" => "etcdserverpb.Cluster/MemberPromote",
-        "maintenance/alarm" => "etcdserverpb.Maintenance/Alarm",
-        "maintenance/status" => "etcdserverpb.Maintenance/Status",
-        "maintenance/defragment" => "etcdserverpb.Maintenance/Defragment",
-        "maintenance/hash" => "etcdserverpb.Maintenance/HashKV",
-        "maintenance/snapshot" => "etcdserverpb.Maintenance/Snapshot",
-        "maintenance/transfer-leadership" => "etcdserverpb.Maintenance/MoveLeader",
-        "auth/authenticate" => "etcdserverpb.Auth/Authenticate",
-        "auth/disable" => "etcdserverpb.Auth/AuthDisable",
-        "auth/user/list" => "etcdserverpb.Auth/UserList",
-        "auth/role/list" => "etcdserverpb.Auth/RoleList",
-        "auth/user/get" => "etcdserverpb.Auth/UserGet",
-        "auth/role/get" => "etcdserverpb.Auth/RoleGet",
-        path if path.starts_with("auth/") => "etcdserverpb.Auth/AuthEnable",
-        _ => return None,
-    })
+    let found = ROUTES.iter().find(|(known, _)| *known == path).map(|(_, method)| *method);
+    found.or(path.starts_with("auth/").then_some("etcdserverpb.Auth/AuthEnable"))
+}
+
+/// Returns the kind of a method, as named in metrics.
+fn kind(method: &str) -> &'static str {
+    match method.rsplit('/').next() {
+        Some("Watch" | "LeaseKeepAlive") => "bidi_stream",
+        Some("Observe" | "Snapshot") => "server_stream",
+        _ => "unary",
+    }
 }
 
 /// Whether a method returns a stream of responses.
 pub(crate) fn is_streaming(method: &str) -> bool {
-    ["Watch/Watch", "LeaseKeepAlive", "Observe"].iter().any(|end| method.ends_with(end))
+    kind(method) != "unary"
+}
+
+/// Returns the metrics of each known method. Callers cannot create further ones.
+pub(crate) fn metrics(all: &EtcdMetrics) -> Rc<BTreeMap<&'static str, MethodMetrics>> {
+    let of = |(_, method): &(&str, &'static str)| {
+        let (service, name) = method.split_once('/').unwrap_or_default();
+        (*method, all.method(service, name, kind(method)))
+    };
+    Rc::new(ROUTES.iter().map(of).collect())
 }

@@ -3,45 +3,55 @@
 //!
 //! ```text
 //! gRPC ──▶ authority ─▶ grpc ─┐
-//!                             ├─▶ methods ─▶ kv, watch, lease, lock, cluster ─▶ the server's store
+//!                             ├─▶ methods ─▶ kv, watch, lease, lock, members, … ─▶ the server's store
 //! JSON ──▶ gateway ───────────┘
 //! ```
 //!
 //! Invariants:
 //! - Any server accepts any request.
-//! - Responses, errors and events match those of etcd 3.4, character for character where clients compare strings.
+//! - Responses, errors and events match those of etcd 3.5, character for character where clients compare strings.
 //!   Unsupported features return an error that suggests an alternative, and are never emulated with made-up data.
 //!
 //! Decision: `h2` with a small gRPC layer, on the server's own thread. Rejected: `tonic`, whose services must be
 //! `Send`, so that each request would wake two threads.
 
 mod authority;
-mod cluster;
 mod convert;
 mod encoded;
 mod exchange;
 mod gateway;
 mod grpc;
+mod health;
 mod json;
 mod kv;
 mod lease;
 mod lock;
+mod maintenance;
+mod members;
 pub mod messages;
 mod methods;
 mod node;
+mod snapshot;
 mod status;
 mod watch;
 
 pub use node::Node;
+pub(crate) use snapshot::KEEP_REVISION;
+pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
 
 use authority::{AuthorityRepair, PREFACE};
 use node::ServerContext;
 use raftlab_types::Server;
 use std::io;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::xxh3_64;
+
+/// The maximum number of snapshots and hashes in progress. Each needs memory for every version in the store.
+const MAX_SCANS: usize = 2;
 
 /// Serves etcd clients.
 #[derive(Clone)]
@@ -51,7 +61,14 @@ impl<N: Node> EtcdServer<N> {
     /// Creates the service for server `me` of this cluster.
     pub fn new(node: N, cluster: &str, me: Server) -> Self {
         let (cluster, cache) = (xxh3_64(cluster.as_bytes()), encoded::EventCache::default());
-        EtcdServer(ServerContext { node, cluster, me, cache })
+        EtcdServer(ServerContext {
+            methods: methods::metrics(&node.metrics().etcd),
+            node,
+            cluster,
+            me,
+            cache,
+            scans: Rc::new(Semaphore::new(MAX_SCANS)),
+        })
     }
 
     /// Serves a connection until it ends. The protocol is detected from its first bytes.

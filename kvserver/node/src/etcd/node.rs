@@ -4,12 +4,15 @@ use crate::etcd::encoded::EventCache;
 use crate::etcd::messages::ResponseHeader;
 use crate::etcd::status::Status;
 use crate::replication::{Machine, Replica, StoreMachine};
-use kv_cluster::protocol::{Consistency, NodeError, NodeRpc};
-use kv_store::{Answer, Command, Keys, Operation, Read, Revision, Store};
+use kv_cluster::protocol::{Consistency, NodeError, NodeRpc, NodeStatus};
+use kv_http::metrics::{MethodMetrics, Metrics};
+use kv_store::{Answer, Command, Keys, Operation, Read, Refusal, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::rc::Rc;
+use tokio::sync::Semaphore;
 
 /// A cluster member, running on its own thread.
 pub trait Node: NodeRpc + Clone + 'static {
@@ -21,6 +24,15 @@ pub trait Node: NodeRpc + Clone + 'static {
     /// # Errors
     /// Returns an error if the cluster runs a different service, or the server has been removed from it.
     fn replica(&self) -> Result<&Replica<Self::Machine>, NodeError>;
+
+    /// Returns the server's metrics.
+    fn metrics(&self) -> &Metrics;
+
+    /// Returns all current and former members.
+    fn known_servers(&self) -> Vec<Server>;
+
+    /// Returns the scheme of the cluster's URLs: `http` or `https`.
+    fn scheme(&self) -> &'static str;
 
     /// Returns the known etcd client addresses of all servers.
     fn addresses(&self) -> impl Future<Output = BTreeMap<Server, String>>;
@@ -36,6 +48,10 @@ pub(crate) struct ServerContext<N> {
     pub(crate) cluster: u64,
     pub(crate) me: Server,
     pub(crate) cache: EventCache,
+    /// The metrics of each known method.
+    pub(crate) methods: Rc<BTreeMap<&'static str, MethodMetrics>>,
+    /// Limits the calls that read the whole history.
+    pub(crate) scans: Rc<Semaphore>,
 }
 
 impl<N: Node> ServerContext<N> {
@@ -58,6 +74,10 @@ impl<N: Node> ServerContext<N> {
         self.header(self.with_store(Store::revision).unwrap_or_default())
     }
 
+    pub(crate) async fn node_status(&self) -> NodeStatus {
+        self.node.clone().status(context()).await
+    }
+
     /// Waits until this server has applied everything that was committed before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), Status> {
         let nothing = Read { only_count: true, ..Read::of(Keys::One([0].as_ref().into())) };
@@ -69,6 +89,11 @@ impl<N: Node> ServerContext<N> {
     }
 
     pub(crate) async fn perform(&self, operation: Operation) -> Result<Answer, Status> {
+        // Earlier versions do not know the second command, so it is used only where it is needed.
+        if operation.check() == Err(Refusal::ChangedTwice) {
+            operation.check_like_etcd()?;
+            return self.execute(Command::DoOverlapping(operation)).await;
+        }
         self.execute(Command::Do(operation)).await
     }
 

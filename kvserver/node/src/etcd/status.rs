@@ -8,6 +8,7 @@ use std::borrow::Cow;
 /// The gRPC status codes in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Code {
+    Canceled = 1,
     Unknown = 2,
     InvalidArgument = 3,
     NotFound = 5,
@@ -23,6 +24,7 @@ impl Code {
     /// Returns the corresponding HTTP status.
     pub(crate) fn http_status(self) -> StatusCode {
         match self {
+            Code::Canceled => StatusCode::REQUEST_TIMEOUT,
             Code::Unknown => StatusCode::INTERNAL_SERVER_ERROR,
             Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,
             Code::FailedPrecondition => StatusCode::PRECONDITION_FAILED,
@@ -54,6 +56,11 @@ impl Status {
     /// An error for calls that etcd supports but this server does not. `text` names the alternative.
     pub(crate) fn unsupported(text: &'static str) -> Status {
         Status::new(Code::Unimplemented, text)
+    }
+
+    /// The error for a caller that is gone. Nobody receives it, but the metrics must not count it as a failure.
+    pub(crate) fn disconnected() -> Status {
+        Status::new(Code::Canceled, "the caller has disconnected")
     }
 
     /// The error for a missing leader.

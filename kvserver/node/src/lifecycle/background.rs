@@ -54,6 +54,9 @@ pub(crate) fn start_tasks(node: &NodeService) {
     if let Some(size) = settings.size {
         host.spawn(Box::pin(node.clone().replace_absent_members(size)));
     }
+    if settings.max_history_age.is_some() || settings.max_history_revisions.is_some() {
+        host.spawn(Box::pin(node.clone().enforce_retention()));
+    }
     host.spawn(Box::pin(log_roles(server.clone(), server.meter.clone(), book.clone())));
     if *service == Service::Lab {
         host.spawn(Box::pin(node.clone().watch_for_migration()));

@@ -10,7 +10,9 @@
 //! - A crash during recovery loses nothing. Running the recovery again completes it.
 
 use crate::error::{StartError, failed_to};
+use crate::etcd::KEEP_REVISION;
 use crate::lifecycle::service_choice::Service;
+use crate::membership::announcements;
 use crate::settings::Settings;
 use crate::storage::cluster_files::{Marker, clear, read_marked_cluster, write_cluster};
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
@@ -96,7 +98,8 @@ pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
 /// name is `name` plus a timestamp. `index` and `term` give the log position of its snapshot, which comes after the
 /// last entry.
 ///
-/// A store's revisions resume above any that the previous cluster could have used.
+/// A store's revisions resume above any that the previous cluster could have used, unless its data is marked with
+/// [`KEEP_REVISION`].
 pub(crate) fn create_single_server_cluster(
     settings: &Settings,
     mut wal: Wal,
@@ -112,10 +115,13 @@ pub(crate) fn create_single_server_cluster(
             // No cluster sustains a million writes per second, so this exceeds every revision in any cluster created
             // from this data, even if the data is used twice.
             let microseconds = Revision::try_from(since_1970.as_micros()).unwrap_or_default();
+            let store = &mut log.machine.store;
+            store.take_metadata(announcements::METADATA_NAME);
             match mark {
-                Marker::Restoring => log.machine.store.start_from_backup(microseconds),
+                Marker::Restoring if store.take_metadata(KEEP_REVISION).is_some() => {}
+                Marker::Restoring => store.start_from_backup(microseconds),
                 // The other servers may have committed different entries.
-                Marker::Recovering => log.machine.store.start_without_history(microseconds),
+                Marker::Recovering => store.start_without_history(microseconds),
             }
             Service::Store
         }

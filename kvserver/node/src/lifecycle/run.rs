@@ -309,8 +309,13 @@ fn build(
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let me = settings.me;
     let admission = Admission::new(disks.clone(), book.clone(), tls.clone());
-    let caller =
-        Caller { settings: &settings, recorder: host.recorder(), admission: &admission, refusals: &refusals };
+    let caller = Caller {
+        settings: &settings,
+        recorder: host.recorder(),
+        admission: &admission,
+        refusals: &refusals,
+        metrics: store.meter.metrics.clone(),
+    };
     let bare = first.as_ref().map(|(snap, _)| snap).filter(|snap| has_no_file(&snap.data)).cloned();
     let ready: NextSnapshot = Rc::new(RefCell::new(first));
     let (meter, mark) = (store.meter.clone(), store.migration_index.clone());
@@ -360,6 +365,7 @@ fn build(
         Backend::Lab(_) => None,
     };
     let acceptor = Rc::new(Acceptor {
+        metrics: meter.metrics.clone(),
         on_disconnect: Box::new(move |server| watched.raft().lost(server)),
         cluster: settings.cluster.clone(),
         me,

@@ -95,6 +95,10 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
     }
     let cluster = cluster(settings, tls, join);
     let address = settings.members.get(&settings.me);
+    let log_joined = || {
+        let is_learner = server.raft().members().learners().contains(&settings.me);
+        tracing::info!("joined the cluster{}", if is_learner { "" } else { " as a voter" });
+    };
     let mut told = None;
     loop {
         let asked = cluster
@@ -103,7 +107,7 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
             })
             .await;
         let why = match asked {
-            Ok(Ok(())) => return tracing::info!("joined the cluster as a voter"),
+            Ok(Ok(())) => return log_joined(),
             Ok(Err(why @ NodeError::Invalid(_))) => {
                 // The reason may be temporary, such as a server that is down.
                 tracing::error!("the cluster has not added this server yet: {why}");
@@ -121,7 +125,7 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
             told = Some(why);
         }
         if server.raft().members().is_voter(settings.me) {
-            return tracing::info!("joined the cluster as a voter");
+            return log_joined();
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }

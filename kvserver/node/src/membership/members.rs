@@ -5,6 +5,7 @@
 //! - The other servers know a new server's address before it becomes a member.
 
 use crate::membership::address_book::Stage;
+use crate::membership::announcements::Announcements;
 use crate::membership::changes::Change;
 use crate::network::acceptor::DIFFERENT_SERVICE_HINT;
 use crate::network::peer_rpc::{gossip, merge_gossip};
@@ -26,12 +27,10 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the outcome of a change is kept for retries.
 const OUTCOME_TTL: Duration = Duration::from_secs(5);
 /// The timeout for a response from another server.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of entries by which a server can lag and still count as up to date, because it can catch up
 /// quickly.
 pub(crate) const MAX_LAG: u64 = 1_000;
-/// How long a stop permit is valid.
-const PERMIT_TTL: Duration = Duration::from_secs(60);
 /// The interval between gossip messages.
 const GOSSIP_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval at which the leader measures how many server failures the cluster can tolerate.
@@ -42,7 +41,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_FAILED_CHECKS: u32 = 6;
 
 impl NodeService {
-    /// Adds a server to the cluster, at this address. The address may be omitted for a former member.
+    /// Adds a server to the cluster, at this address. The address may be omitted for a former member, and is omitted
+    /// to promote a server that was announced as a learner.
     pub(crate) async fn add_member(
         &self,
         server: Server,
@@ -61,11 +61,27 @@ impl NodeService {
                 format_servers(members.voters())
             )));
         }
+        let announced = self.announcements();
+        if let Some(id) = address.as_ref().and_then(|at| announced.added_at(at)).filter(|id| *id != server) {
+            return Err(NodeError::Invalid(format!(
+                "`etcdctl member add` has reserved the ID {id} for the address of {server}; start it with `--id {id}`"
+            )));
+        }
+        let stays_learner = announced.is_learner(server) && address.is_some() && !members.is_voter(server);
         if !members.all().contains(&server) {
             self.introduce(server, address).await?;
         }
-        let stay = members.voters().iter().filter(|voter| Some(**voter) != instead_of);
-        self.change_voters(&members, stay.copied().chain([server]).collect()).await
+        let mut wanted = self.members_without(&members, instead_of);
+        if stays_learner {
+            let learners = wanted.learners().clone();
+            return self
+                .change_members(&members, wanted.with_learners(learners.into_iter().chain([server])))
+                .await;
+        }
+        let voters = Membership::of(wanted.voters().iter().copied().chain([server]));
+        wanted = voters.with_learners(wanted.learners().iter().copied().filter(|learner| *learner != server));
+        self.change_members(&members, wanted).await?;
+        self.forget_announcements(server).await
     }
 
     /// Removes a server from the cluster.
@@ -76,19 +92,49 @@ impl NodeService {
         }
         let members = self.0.server.raft().members();
         if !self.0.book.knows(server) {
+            if self.announcements().added.contains_key(&server) {
+                return self.forget_announcements(server).await;
+            }
             let all = format_servers(members.voters());
             return Err(NodeError::Invalid(format!(
                 "{server} is not a member of this cluster (members: {all})"
             )));
         }
-        let stay: BTreeSet<Server> =
-            members.voters().iter().copied().filter(|voter| *voter != server).collect();
-        if stay.is_empty() {
+        if members.voters().iter().all(|voter| *voter == server) {
             return Err(NodeError::Invalid(format!(
                 "{server} is the last server and cannot be removed; stop it instead"
             )));
         }
-        self.change_voters(&members, stay).await
+        self.change_members(&members, self.members_without(&members, Some(server))).await?;
+        if server == self.0.settings.me { Ok(()) } else { self.forget_announcements(server).await }
+    }
+
+    /// Returns the voters and the announced learners, except for one server. Other learners belong to a change that is
+    /// in progress or has failed.
+    fn members_without(&self, members: &Membership, gone: Option<Server>) -> Membership {
+        let (announced, stays) = (self.announcements(), |server: &Server| Some(*server) != gone);
+        let learners = members.learners().iter().copied().filter(|learner| announced.is_learner(*learner));
+        Membership::of(members.voters().iter().copied().filter(stays)).with_learners(learners.filter(stays))
+    }
+
+    /// Whether a membership change is in progress.
+    pub(crate) fn is_changing(&self, members: &Membership) -> bool {
+        members.is_joint()
+            || members.learners().iter().any(|learner| !self.announcements().is_learner(*learner))
+    }
+
+    fn announcements(&self) -> Announcements {
+        self.store().map(|store| Announcements::read(&store.replica)).unwrap_or_default()
+    }
+
+    async fn forget_announcements(&self, server: Server) -> Result<(), NodeError> {
+        let Ok(store) = self.store() else { return Ok(()) };
+        let forget = |all: &mut Announcements| {
+            all.added.remove(&server);
+            all.moved.remove(&server);
+            Ok(())
+        };
+        Announcements::update(self, &store.replica, forget).await
     }
 
     /// Returns the leader if it is another server. A request that was already forwarded must not be forwarded again;
@@ -186,9 +232,9 @@ impl NodeService {
         }
     }
 
-    /// Sets the voters to exactly these servers. `from` is the membership on which the request was based.
-    async fn change_voters(&self, from: &Membership, voters: BTreeSet<Server>) -> Result<(), NodeError> {
-        let host = &self.0.host;
+    /// Sets the members to exactly these servers. `from` is the membership on which the request was based.
+    async fn change_members(&self, from: &Membership, wanted: Membership) -> Result<(), NodeError> {
+        let (host, voters) = (&self.0.host, wanted.voters().clone());
         let end = host.now() + RESPONSE_TIMEOUT;
         while let Err(why) = self.check_majority(&voters).await {
             // On a busy machine, the deadline may already have passed.
@@ -199,21 +245,19 @@ impl NodeService {
         }
         let (members, last) = (self.0.server.raft().members(), self.0.changes.0.borrow().clone());
         // The outcome of a change is stale once another leader has made a later change.
-        let holds = |change: &Change| {
-            *change.outcome.borrow() != Some(Ok(())) || members == Membership::of(voters.iter().copied())
-        };
+        let holds = |change: &Change| *change.outcome.borrow() != Some(Ok(())) || members == wanted;
         let mut change = match last {
-            Some(change) if change.voters == voters && holds(&change) => change,
+            Some(change) if change.wanted == wanted && holds(&change) => change,
             Some(change) if change.outcome.borrow().is_none() => return Err(NodeError::UnderWay),
             // Another change was made in the meantime, and this one would revert it.
             _ if members != *from => return Err(NodeError::UnderWay),
             _ => {
                 let (done, outcome) = watch::channel(None);
-                let change = Change { voters: voters.clone(), outcome };
+                let change = Change { wanted: wanted.clone(), outcome };
                 self.0.changes.0.replace(Some(change.clone()));
                 let service = self.clone();
                 host.spawn(Box::pin(async move {
-                    let changed = service.0.server.raft().change(Membership::of(voters.clone())).await;
+                    let changed = service.0.server.raft().change(wanted.clone()).await;
                     match &changed {
                         Ok(()) => {
                             tracing::info!("cluster members are now {}", format_servers(&voters))
@@ -230,7 +274,7 @@ impl NodeService {
                     // back.
                     service.gossip_to_all().await;
                     tokio::time::sleep(OUTCOME_TTL).await;
-                    service.0.changes.0.borrow_mut().take_if(|change| change.voters == voters);
+                    service.0.changes.0.borrow_mut().take_if(|change| change.wanted == wanted);
                 }));
                 change
             }
@@ -285,7 +329,10 @@ impl NodeService {
 
     /// Queries these servers. Returns the ones that could currently count toward a majority, and a reason for each one
     /// that could not.
-    async fn check_health(&self, servers: Vec<Server>) -> (ClusterHealth, BTreeMap<Server, String>) {
+    pub(super) async fn check_health(
+        &self,
+        servers: Vec<Server>,
+    ) -> (ClusterHealth, BTreeMap<Server, String>) {
         let (mut working, mut lacks) = (ClusterHealth::default(), BTreeMap::new());
         let asked = servers.into_iter().map(|server| async move { (server, self.query(server).await) });
         for (server, (status, missing)) in join_all(asked).await {
@@ -331,69 +378,6 @@ impl NodeService {
         let matched = raft.heard().get(&server).map_or(0, |heard| heard.matched);
         let lag = raft.state().last_index.saturating_sub(matched);
         (old && lag > MAX_LAG).then(|| format!("{server} is {lag} entries behind"))
-    }
-
-    /// Permits a server to stop if a majority remains without it and without every other server that holds a stop
-    /// permit. Otherwise returns the reason for the refusal.
-    pub(crate) async fn permit_stop(&self, server: Server) -> Result<Option<String>, NodeError> {
-        if let Some(leader) = self.remote_leader()? {
-            let asked = self.peer(leader)?.node.may_stop(context(), server).await;
-            return asked.unwrap_or(Err(NodeError::NoLeader));
-        }
-        let members = self.0.server.raft().members();
-        if !members.all().contains(&server) {
-            return Err(NodeError::Invalid(format!("{server} is not a member of this cluster")));
-        }
-        if members.is_joint() || !members.learners().is_empty() {
-            return Ok(Some(
-                "a membership change is in progress; try again when it has completed".to_owned(),
-            ));
-        }
-        let (all, needed) = (members.voters().len(), members.voters().len() / 2 + 1);
-        let others = members.voters().iter().copied().filter(|voter| *voter != server);
-        let (working, lacks) = self.check_health(others.collect()).await;
-        let mut why: Vec<String> = lacks.into_values().collect();
-        if working.can_write_without(&BTreeSet::new(), all) {
-            let stopping = self.record_stop_permit(&working.up, server, PERMIT_TTL).await;
-            if working.can_write_without(&stopping, all) {
-                return Ok(None);
-            }
-            self.record_stop_permit(&working.up, server, Duration::ZERO).await;
-            let told = working.up.intersection(&stopping);
-            why.extend(told.map(|other| format!("{other} was just given permission to stop")));
-        }
-        // Ignore refused connections that involve a server that is down anyway.
-        let conflicts = working
-            .conflicts
-            .iter()
-            .filter(|(one, other)| [one, other].iter().all(|it| working.up.contains(it)));
-        why.extend(
-            conflicts.map(|(one, other)| format!("{one} and {other} are refusing each other's connections")),
-        );
-        Ok(Some(if why.is_empty() {
-            format!("writes require {needed} of {all} servers, and no other server is available")
-        } else {
-            format!("{}, so there would be no majority without {server}", why.join(", and "))
-        }))
-    }
-
-    /// Records on a majority that `server` may be stopped for the duration `within`. Returns the other servers that
-    /// hold a stop permit.
-    async fn record_stop_permit(
-        &self,
-        majority: &BTreeSet<Server>,
-        server: Server,
-        within: Duration,
-    ) -> BTreeSet<Server> {
-        let Components { settings, host, permits, disks, .. } = &*self.0;
-        let within_ms = within.as_millis() as u64;
-        let asked = majority.iter().filter(|other| **other != settings.me).map(|other| async {
-            let asked = self.peer(*other).ok()?.control.stops(context(), server, within_ms);
-            // Earlier versions do not support the call and store nothing.
-            until(&**host, host.now() + RESPONSE_TIMEOUT, asked).await?.ok()
-        });
-        let noted = join_all(asked).await.into_iter().flatten().flatten();
-        noted.chain(permits.record(server, within, disks)).filter(|other| *other != server).collect()
     }
 
     /// Whether a server was heard from recently.

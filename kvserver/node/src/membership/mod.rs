@@ -3,6 +3,7 @@
 
 pub(crate) mod address_book;
 pub(crate) mod admission;
+pub(crate) mod announcements;
 pub(crate) mod capabilities;
 pub(crate) mod changes;
 pub(crate) mod control;
@@ -12,3 +13,4 @@ pub(crate) mod disks;
 pub(crate) mod durability_reports;
 pub(crate) mod join;
 pub(crate) mod members;
+pub(crate) mod stops;

@@ -9,8 +9,10 @@ use crate::membership::address_book::{AddressBook, Stage};
 use crate::membership::admission::Admission;
 use crate::membership::disk_history::{Refusal, RefusalAction};
 use crate::membership::disks::Disks;
+use crate::network::counted::Counted;
 use kv_cluster::handshake::{self, Hello, Purpose, Reply, Welcome};
 use kv_cluster::{Tls, server_name};
+use kv_http::metrics::Metrics;
 use labrpc::schema::{Node, Stamp};
 use labrpc::tcp::{Stream, answer};
 use labrpc::{LocalBoxFuture, ServiceHandler, decode, encode};
@@ -20,6 +22,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tarpc::server::Serve;
 use tokio::net::TcpStream;
@@ -37,6 +40,7 @@ pub(crate) const DIFFERENT_SERVICE_HINT: &str = "start it with the same version 
 
 /// The server's side of all connections.
 pub(crate) struct Acceptor {
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) cluster: String,
     pub(crate) me: Server,
     pub(crate) book: Rc<AddressBook>,
@@ -178,7 +182,10 @@ impl Acceptor {
     pub(crate) async fn serve(&self, socket: TcpStream) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket)).await;
         let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some((stream, hello)) = admitted else { return Ok(()) };
+        let Some((mut stream, hello)) = admitted else { return Ok(()) };
+        if let Some(server) = hello.from.server() {
+            stream = Box::new(Counted(stream, self.metrics.etcd.peer(server)));
+        }
         let handler = match hello.purpose {
             Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
             Purpose::Kv => &self.services.kv,

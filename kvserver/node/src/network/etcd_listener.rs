@@ -1,6 +1,7 @@
 //! The listener for etcd clients.
 
 use crate::etcd::{EtcdServer, Node};
+use crate::network::counted::Counted;
 use crate::replication::Replica;
 use crate::requests::engine::Backend;
 use crate::requests::node_service::NodeService;
@@ -8,6 +9,7 @@ use crate::requests::store_server::{NodeMachine, StoreServer};
 use futures::future::join_all;
 use kv_cluster::Tls;
 use kv_cluster::protocol::NodeError;
+use kv_http::metrics::Metrics;
 use labrpc::context;
 use labrpc::tcp::{Listener, Server as Sockets, serve_sockets};
 use raft::core::Server;
@@ -27,6 +29,18 @@ impl Node for NodeService {
 
     fn replica(&self) -> Result<&Replica<NodeMachine>, NodeError> {
         self.store().map(|StoreServer { replica, .. }| replica)
+    }
+
+    fn metrics(&self) -> &Metrics {
+        &self.0.server.meter.metrics
+    }
+
+    fn known_servers(&self) -> Vec<Server> {
+        self.0.book.servers()
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.0.tls.is_some() { "https" } else { "http" }
     }
 
     async fn full_disks(&self) -> Vec<Server> {
@@ -49,7 +63,7 @@ impl Node for NodeService {
         let own = (self.0.settings.me, self.0.settings.etcd.clone());
         let known = self.0.etcd_addresses.borrow().clone();
         let known = known.into_iter().chain([own]);
-        let scheme = if self.0.tls.is_some() { "https" } else { "http" };
+        let scheme = self.scheme();
         known.filter_map(|(server, place)| Some((server, format!("{scheme}://{}", place?)))).collect()
     }
 }
@@ -62,12 +76,13 @@ pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<S
         tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
     }
     let listener = socket.try_clone().and_then(Listener::take)?;
+    let traffic = node.metrics().etcd.clients.clone();
     Ok(serve_sockets(listener, move |socket, _| {
-        let (server, tls) = (server.clone(), tls.clone());
+        let (server, tls, traffic) = (server.clone(), tls.clone(), traffic.clone());
         Box::pin(async move {
             match tls {
-                None => server.serve(socket).await,
-                Some(tls) => server.serve(accept_tls(&tls, socket).await?).await,
+                None => server.serve(Counted(socket, traffic)).await,
+                Some(tls) => server.serve(Counted(accept_tls(&tls, socket).await?, traffic)).await,
             }
         })
     }))

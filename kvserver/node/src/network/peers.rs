@@ -6,12 +6,14 @@ use crate::membership::admission::Admission;
 use crate::membership::control::{
     ClusterView, ControlRpcClient, ControlRpcRequest, ControlRpcResponse, query_server,
 };
+use crate::network::counted::Counted;
 use crate::network::peer_rpc::{PeerRpcClient, PeerRpcRequest, PeerRpcResponse};
 use crate::network::resolve::resolve;
 use crate::replication::{ReplicaEnd, StoreEnd};
 use crate::settings::Settings;
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
 use kv_cluster::{NodeClient, describe_rpc_error};
+use kv_http::metrics::Metrics;
 use kvclient::protocol::KvEnd;
 use kvserver::PeerEnds;
 use labrpc::tcp::{self, Connection, Connector, Stream};
@@ -23,6 +25,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tarpc::RequestName;
 use tokio::net::TcpStream;
@@ -66,6 +69,7 @@ struct PeerConnector {
     /// The number of attempts. If there are several possible addresses, they are tried in turn.
     attempts: Cell<usize>,
     refusals: Refusals,
+    metrics: Arc<Metrics>,
 }
 
 impl Connector for PeerConnector {
@@ -91,9 +95,16 @@ impl Connector for PeerConnector {
         let tried = self.attempts.replace(self.attempts.get().wrapping_add(1));
         let way = addresses.get(tried % addresses.len().max(1)).cloned();
         self.last_address.replace(way.clone().unwrap_or_default());
+        let (metrics, to) = (self.metrics.clone(), self.to);
         Box::pin(async move {
             let unknown = || io::Error::new(ErrorKind::NotFound, "the address is unknown");
-            TcpStream::connect(&*resolve(way.ok_or_else(unknown)?).await?).await
+            let connected =
+                async { TcpStream::connect(&*resolve(way.ok_or_else(unknown)?).await?).await }.await;
+            // Other connections also go to servers that have left the cluster.
+            if connected.is_err() && purpose == Purpose::StoreRaft {
+                metrics.etcd.record_peer_failure(to);
+            }
+            connected
         })
     }
 
@@ -104,6 +115,7 @@ impl Connector for PeerConnector {
             // For control requests, the caller checks the response itself.
             return Handshake::new(hello, admission.tls.clone()).pass(socket);
         }
+        let traffic = self.metrics.etcd.peer(to);
         Box::pin(async move {
             let passed = admission.call(socket, &hello, &way).await;
             let refused =
@@ -116,7 +128,7 @@ impl Connector for PeerConnector {
             if let Some(why) = refused.filter(|why| before.as_ref() != Some(why)) {
                 tracing::error!("cannot connect to {to}: {why}");
             }
-            passed
+            Ok(Box::new(Counted(passed?, traffic)) as Box<dyn Stream>)
         })
     }
 }
@@ -140,6 +152,7 @@ pub(crate) struct Caller<'a> {
     pub(crate) recorder: &'a Recorder,
     pub(crate) admission: &'a Rc<Admission>,
     pub(crate) refusals: &'a Refusals,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 impl Caller<'_> {
@@ -194,7 +207,15 @@ impl Caller<'_> {
         let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card };
         let options = tcp::Options { call_timeout: Duration::from_secs(10), ..tcp::Options::default() };
         let (way, tried, refusals) = (RefCell::default(), Cell::new(0), self.refusals.clone());
-        let connector = PeerConnector { hello, to, admission, last_address: way, attempts: tried, refusals };
+        let connector = PeerConnector {
+            hello,
+            to,
+            admission,
+            last_address: way,
+            attempts: tried,
+            refusals,
+            metrics: self.metrics.clone(),
+        };
         let connection = Connection::through(to, options, Rc::new(connector));
         let recorder = self.recorder.clone();
         let last = Rc::new(move || if recorder.is_enabled() { recorder.last() } else { None });

@@ -5,10 +5,11 @@
 
 use crate::replication::store_machine::{Entry, EntryResult, Sessions};
 use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
-use kv_store::{DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
+use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
 use labrpc::{decode, encode};
 use raft::core::Snap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
 /// The approximate size of the keys and values in one part.
@@ -33,6 +34,8 @@ enum Content {
     Head(ExecutedRequests, Sessions, Head),
     /// A batch of keys.
     Keys(Vec<KeyHistory>),
+    /// Omitted if empty, so that earlier versions can read the snapshot.
+    Metadata(BTreeMap<String, Bytes>),
 }
 
 /// A snapshot that is being written. While it exists, the store retains the versions that it needs.
@@ -58,6 +61,9 @@ impl SnapshotParts {
     pub fn next(&mut self, machine: &StoreMachine) -> io::Result<Option<Part>> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));
+        }
+        if !self.snapshot.metadata.is_empty() {
+            return Ok(Some(Part(Some(Content::Metadata(std::mem::take(&mut self.snapshot.metadata))))));
         }
         match self.snapshot.next(&machine.store, PART_BYTES) {
             Next::Part(kept) => Ok(Some(Part(Some(Content::Keys(kept))))),
@@ -134,8 +140,10 @@ pub fn load(mut from: impl Read) -> io::Result<Log<StoreMachine>> {
     let Some(Content::Head(once, sessions, head)) = first else { return Err(none()) };
     let mut restoring = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     while let Some(part) = Part::read(&mut from)? {
-        if let Content::Keys(kept) = part {
-            restoring.add(kept);
+        match part {
+            Content::Keys(kept) => restoring.add(kept),
+            Content::Metadata(metadata) => restoring.set_metadata(metadata),
+            Content::Head(..) => {}
         }
     }
     let machine = StoreMachine { store: restoring.finish(), sessions, ..StoreMachine::default() };

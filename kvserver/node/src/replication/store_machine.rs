@@ -33,9 +33,13 @@ impl Entry {
     /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a lease.
     pub fn frees_space(&self) -> bool {
         match self {
-            Entry::Asked(Command::Do(operation)) => operation.only_deletes(),
+            Entry::Asked(Command::Do(operation) | Command::DoOverlapping(operation)) => {
+                operation.only_deletes()
+            }
             Entry::Asked(Command::Compact(_) | Command::Revoke(_)) | Entry::Ended { .. } => true,
-            Entry::Asked(Command::Grant { .. } | Command::GrantNegative { .. }) => false,
+            Entry::Asked(
+                Command::Grant { .. } | Command::GrantNegative { .. } | Command::SetMetadata { .. },
+            ) => false,
             Entry::Call(call) | Entry::Numbered(_, call) => matches!(call, KvCall::Delete { .. }),
         }
     }

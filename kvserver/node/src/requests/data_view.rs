@@ -3,7 +3,7 @@
 
 use crate::replication::StoreMachine;
 use kv_cluster::protocol::{Page, Pairs, ReadInfo};
-use kv_store::{Keys, Pair, Revision};
+use kv_store::{Keys, Pair, Refusal, Revision, Store};
 use kvserver::Machine;
 use std::ops::Bound;
 
@@ -72,12 +72,7 @@ impl DataView for StoreMachine {
     }
 
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool) {
-        let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
-        let rest = match after {
-            Some(after) if after >= prefix => all.after(after),
-            _ => all,
-        };
-        self.store.scan(&rest).all(take);
+        self.store.scan(&keys_after(prefix, after)).all(take);
     }
 
     fn count(&self) -> u64 {
@@ -87,6 +82,31 @@ impl DataView for StoreMachine {
     fn revision(&self) -> Revision {
         self.store.revision()
     }
+}
+
+fn keys_after(prefix: &[u8], after: Option<&[u8]>) -> Keys {
+    let all = if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) };
+    match after {
+        Some(after) if after >= prefix => all.after(after),
+        _ => all,
+    }
+}
+
+/// Like [`pairs`], as of an earlier revision.
+pub(crate) fn pairs_at(
+    store: &Store,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+    revision: Revision,
+    how: ReadInfo,
+) -> Result<Pairs, Refusal> {
+    let (mut rest, mut bytes) = (store.scan_at(&keys_after(prefix, after), revision)?.peekable(), 0);
+    let mut pairs = Vec::new();
+    while let Some(pair) = rest.next_if(|_| bytes < MAX_PAGE_BYTES) {
+        bytes += size_of::<Pair>() + pair.key.len() + pair.value.len();
+        pairs.push(pair);
+    }
+    Ok(Pairs { pairs, more: rest.peek().is_some(), revision, how })
 }
 
 /// Returns the next pairs that satisfy `shown`: at most `limit` pairs, totalling about one page. Also returns whether

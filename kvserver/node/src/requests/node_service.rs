@@ -9,7 +9,7 @@ use crate::membership::changes::Changes;
 use crate::membership::disks::Disks;
 use crate::network::peers::{Peer, Refusals};
 use crate::replication::Watcher;
-use crate::requests::data_view::{DataView, page, pairs};
+use crate::requests::data_view::{DataView, page, pairs, pairs_at};
 use crate::requests::engine::{Backend, Engine};
 use crate::requests::operations::{ClientIds, operate};
 use crate::requests::store_server::StoreServer;
@@ -20,7 +20,7 @@ use crate::storage::disk_machine::DiskMachine;
 use kv_cluster::Tls;
 use kv_cluster::protocol::{
     BackupPart, Check, Consistency, Disk, Events, Lease, Member, NodeError, NodeRpc, NodeStatus,
-    OperationResult, Page, Pairs, ReadValue, StoreResult,
+    OperationResult, Page, Pairs, ReadInfo, ReadValue, StoreResult,
 };
 use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Read, Revision};
 use kvclient::protocol::KvCall;
@@ -209,6 +209,25 @@ impl NodeRpc for NodeService {
         self.route_read(consistency, here, there).await
     }
 
+    async fn pairs_at(
+        self,
+        _: Context,
+        prefix: Bytes,
+        after: Option<Bytes>,
+        revision: Revision,
+    ) -> StoreResult<Pairs> {
+        let store = self.store()?;
+        // The revision's data never changes, so only a server that does not have it yet needs the leader.
+        if store.replica.with_machine(|machine| machine.store.store.revision()) < revision {
+            let end = self.0.host.now() + CONFIRMATION_TIMEOUT;
+            store.replica.catch_up(end).await.map_err(|_| NodeError::NoLeader)?;
+        }
+        let how = ReadInfo { consistency: Consistency::Strong, index: self.applied(), age_ms: Some(0) };
+        Ok(store
+            .replica
+            .with_machine(|machine| pairs_at(&machine.store.store, &prefix, after.as_deref(), revision, how)))
+    }
+
     async fn status(self, _: Context) -> NodeStatus {
         let Components { settings, host, server, wal, started, refusals, book, .. } = &*self.0;
         let raft = server.raft();
@@ -249,7 +268,7 @@ impl NodeRpc for NodeService {
             keys,
             disk: Disk { free_bytes: space.free_bytes, nearly_full: space.low },
             members: members.all().into_iter().map(member).collect(),
-            changing: members.is_joint() || !members.learners().is_empty(),
+            changing: self.is_changing(&members),
             removed: self.is_removed(),
             founders: book.initial_members.clone(),
         }
@@ -335,7 +354,11 @@ impl NodeRpc for NodeService {
 
     async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
         self.check_supported(&command).await?;
-        self.store()?.command(command).await
+        let result = self.store()?.command(command).await;
+        if let Err(NodeError::NoLeader | NodeError::Unknown) = result {
+            self.0.server.meter.metrics.etcd.proposals_failed.inc();
+        }
+        result
     }
 
     async fn events(

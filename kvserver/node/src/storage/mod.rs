@@ -8,5 +8,6 @@ pub(crate) mod disk_machine;
 pub(crate) mod files;
 pub(crate) mod origin;
 pub(crate) mod replay;
+pub(crate) mod retention;
 pub(crate) mod snapshots;
 pub(crate) mod stored_backup;

@@ -97,6 +97,8 @@ impl Settings {
         server.max_entries = self.number("raft.max-entries");
         server.snapshot_bytes = self.value("storage.snapshot-size", values::parse_size);
         server.trailing_entries = self.number("storage.trailing-entries");
+        server.max_history_age = values::parse_duration(self.text("history.max-age"));
+        server.max_history_revisions = self.text("history.max-revisions").parse().ok();
         server.fsync = self.value("storage.fsync", values::parse_bool);
         server.trace = Some(self.text("storage.trace")).filter(|path| !path.is_empty()).map(PathBuf::from);
         server.tls = self.tls().unwrap_or_else(|why| {

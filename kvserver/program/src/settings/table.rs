@@ -77,7 +77,7 @@ const fn setting(name: &'static str, kind: Kind, default: &'static str, help: &'
     Setting { name, kind, default, help }
 }
 
-pub(crate) const SETTINGS: [Setting; 32] = [
+pub(crate) const SETTINGS: [Setting; 34] = [
     setting(
         "id",
         Kind::Id,
@@ -170,6 +170,14 @@ pub(crate) const SETTINGS: [Setting; 32] = [
         "",
         "Write a trace for `cargo tracecheck` to files with this prefix",
     ),
+    setting(
+        "history.max-age",
+        Kind::Duration,
+        "",
+        "Compact revisions that were replaced longer ago than this, for example 1h. By default, only the size of the \
+         history is limited",
+    ),
+    setting("history.max-revisions", Kind::Number, "", "Compact all but this many revisions"),
     setting("api.listen", Kind::AddressOrOff, "127.0.0.1:8080", "Address to listen on for HTTP"),
     setting("api.address", Kind::Address, "", "HTTP address to advertise, if it differs from `api.listen`"),
     setting(

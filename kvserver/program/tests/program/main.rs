@@ -2,6 +2,7 @@
 
 mod cluster;
 mod operators;
+mod restore;
 mod settings;
 mod upgrade;
 

@@ -1,7 +1,7 @@
 //! Comparison with etcd itself: both servers receive the same random requests, over gRPC and as JSON, and must return
 //! the same responses, errors and events.
 //!
-//! On Debian, etcd is in the `etcd-server` package.
+//! `kvserver/etcd/clients/install-etcd` installs the right version.
 
 use super::client::{CallError, Client, json};
 use super::random;
@@ -66,6 +66,18 @@ fn normalize(mut answer: Value) -> Value {
     answer
 }
 
+/// Whether a put may preserve the value or lease of a key after an earlier operation has deleted all keys from some key
+/// on. etcd accepts such a transaction, and panics while executing it.
+fn may_crash_etcd<'a>(txn: &'a TxnRequest, deleted_from: &mut Vec<&'a [u8]>) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|one| {
+        let unbounded = one.request_delete_range.iter().filter(|delete| *delete.range_end == [0]);
+        deleted_from.extend(unbounded.map(|delete| &*delete.key));
+        let is_deleted = |put: &PutRequest| deleted_from.iter().any(|from| *from <= &*put.key);
+        one.request_put.as_ref().is_some_and(|put| (put.ignore_value || put.ignore_lease) && is_deleted(put))
+            || one.request_txn.as_ref().is_some_and(|nested| may_crash_etcd(nested, deleted_from))
+    })
+}
+
 impl ServerPair {
     /// Sends a gRPC request to both servers and checks that the responses are equal.
     async fn ask<A>(&mut self, method: &str, question: &(impl Message + Debug)) -> i64
@@ -75,11 +87,6 @@ impl ServerPair {
         let answers = [0, 1].map(|side| self.clients[side].call::<A>(method, question));
         let [ours, theirs] = answers;
         let ours: Result<A, CallError> = ours.await;
-        let is_twice = |refused: &CallError| refused.1 == "etcdserver: duplicate key given in txn request";
-        if ours.as_ref().is_err_and(is_twice) {
-            // etcd misses some duplicate keys if one of the writes is in a nested transaction.
-            return 0;
-        }
         let value = |answer: Result<A, CallError>| {
             answer.map(|answer| normalize(serde_json::to_value(answer).expect("the JSON is valid")))
         };
@@ -92,9 +99,6 @@ impl ServerPair {
 
     fn ask_json(&mut self, path: &str, question: &impl Serialize) -> i64 {
         let ours = json(self.addresses[0], path, question).map(normalize);
-        if ours.as_ref().is_err_and(|(_, why)| why.ends_with("duplicate key given in txn request")) {
-            return 0;
-        }
         let theirs = json(self.addresses[1], path, question).map(normalize);
         assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(question).expect("the JSON is valid"));
         self.compared += 1;
@@ -136,11 +140,19 @@ impl ServerPair {
                 LeaseRevokeResponse,
                 LeaseRevokeRequest { ID: if chance.u8(..8) == 0 { 0 } else { random::lease(chance) } }
             ),
+            // Right after a compaction, etcd responds with the hash from before it.
+            9 if !compacts => {
+                ask!("Maintenance/HashKV", "maintenance/hash", HashKVResponse, HashKVRequest { revision: 0 })
+            }
             9..12 => ask!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {}),
             12..40 => ask!("KV/Range", "kv/range", RangeResponse, random::range(chance, last)),
             40..55 => ask!("KV/Put", "kv/put", PutResponse, random::put(chance)),
             55..65 => ask!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(chance)),
-            _ => ask!("KV/Txn", "kv/txn", TxnResponse, random::txn(chance, last, 0)),
+            _ => {
+                let txn = std::iter::repeat_with(|| random::txn(chance, last, 0))
+                    .find(|txn| !may_crash_etcd(txn, &mut Vec::new()));
+                ask!("KV/Txn", "kv/txn", TxnResponse, txn.expect("the iterator is endless"))
+            }
         }
     }
 

@@ -28,7 +28,7 @@ fn calls_that_need_a_leader_are_refused_without_one() {
     let [server, second, third] = Server::start_all(|_, _| {});
     run_local(async {
         let client = Client::connect(server.address).await;
-        wait_for_response(&client, "/health", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health", (200, r#"{"health":"true","reason":""}"#)).await;
         let mut kept = client.open_with("etcdserverpb.Lease/LeaseKeepAlive", &[NEEDS_LEADER]).await;
         kept.send_message(&LeaseKeepAliveRequest { ID: 7 });
         kept.next::<LeaseKeepAliveResponse>().await.expect("the server answers");
@@ -41,7 +41,8 @@ fn calls_that_need_a_leader_are_refused_without_one() {
             "the stream must end"
         );
         wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#)).await;
-        wait_for_response(&client, "/health?serializable=true", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health?serializable=true", (200, r#"{"health":"true","reason":""}"#))
+            .await;
         for method in [
             "etcdserverpb.KV/Range",
             "etcdserverpb.KV/Put",
@@ -89,7 +90,8 @@ fn every_server_reports_the_alarm_for_a_full_disk() {
     });
     run_local(async {
         let client = Client::connect(server.address).await;
-        wait_for_response(&client, "/health?exclude=NOSPACE", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health?exclude=NOSPACE", (200, r#"{"health":"true","reason":""}"#))
+            .await;
         wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#)).await;
         let alarms: AlarmResponse = client
             .call("etcdserverpb.Maintenance/Alarm", &AlarmRequest::default())
@@ -109,7 +111,7 @@ fn json_and_grpc_share_a_connection_that_outlives_cancelled_calls() {
     let server = Server::start();
     run_local(async {
         let client = Client::connect(server.address).await;
-        wait_for_response(&client, "/health", (200, r#"{"health":"true"}"#)).await;
+        wait_for_response(&client, "/health", (200, r#"{"health":"true","reason":""}"#)).await;
         for _ in 0..3 {
             // All of them are cancelled before the server has seen the first one.
             for _ in 0..300 {
@@ -141,7 +143,12 @@ fn a_lease_may_have_a_negative_id() {
     let servers: [Server; 3] = Server::start_all(|_, _| {});
     let address = servers[2].address;
     run_local(async {
-        wait_for_response(&Client::connect(address).await, "/health", (200, r#"{"health":"true"}"#)).await
+        wait_for_response(
+            &Client::connect(address).await,
+            "/health",
+            (200, r#"{"health":"true","reason":""}"#),
+        )
+        .await
     });
     for id in [-31, i64::MIN] {
         let lease = value!({"ID": id, "TTL": 60});

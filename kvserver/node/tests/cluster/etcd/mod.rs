@@ -4,6 +4,7 @@ mod calls;
 mod client;
 mod comparison;
 mod documented;
+mod operations;
 mod random;
 mod server;
 mod watches;

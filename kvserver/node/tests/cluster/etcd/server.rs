@@ -11,6 +11,8 @@ use tempfile::TempDir;
 /// A server of a cluster.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
+    /// The address for other servers.
+    pub(crate) peer_address: String,
     _node: Node,
     _folder: TempDir,
 }
@@ -29,18 +31,35 @@ impl Server {
         let members: BTreeMap<_, _> =
             (1..).map(raftlab_types::Server).zip(peers.iter().map(ToString::to_string)).collect();
         std::array::from_fn(|at| {
-            let folder = tempfile::tempdir().expect("a temporary directory can be created");
-            let me = raftlab_types::Server(at as u8 + 1);
-            let mut settings = Settings::new("test", me, members.clone(), folder.path().to_owned());
-            settings.etcd = Some(clients[at].to_string());
-            // These tests do not depend on durability.
-            settings.fsync = false;
-            change(at, &mut settings);
-            let node = Node::start(settings).expect("the server starts");
-            let socket = TcpListener::bind(clients[at]).expect("the port is free");
-            node.etcd_sockets().send(socket).expect("the server is running");
-            Server { address: clients[at], _node: node, _folder: folder }
+            Server::start_one(at as u8 + 1, members.clone(), clients[at], |settings| change(at, settings))
         })
+    }
+
+    /// Starts a server that joins this one's cluster.
+    pub(crate) fn start_joining(&self, id: u8, [peer, client]: [SocketAddr; 2]) -> Server {
+        let members = [(raftlab_types::Server(id), peer.to_string())].into();
+        Server::start_one(id, members, client, |settings| settings.join = vec![self.peer_address.clone()])
+    }
+
+    fn start_one(
+        id: u8,
+        members: BTreeMap<raftlab_types::Server, String>,
+        address: SocketAddr,
+        change: impl FnOnce(&mut Settings),
+    ) -> Server {
+        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let mut settings =
+            Settings::new("test", raftlab_types::Server(id), members, folder.path().to_owned());
+        settings.etcd = Some(address.to_string());
+        // These tests do not depend on durability.
+        settings.fsync = false;
+        change(&mut settings);
+        let peer_address = settings.listen.clone();
+        let node = Node::start(settings).expect("the server starts");
+        node.etcd_sockets()
+            .send(TcpListener::bind(address).expect("the port is free"))
+            .expect("the server is running");
+        Server { address, peer_address, _node: node, _folder: folder }
     }
 }
 

@@ -1,0 +1,187 @@
+//! The metrics that etcd's dashboards and alerts use, under etcd's names. They are served only to etcd clients.
+
+use crate::metrics::format::to_legacy_format;
+use kv_cluster::protocol::NodeStatus;
+use kv_store::Store;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::Registry;
+use raftlab_types::{Role, Server};
+use std::time::Duration;
+
+type Labels = Vec<(&'static str, String)>;
+
+/// The counters that only etcd's metrics need.
+#[derive(Debug)]
+pub struct EtcdMetrics {
+    /// The traffic of etcd clients.
+    pub clients: Traffic,
+    /// Writes that found no leader, or whose outcome is unknown.
+    pub proposals_failed: Counter,
+    calls_started: Family<Labels, Counter>,
+    calls_handled: Family<Labels, Counter>,
+    peer_sent: Family<Labels, Counter>,
+    peer_received: Family<Labels, Counter>,
+    peer_failures: Family<Labels, Counter>,
+    round_trips: Family<Labels, Histogram, fn() -> Histogram>,
+}
+
+/// The bytes that a group of connections has transferred.
+#[derive(Clone, Debug, Default)]
+pub struct Traffic {
+    /// Bytes sent.
+    pub sent: Counter,
+    /// Bytes received.
+    pub received: Counter,
+}
+
+/// Counts the calls of one gRPC method.
+#[derive(Debug)]
+pub struct MethodMetrics {
+    /// Calls that have started.
+    pub started: Counter,
+    succeeded: Counter,
+    handled: Family<Labels, Counter>,
+    labels: Labels,
+}
+
+impl MethodMetrics {
+    /// Records the end of a call. `error` is the name of its status code, unless it succeeded.
+    pub fn record_end(&self, error: Option<String>) {
+        match error {
+            None => self.succeeded.inc(),
+            Some(code) => self.handled.get_or_create(&with_code(code, &self.labels)).inc(),
+        };
+    }
+}
+
+fn with_code(code: String, labels: &Labels) -> Labels {
+    [("grpc_code", code)].into_iter().chain(labels.iter().cloned()).collect()
+}
+
+fn member(label: &'static str, server: Server) -> Labels {
+    vec![(label, format!("{:x}", server.0))]
+}
+
+impl Default for EtcdMetrics {
+    fn default() -> Self {
+        EtcdMetrics {
+            clients: Traffic::default(),
+            proposals_failed: Counter::default(),
+            calls_started: Family::default(),
+            calls_handled: Family::default(),
+            peer_sent: Family::default(),
+            peer_received: Family::default(),
+            peer_failures: Family::default(),
+            round_trips: Family::new_with_constructor(|| {
+                Histogram::new(exponential_buckets(0.000_1, 2.0, 16))
+            }),
+        }
+    }
+}
+
+impl EtcdMetrics {
+    /// Returns the counters for a method. `kind` is `unary`, `server_stream` or `bidi_stream`.
+    pub fn method(&self, service: &str, method: &str, kind: &str) -> MethodMetrics {
+        let labels = [("grpc_method", method), ("grpc_service", service), ("grpc_type", kind)];
+        let labels: Labels = labels.map(|(name, value)| (name, value.to_owned())).into();
+        MethodMetrics {
+            started: self.calls_started.get_or_create_owned(&labels),
+            succeeded: self.calls_handled.get_or_create_owned(&with_code("OK".to_owned(), &labels)),
+            handled: self.calls_handled.clone(),
+            labels,
+        }
+    }
+
+    /// Returns the counters for the connections to and from another server.
+    pub fn peer(&self, server: Server) -> Traffic {
+        Traffic {
+            sent: self.peer_sent.get_or_create_owned(&member("To", server)),
+            received: self.peer_received.get_or_create_owned(&member("From", server)),
+        }
+    }
+
+    /// Records that Raft could not connect to another server.
+    pub fn record_peer_failure(&self, server: Server) {
+        self.peer_failures.get_or_create(&member("To", server)).inc();
+    }
+
+    pub(super) fn record_round_trip(&self, server: Server, took: Duration) {
+        self.round_trips.get_or_create(&member("To", server)).observe(took.as_secs_f64());
+    }
+
+    /// Returns these metrics and the ones in `registry` as text.
+    pub(super) fn render(&self, mut registry: Registry, status: &NodeStatus, store: &Store) -> String {
+        let is_learner = status.members.iter().any(|member| member.server == status.server && !member.votes);
+        let revision = |revision: i64| revision.unsigned_abs();
+        let gauges = [
+            ("server_has_leader", "Whether this server knows the leader", status.leader.is_some().into()),
+            ("server_is_leader", "Whether this server is the leader", (status.role == Role::Leader).into()),
+            ("server_is_learner", "Whether this server is a learner", is_learner.into()),
+            ("server_proposals_committed_total", "Index of the last committed entry", status.commit_index),
+            ("server_proposals_applied_total", "Index of the last applied entry", status.applied_index),
+            (
+                "server_proposals_pending",
+                "Entries not yet committed",
+                status.last_index.saturating_sub(status.commit_index),
+            ),
+            (
+                "server_quota_backend_bytes",
+                "Size of the data plus free disk space",
+                store.bytes() + status.disk.free_bytes,
+            ),
+            ("mvcc_db_total_size_in_bytes", "Size of the data, including its history", store.bytes()),
+            ("mvcc_db_total_size_in_use_in_bytes", "Size of the data, including its history", store.bytes()),
+            ("debugging_mvcc_keys_total", "Number of keys", store.count()),
+            ("debugging_mvcc_current_revision", "Current revision", revision(store.revision())),
+            (
+                "debugging_mvcc_compact_revision",
+                "Revision of the last compaction",
+                revision(store.compacted()),
+            ),
+        ];
+        for (name, help, value) in gauges {
+            registry.register(
+                format!("etcd_{name}"),
+                help,
+                ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)),
+            );
+        }
+        // The library appends `_total` to the names of counters.
+        let counters = [
+            (
+                "etcd_server_proposals_failed",
+                "Writes that found no leader or have an unknown outcome",
+                &self.proposals_failed,
+            ),
+            ("etcd_network_client_grpc_sent_bytes", "Bytes sent to etcd clients", &self.clients.sent),
+            (
+                "etcd_network_client_grpc_received_bytes",
+                "Bytes received from etcd clients",
+                &self.clients.received,
+            ),
+        ];
+        counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
+        let families = [
+            ("grpc_server_started", "Calls started", &self.calls_started),
+            ("grpc_server_handled", "Calls completed", &self.calls_handled),
+            ("etcd_network_peer_sent_bytes", "Bytes sent to other servers", &self.peer_sent),
+            ("etcd_network_peer_received_bytes", "Bytes received from other servers", &self.peer_received),
+            (
+                "etcd_network_peer_sent_failures",
+                "Failed attempts to reach other servers",
+                &self.peer_failures,
+            ),
+        ];
+        families.into_iter().for_each(|(name, help, family)| registry.register(name, help, family.clone()));
+        let help = "Round-trip time from the leader to another server";
+        registry.register("etcd_network_peer_round_trip_time_seconds", help, self.round_trips.clone());
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        let _ = encode(&mut text, &registry);
+        to_legacy_format(&text)
+    }
+}

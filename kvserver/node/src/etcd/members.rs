@@ -1,0 +1,151 @@
+//! etcd's Cluster service.
+//!
+//! A server's number is its member ID: s3 has ID 3. A member that has been added but not started exists only as an
+//! [announcement](crate::membership::announcements).
+
+use crate::etcd::messages::{
+    Member, MemberAddRequest, MemberAddResponse, MemberIdRequest, MemberListRequest, MemberUpdateRequest,
+    MembersResponse,
+};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use crate::membership::announcements::{Added, Announcements, Moved, address_of};
+use kv_cluster::protocol::{self, NodeError};
+use labrpc::context;
+use raftlab_types::Server;
+
+fn not_found() -> Status {
+    Status::new(Code::NotFound, "etcdserver: member not found")
+}
+
+pub(crate) fn member_id(id: u64) -> Result<Server, Status> {
+    u8::try_from(id).ok().filter(|id| *id > 0).map(Server).ok_or_else(not_found)
+}
+
+/// Checks that URLs are valid, and that no member other than `owner` has one of them.
+fn check_urls(
+    urls: &[String],
+    owner: Option<Server>,
+    running: &[protocol::Member],
+    announced: &Announcements,
+) -> Result<(), Status> {
+    let addresses: Option<Vec<&str>> = urls.iter().map(|url| address_of(url)).collect();
+    let addresses = addresses.filter(|all| !all.is_empty());
+    for address in addresses.ok_or_else(|| Status::invalid("etcdserver: given member URLs are invalid"))? {
+        let users = running.iter().filter(|member| member.address == address).map(|member| member.server);
+        if users.chain(announced.added_at(address)).any(|user| Some(user) != owner) {
+            return Err(Status::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"));
+        }
+    }
+    Ok(())
+}
+
+impl<N: Node> ServerContext<N> {
+    pub(crate) async fn list_members(&self, request: &MemberListRequest) -> Result<MembersResponse, Status> {
+        if request.linearizable {
+            self.catch_up().await?;
+        }
+        let (clients, running) = (self.node.addresses().await, self.node_status().await.members);
+        let Announcements { mut added, moved } = Announcements::read(self.replica()?);
+        added.retain(|server, _| running.iter().all(|member| member.server != *server));
+        let running = running.into_iter().map(|member| Member {
+            ID: member.server.0.into(),
+            name: member.server.to_string(),
+            peerURLs: match moved.get(&member.server) {
+                Some(Moved { from, urls }) if *from == member.address => urls.clone(),
+                _ => vec![format!("{}://{}", self.node.scheme(), member.address)],
+            },
+            clientURLs: clients.get(&member.server).cloned().into_iter().collect(),
+            isLearner: !member.votes,
+        });
+        let mut members: Vec<Member> = running.chain(added.into_iter().map(unstarted)).collect();
+        members.sort_by_key(|member| member.ID);
+        Ok(MembersResponse { header: self.header(0), members })
+    }
+
+    /// Returns the members after a change. A server that has removed itself cannot confirm that they are current.
+    async fn members_after_change(&self) -> MembersResponse {
+        let listed = self.list_members(&MemberListRequest { linearizable: true }).await;
+        listed.unwrap_or_else(|_| MembersResponse { header: self.header(0), members: Vec::new() })
+    }
+
+    /// Returns the members that have started, and the announcements, including all completed changes.
+    async fn current_members(&self) -> Result<(Vec<protocol::Member>, Announcements), Status> {
+        self.catch_up().await?;
+        Ok((self.node_status().await.members, Announcements::read(self.replica()?)))
+    }
+
+    pub(crate) async fn add_member(&self, request: &MemberAddRequest) -> Result<MemberAddResponse, Status> {
+        let (running, _) = self.current_members().await?;
+        let added = Added { urls: request.peerURLs.clone(), is_learner: request.isLearner };
+        let add = |all: &mut Announcements| {
+            check_urls(&added.urls, None, &running, all)?;
+            let last = self.node.known_servers().into_iter().chain(all.added.keys().copied()).max();
+            let no_ids =
+                "all 255 member IDs have been used; create a new cluster and restore a snapshot there";
+            let id = last
+                .and_then(|last| last.0.checked_add(1))
+                .ok_or(Status::new(Code::ResourceExhausted, no_ids))?;
+            all.added.insert(Server(id), added.clone());
+            Ok::<_, Status>(Server(id))
+        };
+        let server = Announcements::update(&self.node, self.replica()?, add).await?;
+        let MembersResponse { header, members } = self.members_after_change().await;
+        Ok(MemberAddResponse { header, member: Some(unstarted((server, added))), members })
+    }
+
+    pub(crate) async fn update_member(
+        &self,
+        request: &MemberUpdateRequest,
+    ) -> Result<MembersResponse, Status> {
+        let (server, (running, _)) = (member_id(request.ID)?, self.current_members().await?);
+        let update = |all: &mut Announcements| {
+            let urls = request.peerURLs.clone();
+            match (running.iter().find(|member| member.server == server), all.added.get_mut(&server)) {
+                (Some(member), _) => {
+                    drop(all.moved.insert(server, Moved { from: member.address.clone(), urls }))
+                }
+                (None, Some(added)) => added.urls = urls,
+                (None, None) => return Err(not_found()),
+            }
+            let mut others = all.clone();
+            others.added.remove(&server);
+            check_urls(&request.peerURLs, Some(server), &running, &others)
+        };
+        Announcements::update(&self.node, self.replica()?, update).await?;
+        Ok(self.members_after_change().await)
+    }
+
+    pub(crate) async fn remove_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
+        let (server, (running, announced)) = (member_id(request.ID)?, self.current_members().await?);
+        if running.iter().all(|member| member.server != server) && !announced.added.contains_key(&server) {
+            return Err(not_found());
+        }
+        self.node.clone().leave(context(), server).await?;
+        Ok(self.members_after_change().await)
+    }
+
+    pub(crate) async fn promote_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
+        let (server, (running, announced)) = (member_id(request.ID)?, self.current_members().await?);
+        let only =
+            |what| Status::new(Code::FailedPrecondition, format!("etcdserver: can only promote {what}"));
+        let behind = || only("a learner member which is in sync with leader");
+        match running.iter().find(|member| member.server == server) {
+            Some(member) if member.votes => return Err(only("a learner member")),
+            Some(_) => {}
+            None if announced.is_learner(server) => return Err(behind()),
+            None if announced.added.contains_key(&server) => return Err(only("a learner member")),
+            None => return Err(not_found()),
+        }
+        match self.node.clone().join(context(), server, None, None).await {
+            Err(NodeError::UnderWay | NodeError::Invalid(_)) => return Err(behind()),
+            joined => joined?,
+        }
+        Ok(self.members_after_change().await)
+    }
+}
+
+/// etcd's tools recognize a member that has not started by its empty name.
+fn unstarted((server, added): (Server, Added)) -> Member {
+    Member { ID: server.0.into(), peerURLs: added.urls, isLearner: added.is_learner, ..Member::default() }
+}

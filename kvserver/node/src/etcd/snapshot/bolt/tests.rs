@@ -1,0 +1,56 @@
+//! Writes random databases and reads them back. `kvserver/etcd/clients` checks both directions against etcd.
+
+use super::{Database, Value, Writer};
+use fastrand::Rng;
+
+type Entries = Vec<(Vec<u8>, Vec<u8>)>;
+
+fn random_entries(chance: &mut Rng, count: u32) -> Entries {
+    let mut value = || {
+        let max_length = if chance.u8(..20) == 0 { 10_000 } else { 1_500 };
+        vec![chance.u8(..); chance.usize(..max_length)]
+    };
+    (0..count).map(|key| (key.to_be_bytes().to_vec(), value())).collect()
+}
+
+fn write(buckets: &[(&'static str, Entries)]) -> Vec<u8> {
+    let raw = |entries: &Entries| {
+        entries.iter().map(|(key, value)| (key.clone(), Value::Raw(value.clone()))).collect()
+    };
+    let writer = Writer::new(buckets.iter().map(|(name, entries)| (*name, raw(entries))).collect());
+    let file = writer.pieces().collect::<Vec<_>>().concat();
+    assert_eq!(file.len() as u64, writer.size());
+    file
+}
+
+fn read(file: &[u8], name: &str) -> Option<Entries> {
+    let entries = Database::open(file)?.bucket(name)?;
+    Some(entries.into_iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect())
+}
+
+#[test]
+fn buckets_of_any_size_are_read_back() {
+    let mut chance = Rng::with_seed(1);
+    for count in [0, 1, 5, 400, 1_500] {
+        let buckets = [("a", random_entries(&mut chance, count)), ("b", random_entries(&mut chance, 3))];
+        let file = write(&buckets);
+        for (name, entries) in buckets.into_iter().chain([("missing", Vec::new())]) {
+            assert_eq!(read(&file, name), Some(entries), "{count} entries");
+        }
+    }
+}
+
+#[test]
+fn corrupted_files_never_cause_a_panic_or_an_endless_loop() {
+    let mut chance = Rng::with_seed(2);
+    let whole = write(&[("a", random_entries(&mut chance, 20))]);
+    let mut rejected = 0;
+    for _ in 0..3_000 {
+        assert_eq!(read(&whole[..chance.usize(..whole.len())], "a"), None);
+        // The structure is at the start of each page.
+        let (mut file, at) = (whole.clone(), chance.usize(..whole.len() / 4096) * 4096 + chance.usize(..80));
+        file[at] = if chance.bool() { chance.u8(..16) } else { chance.u8(..) };
+        rejected += usize::from(read(&file, "a").is_none());
+    }
+    assert!(rejected > 1_000, "only {rejected} were rejected");
+}

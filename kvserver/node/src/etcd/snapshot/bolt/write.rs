@@ -1,0 +1,177 @@
+//! Writes a bbolt database in one pass. The pages are laid out first, from the sizes alone, so that the values need not
+//! be copied.
+
+use super::layout::*;
+use crate::etcd::messages::KeyValue;
+use prost::Message;
+use std::ops::Range;
+
+const PAGE_SIZE: usize = 4096;
+/// The pages before the trees: two headers and the free list.
+const FIRST_TREE_PAGE: u64 = 3;
+/// The maximum number of children of a branch. They fit one page, because keys are short.
+const MAX_CHILDREN: usize = 100;
+
+pub(crate) enum Value {
+    Raw(Vec<u8>),
+    /// Encoded only when it is written.
+    Pair(KeyValue),
+}
+
+impl Value {
+    fn len(&self) -> usize {
+        match self {
+            Value::Raw(bytes) => bytes.len(),
+            Value::Pair(pair) => pair.encoded_len(),
+        }
+    }
+
+    pub(crate) fn append_to(&self, out: &mut Vec<u8>) {
+        match self {
+            Value::Raw(bytes) => out.extend_from_slice(bytes),
+            Value::Pair(pair) => pair.encode(out).expect("the buffer grows as needed"),
+        }
+    }
+}
+
+/// The entries of a bucket, in key order.
+pub(crate) type Bucket = Vec<(Vec<u8>, Value)>;
+
+enum Node {
+    /// The position of a bucket, and a range of its entries.
+    Leaf(usize, Range<usize>),
+    /// The first key and the page of each child.
+    Branch(Vec<(Vec<u8>, u64)>),
+}
+
+/// A database whose layout is known.
+pub(crate) struct Writer {
+    /// The last one is the root bucket.
+    buckets: Vec<Bucket>,
+    /// Each node with its pages.
+    nodes: Vec<(Range<u64>, Node)>,
+    root: u64,
+}
+
+impl Writer {
+    /// Lays out these buckets, which must be sorted by name.
+    pub(crate) fn new(buckets: Vec<(&str, Bucket)>) -> Writer {
+        let mut writer = Writer { buckets: Vec::new(), nodes: Vec::new(), root: 0 };
+        let header = |(name, bucket): (&str, Bucket)| {
+            let root = writer.add_tree(bucket);
+            (name.as_bytes().to_vec(), Value::Raw([root, 0].map(u64::to_le_bytes).concat()))
+        };
+        let headers = buckets.into_iter().map(header).collect();
+        writer.root = writer.add_tree(headers);
+        writer
+    }
+
+    fn page_count(&self) -> u64 {
+        self.nodes.last().map_or(FIRST_TREE_PAGE, |(pages, _)| pages.end)
+    }
+
+    /// Returns the size of the file in bytes.
+    pub(crate) fn size(&self) -> u64 {
+        self.page_count() * PAGE_SIZE as u64
+    }
+
+    fn add_node(&mut self, node: Node, bytes: usize) -> u64 {
+        let id = self.page_count();
+        self.nodes.push((id..id + (PAGE_HEADER_BYTES + bytes).div_ceil(PAGE_SIZE) as u64, node));
+        id
+    }
+
+    /// Returns the tree's root page.
+    fn add_tree(&mut self, bucket: Bucket) -> u64 {
+        let size = |(key, value): &(Vec<u8>, Value)| ELEMENT_BYTES + key.len() + value.len();
+        let (mut level, mut start) = (Vec::new(), 0);
+        // An empty bucket also has a leaf.
+        while start < bucket.len() || level.is_empty() {
+            let (mut end, mut bytes) = (start, 0);
+            while let Some(next) = bucket.get(end).map(size)
+                && (end == start || PAGE_HEADER_BYTES + bytes + next <= PAGE_SIZE)
+            {
+                (end, bytes) = (end + 1, bytes + next);
+            }
+            let first_key = bucket.get(start).map(|(key, _)| key.clone()).unwrap_or_default();
+            level.push((first_key, self.add_node(Node::Leaf(self.buckets.len(), start..end), bytes)));
+            start = end;
+        }
+        self.buckets.push(bucket);
+        while level.len() > 1 {
+            // bbolt panics when it rebalances a branch with a single child, so the children are spread evenly.
+            let (count, branches) = (level.len(), level.len().div_ceil(MAX_CHILDREN));
+            let branch = |place: usize| {
+                let children = level[place * count / branches..(place + 1) * count / branches].to_vec();
+                let bytes = children.iter().map(|(key, _)| ELEMENT_BYTES + key.len()).sum();
+                (children[0].0.clone(), self.add_node(Node::Branch(children), bytes))
+            };
+            level = (0..branches).map(branch).collect();
+        }
+        level[0].1
+    }
+
+    /// Returns the file in pieces.
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = Vec<u8>> + '_ {
+        let free_list = padded(&(2..3), page_header(&(2..3), FREELIST_PAGE, 0));
+        let nodes = self.nodes.iter().map(|(pages, node)| padded(pages, self.encode(pages, node)));
+        [self.meta(0), self.meta(1), free_list].into_iter().chain(nodes)
+    }
+
+    fn meta(&self, id: u64) -> Vec<u8> {
+        let mut meta = [MAGIC, VERSION, PAGE_SIZE as u32, 0].map(u32::to_le_bytes).concat();
+        meta.extend([self.root, 0, 2, self.page_count(), id].map(u64::to_le_bytes).concat());
+        let (pages, sum) = (id..id + 1, checksum(&meta).to_le_bytes().to_vec());
+        padded(&pages, [page_header(&pages, META_PAGE, 0), meta, sum].concat())
+    }
+
+    fn encode(&self, pages: &Range<u64>, node: &Node) -> Vec<u8> {
+        let mut data = Vec::new();
+        let offset =
+            |count: usize, place: usize, data: &[u8]| ((count - place) * ELEMENT_BYTES + data.len()) as u32;
+        let mut page;
+        match node {
+            Node::Leaf(bucket, range) => {
+                let flags = if bucket + 1 == self.buckets.len() { BUCKET_FLAG } else { 0 };
+                page = page_header(pages, LEAF_PAGE, range.len());
+                for (place, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate() {
+                    let element =
+                        [flags, offset(range.len(), place, &data), key.len() as u32, value.len() as u32];
+                    page.extend(element.map(u32::to_le_bytes).as_flattened());
+                    data.extend(key);
+                    value.append_to(&mut data);
+                }
+            }
+            Node::Branch(children) => {
+                page = page_header(pages, BRANCH_PAGE, children.len());
+                for (place, (key, child)) in children.iter().enumerate() {
+                    page.extend(
+                        [offset(children.len(), place, &data), key.len() as u32]
+                            .map(u32::to_le_bytes)
+                            .as_flattened(),
+                    );
+                    page.extend(child.to_le_bytes());
+                    data.extend(key);
+                }
+            }
+        }
+        page.append(&mut data);
+        page
+    }
+}
+
+fn page_header(pages: &Range<u64>, kind: u16, count: usize) -> Vec<u8> {
+    let overflow = (pages.end - pages.start - 1) as u32;
+    [
+        &pages.start.to_le_bytes()[..],
+        &kind.to_le_bytes(),
+        &(count as u16).to_le_bytes(),
+        &overflow.to_le_bytes(),
+    ]
+    .concat()
+}
+
+fn padded(pages: &Range<u64>, mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.resize((pages.end - pages.start) as usize * PAGE_SIZE, 0);
+    bytes
+}

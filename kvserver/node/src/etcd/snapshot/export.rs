@@ -1,0 +1,133 @@
+//! Presents the store's history as etcd stores it: as a snapshot, or as a hash.
+
+use super::bolt::{Bucket, Value, Writer};
+use crate::etcd::convert::pair;
+use crate::etcd::exchange::ResponseStream;
+use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use bytes::Bytes;
+use kv_store::{Head, KeyHistory, Next, Revision, Version};
+use prost::Message;
+use tokio::sync::{SemaphorePermit, mpsc};
+
+/// The size of the parts in which the history is read and sent.
+const PART_BYTES: usize = 1 << 18;
+
+/// Every version that has not been compacted. Keys and values are shared with the store.
+pub(crate) struct History {
+    pub(crate) head: Head,
+    keys: Vec<KeyHistory>,
+}
+
+/// Returns the key under which etcd stores a change.
+fn revision_key(revision: Revision, order: u32, is_deletion: bool) -> Vec<u8> {
+    let mark: &[u8] = if is_deletion { b"t" } else { b"" };
+    [&revision.to_be_bytes()[..], b"_", &u64::from(order).to_be_bytes(), mark].concat()
+}
+
+impl History {
+    /// Returns the changes in the order in which they were made. `select` receives the versions of each key.
+    fn changes(&self, select: impl Fn(&[Version]) -> Vec<&Version>) -> Bucket {
+        let mut changes = Bucket::new();
+        for KeyHistory { key, versions } in &self.keys {
+            changes.extend(select(versions).into_iter().map(|version| {
+                let deleted = || KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() };
+                let stored = version.pair(key).map_or_else(deleted, pair);
+                (revision_key(version.modified, version.order, version.value.is_none()), Value::Pair(stored))
+            }));
+        }
+        changes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        changes
+    }
+
+    /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it covers only the ones
+    /// that are still current at that revision, unless no key exists then.
+    pub(crate) fn hash(&self, revision: Revision) -> u32 {
+        let count = |versions: &[Version]| versions.partition_point(|version| version.modified <= revision);
+        let exists = |key: &KeyHistory| {
+            key.versions[..count(&key.versions)].last().is_some_and(|last| last.value.is_some())
+        };
+        let (compacted, is_empty) = (self.head.compacted, !self.keys.iter().any(exists));
+        let changes = self.changes(|versions| {
+            let count = count(versions);
+            let is_covered = |(place, version): &(usize, &Version)| {
+                version.modified > compacted || version.value.is_some() && (place + 1 == count || is_empty)
+            };
+            versions[..count].iter().enumerate().filter(is_covered).map(|(_, version)| version).collect()
+        });
+        changes.into_iter().fold(crc32c::crc32c(b"key"), |hash, (mut bytes, value)| {
+            value.append_to(&mut bytes);
+            crc32c::crc32c_append(hash, &bytes)
+        })
+    }
+
+    fn into_database(self) -> Writer {
+        let Head { revision, compacted, leases, .. } = &self.head;
+        let mut changes = self.changes(|versions| versions.iter().collect());
+        // After a restore, the current revision has no change. `etcdutl` marks such a revision in the same way.
+        let marker = revision_key(*revision, 0, false);
+        if *revision > (*compacted).max(1) && changes.last().is_none_or(|(last, _)| *last < marker) {
+            changes.push((marker, Value::Raw(Vec::new())));
+        }
+        let lease = |(id, ttl): &(i64, i64)| {
+            (id.to_be_bytes().to_vec(), Value::Raw(Lease { ID: *id, TTL: *ttl }.encode_to_vec()))
+        };
+        let mut leases: Bucket = leases.iter().map(lease).collect();
+        leases.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        let compaction = |name: &str| (name.into(), Value::Raw(revision_key(*compacted, 0, false)));
+        let meta = ["finishedCompactRev", "scheduledCompactRev"]
+            .map(compaction)
+            .into_iter()
+            .filter(|_| *compacted > 0);
+        Writer::new(vec![("key", changes), ("lease", leases), ("meta", meta.collect())])
+    }
+}
+
+impl<N: Node> ServerContext<N> {
+    /// Collects the history in parts, so that other requests are handled in between. Keep the permit while using it.
+    pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
+        let permit = self.scans.acquire().await.expect("the semaphore is never closed");
+        let mut snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
+        let mut keys = Vec::new();
+        loop {
+            match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
+                Next::Part(part) => keys.extend(part),
+                Next::Soon => {}
+                Next::End => return Ok((permit, History { head: snapshot.head, keys })),
+                Next::Replaced => {
+                    return Err(Status::new(Code::Unavailable, "this server is catching up; try again"));
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Sends a snapshot. Like etcd's, it is also available without a leader, which is when it may be needed most.
+    pub(crate) async fn send_snapshot(&self, responses: &mut impl ResponseStream) -> Result<(), Status> {
+        if self.replica()?.raft().state().leader_id.is_some() {
+            self.catch_up().await?;
+        }
+        let (_permit, history) = self.history().await?;
+        let (sender, mut parts) = mpsc::channel(2);
+        let writing = tokio::task::spawn_blocking(move || {
+            let database = history.into_database();
+            let (mut remaining_bytes, mut hash, mut part) =
+                (database.size(), hmac_sha256::Hash::new(), Vec::new());
+            for piece in database.pieces() {
+                hash.update(&piece);
+                remaining_bytes -= piece.len() as u64;
+                part.extend(piece);
+                if part.len() >= PART_BYTES || remaining_bytes == 0 {
+                    // This fails if the caller has disconnected.
+                    sender.blocking_send((remaining_bytes, std::mem::take(&mut part))).ok()?;
+                }
+            }
+            sender.blocking_send((0, hash.finalize().to_vec())).ok()
+        });
+        while let Some((remaining_bytes, part)) = parts.recv().await {
+            responses.send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() }).await?;
+        }
+        writing.await.map(drop).map_err(|why| Status::new(Code::Unknown, why.to_string()))
+    }
+}

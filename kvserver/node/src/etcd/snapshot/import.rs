@@ -1,0 +1,109 @@
+//! Converts an etcd snapshot to a backup of the store.
+
+use super::bolt::{Database, has_magic};
+use crate::etcd::messages::{KeyValue, Lease};
+use crate::replication::{Log, StoreMachine, save};
+use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Revision, StoreBuilder, Version};
+use prost::Message;
+use std::collections::BTreeMap;
+use std::io;
+
+/// The metadata value that makes a restored cluster continue with the next revision.
+pub(crate) const KEEP_REVISION: &str = "keep-revision";
+
+const CHECKSUM_BYTES: usize = 32;
+
+/// The content of a snapshot from `etcdctl snapshot save`, or of the file `member/snap/db`.
+#[derive(Debug)]
+pub struct EtcdSnapshot {
+    /// The data, as [`restore`](crate::restore) accepts it.
+    pub backup: Vec<u8>,
+    /// Whether the file ends with a checksum. If not, it was copied from a data directory.
+    pub has_checksum: bool,
+    /// Whether authentication was enabled.
+    pub has_authentication: bool,
+}
+
+/// Whether a file with these first 20 bytes is an etcd snapshot.
+pub fn is_etcd_snapshot(first_bytes: &[u8]) -> bool {
+    has_magic(first_bytes)
+}
+
+impl EtcdSnapshot {
+    /// Reads a snapshot. With `bump_revision`, the new cluster skips all revisions that the old one may have used later.
+    ///
+    /// # Errors
+    /// Returns an error if the file is truncated or corrupted, or is another program's bbolt database.
+    pub fn read(file: &[u8], bump_revision: bool) -> io::Result<EtcdSnapshot> {
+        let invalid = |why| io::Error::new(io::ErrorKind::InvalidData, why);
+        let corrupted = || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
+        // A database's size is a multiple of its page size.
+        let (content, checksum) = file.split_at(file.len() - file.len() % 512);
+        let has_checksum = !checksum.is_empty();
+        if has_checksum && (checksum.len() != CHECKSUM_BYTES || hmac_sha256::Hash::hash(content) != checksum)
+        {
+            return Err(corrupted());
+        }
+        let database = Database::open(content).ok_or_else(corrupted)?;
+        if !database.has_bucket("key").ok_or_else(corrupted)? {
+            return Err(invalid(
+                "this bbolt database is not from etcd. Create a snapshot with `etcdctl snapshot save`",
+            ));
+        }
+        let mut store = read_store(&database).ok_or_else(corrupted)?;
+        if !bump_revision {
+            store.set_metadata([(KEEP_REVISION.to_owned(), Bytes::default())].into());
+        }
+        let machine = StoreMachine { store: store.finish(), ..StoreMachine::default() };
+        let mut backup = Vec::new();
+        // This also drops the versions of a compaction that etcd had not finished.
+        save(&mut Log { machine, executed: Default::default(), applied: (0, 0) }, &mut backup)?;
+        let has_authentication =
+            database.bucket("auth").ok_or_else(corrupted)?.contains(&(b"authEnabled", &[1]));
+        Ok(EtcdSnapshot { backup, has_checksum, has_authentication })
+    }
+}
+
+/// Returns the revision, the position within it, and whether the change is a deletion.
+fn parse_revision_key(key: &[u8]) -> Option<(Revision, u32, bool)> {
+    let (revision, rest) = key.split_first_chunk()?;
+    let (order, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+    let (revision, order) =
+        (Revision::from_be_bytes(*revision), u32::try_from(u64::from_be_bytes(*order)).ok()?);
+    // No cluster gets near this limit, which leaves room for further revisions.
+    ((0..1 << 62).contains(&revision) && matches!(mark, b"" | b"t")).then_some((
+        revision,
+        order,
+        !mark.is_empty(),
+    ))
+}
+
+fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
+    let mut head = Head { revision: 1, compacted: 0, gaps: Vec::new(), leases: Vec::new() };
+    for (name, value) in database.bucket("meta")? {
+        if matches!(name, b"finishedCompactRev" | b"scheduledCompactRev") {
+            head.compacted = head.compacted.max(parse_revision_key(value)?.0);
+        }
+    }
+    for (_, value) in database.bucket("lease")? {
+        let lease = Lease::decode(value).ok()?;
+        head.leases.push((lease.ID, lease.TTL));
+    }
+    let mut keys: BTreeMap<Bytes, Vec<Version>> = BTreeMap::new();
+    for (key, value) in database.bucket("key")? {
+        let ((modified, order, is_deletion), pair) =
+            (parse_revision_key(key)?, KeyValue::decode(value).ok()?);
+        head.revision = modified;
+        // An entry without a key only marks the revision.
+        if !pair.key.is_empty() {
+            let (value, created) = ((!is_deletion).then(|| (&pair.value).into()), pair.create_revision);
+            let version =
+                Version { modified, order, value, created, version: pair.version, lease: pair.lease };
+            keys.entry((&pair.key).into()).or_default().push(version);
+        }
+    }
+    head.revision = head.revision.max(head.compacted).max(1);
+    let mut store = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
+    store.add(keys.into_iter().map(|(key, versions)| KeyHistory { key, versions }).collect());
+    Some(store)
+}

@@ -1,0 +1,92 @@
+//! Membership changes that were announced through etcd's API, but have not happened yet.
+//!
+//! In etcd, a member is added or given a new address first, and started afterwards. Here, a server asks to join and
+//! reports its own address. An announcement bridges the time in between. It is replicated as metadata of the store.
+//!
+//! Decision: an announced server is not in Raft's configuration until it runs. Rejected: adding it at once, as etcd does,
+//! because a typo in its address would then cost a small cluster its quorum.
+
+use crate::replication::{Machine, Replica, StoreMachine};
+use kv_cluster::protocol::{NodeError, NodeRpc};
+use kv_store::{Bytes, Command, Done};
+use labrpc::context;
+use raft::core::Server;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The name of the metadata value.
+pub(crate) const METADATA_NAME: &str = "members";
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Announcements {
+    /// The servers that were added and are not voters yet.
+    pub(crate) added: BTreeMap<Server, Added>,
+    /// The members that were given new URLs.
+    pub(crate) moved: BTreeMap<Server, Moved>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Added {
+    pub(crate) urls: Vec<String>,
+    /// Whether the server remains a learner until it is promoted.
+    pub(crate) is_learner: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Moved {
+    /// The announcement holds while the server still has this address.
+    pub(crate) from: String,
+    pub(crate) urls: Vec<String>,
+}
+
+/// Returns the `host:port` of a peer URL, if it is valid.
+pub(crate) fn address_of(url: &str) -> Option<&str> {
+    let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
+    let (host, port) = address.rsplit_once(':')?;
+    let is_host = |letter: char| letter.is_ascii_alphanumeric() || "-._:[]".contains(letter);
+    (!host.is_empty() && host.chars().all(is_host) && port.parse::<u16>().is_ok()).then_some(address)
+}
+
+impl Announcements {
+    fn stored<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>) -> Option<Bytes> {
+        replica.with_log(|log| log.machine.as_mut().store.metadata(METADATA_NAME).cloned())
+    }
+
+    /// Returns the announcements that this server has applied.
+    pub(crate) fn read<M: Machine + AsMut<StoreMachine>>(replica: &Replica<M>) -> Announcements {
+        Self::stored(replica).and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+    }
+
+    /// Changes the announcements atomically. `change` is called again if another server was faster.
+    pub(crate) async fn update<M: Machine + AsMut<StoreMachine>, T, E: From<NodeError>>(
+        node: &(impl NodeRpc + Clone),
+        replica: &Replica<M>,
+        change: impl Fn(&mut Announcements) -> Result<T, E>,
+    ) -> Result<T, E> {
+        loop {
+            let (from, mut all) = (Self::stored(replica), Self::read(replica));
+            let result = change(&mut all)?;
+            let json = serde_json::to_vec(&all).expect("the keys of the maps are text");
+            let to = (all != Announcements::default()).then(|| json.into());
+            if from == to {
+                return Ok(result);
+            }
+            let command = Command::SetMetadata { name: METADATA_NAME.to_owned(), from, to };
+            let answer = node.clone().execute(context(), command).await?;
+            if answer.is_ok_and(|answer| matches!(answer.done, Done::Txn(true, _))) {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Whether a server must not become a voter until it is promoted.
+    pub(crate) fn is_learner(&self, server: Server) -> bool {
+        self.added.get(&server).is_some_and(|added| added.is_learner)
+    }
+
+    /// Returns the server that was added with this address.
+    pub(crate) fn added_at(&self, address: &str) -> Option<Server> {
+        let has_address = |added: &Added| added.urls.iter().any(|url| address_of(url) == Some(address));
+        self.added.iter().find_map(|(server, added)| has_address(added).then_some(*server))
+    }
+}

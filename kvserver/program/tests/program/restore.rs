@@ -1,0 +1,81 @@
+//! Restores a snapshot that etcd 3.5.30 wrote after these commands:
+//!
+//! ```text
+//! put a 1; put a 2; put gone x; put leased me --lease 1a; compaction 3; del gone; put large (6,000 bytes); put a 3
+//! ```
+
+use crate::cluster::Program;
+use crate::{kvserver, wait_for};
+use labrpc::process::{free_addresses, http};
+use std::io::Write;
+use std::path::Path;
+use std::process::Stdio;
+
+const SNAPSHOT: &[u8] = include_bytes!("etcd-3.5.30.db");
+/// What `etcdctl endpoint hashkv` printed.
+const HASH: u32 = 1_040_528_067;
+
+/// Pipes a file into `kvserver restore`. Returns the exit code and the output.
+fn restore(folder: &Path, options: &[&str], file: &[u8]) -> (Option<i32>, String) {
+    let mut command = kvserver(&["restore", "-"]);
+    command
+        .args(options)
+        .current_dir(folder)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut process = command.spawn().expect("the program starts");
+    process.stdin.take().expect("the input is a pipe").write_all(file).expect("the program reads its input");
+    let output = process.wait_with_output().expect("the program exits");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+#[test]
+fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
+    for bumps in [false, true] {
+        let (folder, free) =
+            (tempfile::tempdir().expect("a temporary directory"), free_addresses(2).expect("two ports"));
+        let (nodes, etcd) = (format!("--cluster-nodes=s1={}", free[0]), format!("--etcd-listen={}", free[1]));
+        let (code, said) =
+            restore(folder.path(), &[&nodes, "--bump-revision"][..1 + usize::from(bumps)], SNAPSHOT);
+        assert!(code == Some(0) && said.starts_with("restored 3 keys"), "{said}");
+        let _server =
+            Program::start(kvserver(&["run", &nodes, &etcd, "--api-listen=off"]).current_dir(&folder));
+        let call = |path: &str, body| {
+            let response = || {
+                http(free[1].port(), "POST", &format!("/v3/{path}"), body)
+                    .filter(|(status, _)| *status != 503)
+            };
+            wait_for("a leader", response).1
+        };
+        for (path, body, expected) in [
+            ("kv/range", r#"{"key":"YQ==","revision":3}"#, r#""value":"Mg==""#),
+            ("kv/range", r#"{"key":"YQ==","revision":2}"#, "has been compacted"),
+            ("lease/timetolive", r#"{"ID":26,"keys":true}"#, r#""keys":["bGVhc2Vk"]"#),
+            ("maintenance/hash", r#"{"revision":8}"#, &format!(r#""hash":{HASH}"#)),
+        ] {
+            let response = call(path, body);
+            assert!(response.contains(expected), "{path} {body}: {response}");
+        }
+        assert_eq!(call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#), !bumps);
+    }
+}
+
+#[test]
+fn unusable_input_is_explained_and_leaves_nothing_behind() {
+    let mut modified = SNAPSHOT.to_vec();
+    modified[20_000] ^= 1;
+    for (file, why) in [
+        (&modified[..], "truncated or corrupted"),
+        (&SNAPSHOT[..SNAPSHOT.len() - 1], "truncated or corrupted"),
+        (&SNAPSHOT[..8_192], "truncated or corrupted"),
+        (b"", "it is empty"),
+        (b"age-encryption.org/v1\n", "age --decrypt"),
+        (b"{}", "not a backup file"),
+    ] {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let (code, said) = restore(folder.path(), &[], file);
+        assert!(code == Some(2) && said.contains(why), "{said}");
+        assert_eq!(folder.path().read_dir().expect("the directory exists").count(), 0);
+    }
+}
