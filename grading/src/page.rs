@@ -283,18 +283,14 @@ fn variants_section(results: &Results) -> String {
         let failed = variant.failed.join(", ");
         let _ = writeln!(out, "- **`{}` does not pass** ({failed}): {}", variant.id, variant.difference);
     }
-    // Raft variants that were run against another package's scenarios with `--under` are counted here but not named.
-    // The raft section lists their names.
-    let (below, own): (Vec<_>, Vec<_>) =
-        results.variants.iter().partition(|batch| batch.origin.command.contains(" --under "));
-    let own = own.iter().flat_map(|batch| &batch.results).filter(|one| one.verdict == VariantVerdict::Passed);
-    let mut names: Vec<String> = own.map(|one| format!("`{}`", one.id)).collect();
-    names.sort_unstable();
-    let below: usize = below.iter().map(|batch| batch.results.len()).sum();
-    names.extend((below > 0).then(|| format!("and {below} variants of `{DEFAULT_PACKAGE}`")));
-    let options = textwrap::Options::new(WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
-    let options = options.word_separator(textwrap::WordSeparator::AsciiSpace);
-    out + &textwrap::fill(&names.join(", "), options) + "\n"
+    let below = results.variants.iter().filter(|batch| batch.origin.command.contains(" --under "));
+    let below: usize = below.map(|batch| batch.results.len()).sum();
+    out += "They are in `grading/variants`.";
+    if below > 0 {
+        let _ =
+            write!(out, " {below} of them are variants of `{DEFAULT_PACKAGE}`, run below these scenarios.");
+    }
+    out + "\n"
 }
 
 /// Returns how many times the reference ran, and how many runs failed.

@@ -250,7 +250,9 @@ const ROUTES: &[(&str, &str)] = &[
     ("maintenance/alarm", "etcdserverpb.Maintenance/Alarm"),
     ("maintenance/status", "etcdserverpb.Maintenance/Status"),
     ("maintenance/defragment", "etcdserverpb.Maintenance/Defragment"),
+    // In etcd 3.4 this path was `HashKV`, whose response includes that of `Hash`.
     ("maintenance/hash", "etcdserverpb.Maintenance/HashKV"),
+    ("maintenance/hashkv", "etcdserverpb.Maintenance/HashKV"),
     ("maintenance/snapshot", "etcdserverpb.Maintenance/Snapshot"),
     ("maintenance/transfer-leadership", "etcdserverpb.Maintenance/MoveLeader"),
     ("auth/authenticate", "etcdserverpb.Auth/Authenticate"),

@@ -172,7 +172,8 @@ pub(crate) fn json(address: SocketAddr, path: &str, question: &impl Serialize) -
     stream.read_to_string(&mut answer).expect("the server answers");
     let (_, body) = answer.split_once("\r\n\r\n").expect("the response is valid HTTP");
     let answer: Value = serde_json::from_str(body).unwrap_or_else(|why| panic!("{why}: {body}"));
-    match answer["error"].as_str() {
+    // Debian builds etcd with a later gateway, which has no field `error`.
+    match answer["message"].as_str() {
         Some(why) => Err((answer["code"].as_u64().unwrap_or_default() as u16, why.to_owned())),
         None => Ok(answer),
     }

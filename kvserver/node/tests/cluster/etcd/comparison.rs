@@ -142,7 +142,12 @@ impl ServerPair {
             ),
             // Right after a compaction, etcd responds with the hash from before it.
             9 if !compacts => {
-                ask!("Maintenance/HashKV", "maintenance/hash", HashKVResponse, HashKVRequest { revision: 0 })
+                ask!(
+                    "Maintenance/HashKV",
+                    "maintenance/hashkv",
+                    HashKVResponse,
+                    HashKVRequest { revision: 0 }
+                )
             }
             9..12 => ask!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {}),
             12..40 => ask!("KV/Range", "kv/range", RangeResponse, random::range(chance, last)),
