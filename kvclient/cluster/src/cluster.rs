@@ -2,7 +2,8 @@
 //!
 //! Invariant: a server that is down or does not respond never blocks a request for long; the next server is tried.
 
-use crate::handshake::{Handshake, Hello, Purpose};
+use crate::auth::Credentials;
+use crate::handshake::{ClientExtension, Handshake, Hello, Purpose};
 use crate::protocol::{Lease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use crate::tls::Tls;
@@ -13,7 +14,7 @@ use kvclient::{KvClient, Patience};
 use labrpc::real::{HostOptions, RealHost};
 use labrpc::schema::Node;
 use labrpc::tcp::{self, Connection, Unreachable};
-use labrpc::{End, Host, context};
+use labrpc::{End, Host, context, encode};
 use raftlab_types::Op;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -35,12 +36,14 @@ pub struct Options {
     pub timeout: Duration,
     /// This program's certificate, required by servers that use TLS.
     pub tls: Option<Tls>,
+    /// How to log in, if not with the certificate.
+    pub credentials: Option<Credentials>,
 }
 
 impl Default for Options {
     /// Accepts any cluster and uses a timeout of 5 s.
     fn default() -> Self {
-        Options { cluster: None, timeout: Duration::from_secs(5), tls: None }
+        Options { cluster: None, timeout: Duration::from_secs(5), tls: None, credentials: None }
     }
 }
 
@@ -320,7 +323,8 @@ fn connection<Req, Resp>(
     options: &Options,
 ) -> Connection<Req, Resp> {
     let hello = Hello { cluster: options.cluster.clone(), from, to: None, purpose, card: None };
-    let handshake = Handshake::new(hello, options.tls.clone());
+    let extension = encode(&ClientExtension { credentials: options.credentials.clone() });
+    let handshake = Handshake { extension, ..Handshake::new(hello, options.tls.clone()) };
     let options = tcp::Options {
         connect_timeout: options.timeout,
         call_timeout: options.timeout,

@@ -6,6 +6,7 @@
 //! and a `Result`. This framing never changes, so that any two versions can reject each other with an error message.
 //! Both messages may end with an extension, which is ignored by versions that do not understand it.
 
+use crate::auth::Credentials;
 use crate::tls::{ANY_SERVER, Tls, explain_tls_error, server_name, warn_limited};
 use labrpc::schema::Node;
 use labrpc::tcp::{Connector, Stream};
@@ -49,6 +50,15 @@ pub enum Purpose {
     /// Raft messages between servers that run the store. Servers that run the lab service would be unable to read the
     /// store's log.
     StoreRaft,
+    /// A new machine presents its [join token](crate::join). The extensions carry the request and the response.
+    Enroll,
+}
+
+/// The extension of a client's hello. Earlier versions send none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientExtension {
+    /// How the client logs in.
+    pub credentials: Option<Credentials>,
 }
 
 /// The client's part of the handshake.
@@ -102,20 +112,23 @@ pub struct Handshake {
     pub check: Check,
     /// The TLS configuration, if the cluster uses TLS.
     pub tls: Option<Tls>,
+    /// The extension to send.
+    pub extension: Vec<u8>,
 }
 
 impl Handshake {
     /// Creates a handshake that sends `hello` and accepts any server that does not reject it.
     pub fn new(hello: Hello, tls: Option<Tls>) -> Handshake {
-        Handshake { hello, check: Rc::new(|_| Ok(())), tls }
+        Handshake { hello, check: Rc::new(|_| Ok(())), tls, extension: Vec::new() }
     }
 }
 
 impl Connector for Handshake {
     fn pass(&self, socket: TcpStream) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let (hello, check, tls) = (self.hello.clone(), self.check.clone(), self.tls.clone());
+        let extension = self.extension.clone();
         Box::pin(async move {
-            let (stream, reply) = call(socket, &hello, &[], tls.as_ref()).await?;
+            let (stream, reply) = call(socket, &hello, &extension, tls.as_ref()).await?;
             check(&reply.answer.map_err(denied)?).map_err(denied)?;
             Ok(stream)
         })

@@ -8,11 +8,13 @@
 //!
 //! Contains no server logic.
 
+pub mod auth;
 pub mod backup;
 mod cluster;
 mod deprecated;
 pub mod handshake;
 mod hidden;
+pub mod join;
 pub mod json;
 pub mod protocol;
 mod rotation;

@@ -3,6 +3,9 @@
 //! The HTTP API, `kv` and the servers themselves all use these calls, so each operation is implemented once. Operations
 //! sent this way need no client session: the receiving server acts as the client.
 
+use crate::auth::{AuthRequest, AuthResponse};
+use crate::join::JoinToken;
+use kv_store::auth::AuthError;
 use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Pair, Read, Refusal, Revision};
 use labrpc::End;
 use raftlab_types::{Index, Role, Server, Term};
@@ -178,6 +181,9 @@ pub enum NodeError {
     /// The server is shutting down.
     #[error("this server is shutting down. Use another server")]
     Stopping,
+    /// The caller lacks a permission, or a change to users or roles is invalid. Earlier clients receive `Invalid`.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
 }
 
 /// The status of a server.
@@ -384,6 +390,10 @@ pub trait NodeRpc {
     async fn known_commands() -> u32;
     /// Like `pairs`, as of an earlier revision.
     async fn pairs_at(prefix: Bytes, after: Option<Bytes>, revision: Revision) -> StoreResult<Pairs>;
+    /// Logs in, or reads or changes users and roles.
+    async fn auth(request: AuthRequest) -> Result<AuthResponse, NodeError>;
+    /// Creates a token with which one machine can join within this many seconds.
+    async fn join_token(seconds: u64) -> Result<JoinToken, NodeError>;
 }
 
 /// A client for the [`NodeRpc`] calls of one server.

@@ -7,21 +7,27 @@ use crate::requester::{RESPONSE_TIMEOUT, Requester};
 use crate::service::ServiceCommand;
 use crate::store::KeySelection;
 use crate::subcommands::{ClusterCommand, LeaseCommand, TlsCommand};
+use crate::users::{self, AuthCommand, RoleCommand, UserCommand};
 use crate::{
-    Failure, backup, cluster, keys, load, lock, restart, servers, service, show, status, store, tls, transfer,
+    Failure, backup, cluster, keys, load, lock, login, restart, servers, service, show, status, store, tls,
+    transfer,
 };
 use clap::{CommandFactory, Parser, Subcommand};
+use kv_cluster::Options;
 use kv_cluster::protocol::Consistency;
 use kv_store::Bytes;
 use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example a missing key; 2 usage error; 3 the cluster \
+const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example a missing key; 2 usage error or access denied; 3 the cluster \
      could not execute the command.";
 
 /// The default timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long to wait for a server to confirm that a command failed because the client is not logged in.
+const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Read and write keys in a cluster.
 #[derive(Parser)]
@@ -38,6 +44,10 @@ pub(crate) struct Arguments {
     /// and `kv-key.pem`. Defaults to KV_TLS.
     #[arg(long, global = true, value_name = "DIR")]
     tls: Option<PathBuf>,
+    /// Log in as this user: with the password in KV_PASSWORD, with the user's certificate in the TLS directory, or with a
+    /// password that you type. Defaults to KV_USER. To log in with a token instead, set KV_TOKEN.
+    #[arg(long = "user", id = "login", global = true, value_name = "NAME")]
+    user: Option<String>,
     /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the lock or for
     /// leadership (no limit by default; `0s` tries once). For `cluster restart`: how long to wait for each server (5m by
     /// default).
@@ -207,6 +217,15 @@ enum Command {
     /// Manage the cluster's servers.
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Manage users.
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Manage roles and their permissions.
+    #[command(subcommand)]
+    Role(RoleCommand),
+    /// Enable or disable authentication, or get a token.
+    #[command(subcommand)]
+    Auth(AuthCommand),
     /// Discard old revisions to free the space used by deleted and overwritten values.
     Compact {
         /// Oldest revision to keep. Defaults to the current one.
@@ -233,7 +252,7 @@ enum Command {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { servers, cluster: name, tls, timeout, consistency, command } = arguments;
+    let Arguments { servers, cluster: name, tls, user, timeout, consistency, command } = arguments;
     match command {
         #[cfg(unix)]
         Command::Tls(TlsCommand::Init { folder, servers, owner }) => {
@@ -242,6 +261,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         #[cfg(not(unix))]
         Command::Tls(TlsCommand::Init { folder, servers }) => return tls::init(&folder, &servers, None),
         Command::Tls(TlsCommand::Renew { folder, servers }) => return tls::renew(&folder, &servers),
+        Command::Tls(TlsCommand::Client { folder, user }) => return tls::client(&folder, &user),
         Command::Completion { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "kv", &mut script);
@@ -255,13 +275,20 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         _ => {}
     }
     let folder = tls.or_else(|| env::var_os("KV_TLS").map(PathBuf::from));
-    let tls = folder.map(|folder| tls::open(&folder)).transpose()?;
+    let folder = folder.or_else(|| servers::local_certificates(servers.as_deref()));
+    let (tls, credentials) = login::identity(folder.as_deref(), user)?;
     let mut patience = timeout.unwrap_or(DEFAULT_TIMEOUT);
     if matches!(command, Command::Lock { .. } | Command::Elect { value: Some(_), .. }) {
         // The timeout limits how long to wait for the lock, not for the servers.
         patience = patience.max(RESPONSE_TIMEOUT);
     }
-    let asking = Requester::new(servers::find(servers)?, name, tls, patience);
+    let asking = Requester::new(
+        servers::find(servers)?,
+        Options { cluster: name, timeout: patience, tls, credentials },
+    );
+    if asking.options.credentials.is_some() {
+        asking.check_login().await?;
+    }
     let turn = |name, seconds| lock::LockRequest { name, seconds, patience: timeout };
     let shows_why = matches!(command, Command::Status { .. });
     let done = match command {
@@ -325,6 +352,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             ClusterCommand::Leave { server } => {
                 cluster::leave(&asking, asking.resolve_server(&server).await?).await
             }
+            ClusterCommand::Token { ttl } => cluster::token(&asking, ttl).await,
             ClusterCommand::Peers { json } => cluster::peers(&asking, json).await,
             ClusterCommand::MayStop { server, wait } => {
                 cluster::may_stop(&asking, asking.resolve_server(&server).await?, wait).await
@@ -341,6 +369,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 cluster::transfer(&asking, to).await
             }
         },
+        Command::User(command) => users::user(&asking, command).await,
+        Command::Role(command) => users::role(&asking, command).await,
+        Command::Auth(command) => users::auth(&asking, command).await,
         Command::Snapshot => status::snapshot(&asking).await,
         Command::Load(load) => load::main(&asking, &load).await,
         Command::Tls(_) | Command::Completion { .. } | Command::Man { .. } => {
@@ -349,7 +380,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     match done {
         Err(Failure::Cluster(why)) if !shows_why => {
-            Err(Failure::Cluster(status::explain(&asking, why).await))
+            // The protocol for plain writes cannot report that a login is required.
+            let login = tokio::time::timeout(LOGIN_CHECK_TIMEOUT, asking.check_login());
+            let (login, why) = tokio::join!(login, status::explain(&asking, why));
+            login.unwrap_or(Ok(())).and(Err(Failure::Cluster(why)))
         }
         done => done,
     }

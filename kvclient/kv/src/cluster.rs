@@ -8,6 +8,7 @@ use kv_cluster::{Cluster, NodeClient, describe_rpc_error};
 use labrpc::context;
 use raftlab_types::{Role, Server};
 use std::cell::Cell;
+use std::io::IsTerminal;
 use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::time::Instant;
@@ -36,6 +37,19 @@ pub(crate) async fn join(
         Some(gone) => print(&format!("added {server} and removed {gone}\n")),
         None => print(&format!("added {server}\n")),
     }
+}
+
+pub(crate) async fn token(asking: &Requester, ttl: Duration) -> Result<(), Failure> {
+    let token = asking.ask_if_supported(async |node| node.join_token(context(), ttl.as_secs()).await).await?;
+    let too_old = "cannot create a join token: the servers run an earlier version. Upgrade all of them";
+    print(&(token.ok_or_else(|| Failure::Cluster(too_old.to_owned()))?.to_text() + "\n"))?;
+    if std::io::stdout().is_terminal() {
+        let (ttl, address) = (humantime::format_duration(ttl), &asking.cluster.nodes()[0].0);
+        eprintln!(
+            "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {address} --cluster-token TOKEN"
+        );
+    }
+    Ok(())
 }
 
 pub(crate) async fn leave(asking: &Requester, server: Server) -> Result<(), Failure> {
@@ -142,7 +156,9 @@ pub(crate) async fn request_stop_permit(
         let asked = asking.cluster.request(async |node| node.may_stop(context(), server).await).await;
         let why = match asked {
             Ok(Ok(why)) => why,
-            Ok(Err(wrong @ NodeError::Invalid(_))) => return Err(Failure::Usage(wrong.to_string())),
+            Ok(Err(wrong @ (NodeError::Invalid(_) | NodeError::Auth(_)))) => {
+                return Err(Failure::Usage(wrong.to_string()));
+            }
             // Either there is no leader yet, or the leader runs an earlier version that lacks this call.
             _ => reason_not_to_stop(&leader_status(asking).await?, server)?,
         };

@@ -4,7 +4,7 @@
 //! - A write is applied at most once, regardless of failures. If the outcome is unknown, the command says so.
 //! - Keys and values never send control sequences to a terminal. Pipes and files receive the exact bytes.
 //!
-//! Exit codes: 0 success, 1 negative result (for example a missing key), 2 usage error, 3 the cluster could not execute
+//! Exit codes: 0 success, 1 negative result (for example a missing key), 2 usage error or access denied, 3 the cluster could not execute
 //! the command.
 
 mod backup;
@@ -17,6 +17,7 @@ mod held_lease;
 mod keys;
 mod load;
 mod lock;
+mod login;
 mod output;
 mod reads;
 mod requester;
@@ -32,6 +33,7 @@ mod subcommands;
 mod terminal;
 mod tls;
 mod transfer;
+mod users;
 
 use clap::Parser;
 use std::process::ExitCode;

@@ -64,7 +64,15 @@ impl Requester {
     /// Returns whether the cluster runs the store, which accepts arbitrary bytes.
     pub(crate) async fn runs_store(&self) -> Result<bool, Failure> {
         let any = Read { only_count: true, ..Read::of(Keys::One((&[0]).into())) };
-        Ok(self.find_in_store(&any, Consistency::Strong).await?.is_some())
+        let find = async |node: &NodeClient| {
+            Ok(match node.find(context(), any.clone(), Consistency::Strong).await? {
+                // Only the store has permissions.
+                Ok(_) | Err(NodeError::Auth(_)) => Ok(true),
+                Err(NodeError::Invalid(_)) => Ok(false),
+                Err(why) => Err(why),
+            })
+        };
+        Ok(self.ask_if_supported(find).await? == Some(true))
     }
 }
 

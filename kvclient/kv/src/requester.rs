@@ -3,10 +3,11 @@
 use crate::Failure;
 use futures::StreamExt;
 use kv_cluster::protocol::{Consistency, NodeError};
-use kv_cluster::{Cluster, NodeClient, Options, Tls, describe_rpc_error, resolve_server_name};
+use kv_cluster::{Cluster, NodeClient, Options, describe_rpc_error, resolve_server_name};
+use kv_store::auth::AuthError;
 use kvclient::{KvClient, KvError, Patience};
 use labrpc::context;
-use raftlab_types::Server;
+use raftlab_types::{KvOutcome, Server};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tarpc::client::RpcError;
@@ -27,14 +28,10 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Requester {
-    pub(crate) fn new(
-        servers: Vec<String>,
-        cluster: Option<String>,
-        tls: Option<Tls>,
-        timeout: Duration,
-    ) -> Requester {
+    pub(crate) fn new(servers: Vec<String>, options: Options) -> Requester {
+        let timeout = options.timeout;
         // Leave time for the other servers if one does not respond.
-        let options = Options { cluster, timeout: timeout.min(RESPONSE_TIMEOUT), tls };
+        let options = Options { timeout: timeout.min(RESPONSE_TIMEOUT), ..options };
         Requester { cluster: Cluster::new(servers, options.clone()), options, timeout }
     }
 
@@ -71,7 +68,7 @@ impl Requester {
             while let Ok(Some((address, answer))) = timeout_at(end, answers.next()).await {
                 let why = match answer {
                     Ok(Ok(answer)) => return Ok(Some(answer)),
-                    Ok(Err(why @ (NodeError::Invalid(_) | NodeError::TooLarge(_)))) => {
+                    Ok(Err(why @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_)))) => {
                         return Err(Failure::Usage(why.to_string()));
                     }
                     Ok(Err(why @ NodeError::NoSpace)) => return Err(Failure::Cluster(why.to_string())),
@@ -127,11 +124,12 @@ impl Requester {
 
     /// Returns whether a majority of the servers is available. If not, a stale read may miss committed writes.
     pub(crate) async fn has_majority(&self) -> bool {
+        // A denial is also confirmed by a majority.
         let strong =
             async |node: &NodeClient| node.read(context(), "any".to_owned(), Consistency::Strong).await;
         timeout(ELECTION_TIMEOUT, self.cluster.request(strong))
             .await
-            .is_ok_and(|read| matches!(read, Ok(Ok(_))))
+            .is_ok_and(|read| matches!(read, Ok(Ok(_) | Err(NodeError::Auth(_)))))
     }
 
     /// Resolves a server name from the command line.
@@ -194,6 +192,9 @@ impl From<KvError> for Failure {
     fn from(why: KvError) -> Failure {
         match why {
             KvError::TooLarge(_) => Failure::Usage(why.to_string()),
+            KvError::Nonsense { got, .. } if got == (KvOutcome::Failed {}).to_string() => {
+                Failure::Usage(AuthError::PermissionDenied.to_string())
+            }
             _ => Failure::Cluster(why.to_string()),
         }
     }

@@ -5,8 +5,10 @@ use std::env;
 use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpStream;
+use std::path::PathBuf;
 
-/// File in which `kvserver dev` stores the addresses of its servers, one per line.
+/// File in which `kvserver dev` stores the addresses of its servers, one per line. So does a server that manages its
+/// own certificates.
 const DEV_SERVERS_FILE: &str = "kv-data/servers";
 /// The default addresses of `kvserver dev`.
 const DEFAULT_ADDRESSES: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
@@ -50,7 +52,24 @@ fn parse_addresses(text: &str) -> Result<Vec<String>, Failure> {
     }
 }
 
+fn servers_file() -> Option<PathBuf> {
+    env::current_dir()
+        .ok()?
+        .ancestors()
+        .map(|folder| folder.join(DEV_SERVERS_FILE))
+        .find(|file| file.is_file())
+}
+
 fn dev_servers() -> Option<String> {
-    let here = env::current_dir().ok()?;
-    here.ancestors().find_map(|folder| fs::read_to_string(folder.join(DEV_SERVERS_FILE)).ok())
+    fs::read_to_string(servers_file()?).ok()
+}
+
+/// Returns the certificates of a server that runs here and manages them itself, if [`find`] would choose that server.
+pub(crate) fn local_certificates(said: Option<&str>) -> Option<PathBuf> {
+    let folder = servers_file()
+        .filter(|_| said.is_none() && env::var_os("KV_SERVERS").is_none())?
+        .with_file_name("tls");
+    let address = fs::read_to_string(folder.with_file_name("servers")).ok()?;
+    // `kvserver dev` may have used this directory since.
+    (address.lines().count() == 1 && folder.is_dir()).then_some(folder)
 }

@@ -7,7 +7,7 @@ use crate::show::{escape_line, json as print_json, print};
 use clap::Args;
 use kv_cluster::NodeClient;
 use kv_cluster::json;
-use kv_cluster::protocol::{Consistency, Events, NodeError, StoreResult};
+use kv_cluster::protocol::{Consistency, Events, NodeError};
 use kv_store::{
     Answer, Bytes, Command, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read, Refusal, Revision,
 };
@@ -56,13 +56,13 @@ impl Requester {
     }
 
     /// Tries each server in turn, and stops as soon as a server may have executed the request.
-    async fn send_once<T>(
+    pub(crate) async fn send_once<T>(
         &self,
-        question: impl AsyncFn(&NodeClient) -> Result<StoreResult<T>, RpcError>,
-    ) -> Result<Result<T, Refusal>, Failure> {
+        question: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> Result<T, Failure> {
         match self.cluster.send_once(Instant::now() + self.timeout, question).await {
             Ok(answer) => Ok(answer),
-            Err(why @ (NodeError::Invalid(_) | NodeError::TooLarge(_))) => {
+            Err(why @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_))) => {
                 Err(Failure::Usage(why.to_string()))
             }
             Err(why) => Err(Failure::Cluster(why.to_string())),

@@ -55,6 +55,12 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "SERVER")]
         instead_of: Option<String>,
     },
+    /// Print a token with which one new machine can join. Keep it secret: it gives full access to the cluster.
+    Token {
+        /// How long the token remains valid.
+        #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+        ttl: std::time::Duration,
+    },
     /// Remove a server. If it is the leader, it transfers leadership first.
     Leave {
         /// The server, for example s3.
@@ -118,6 +124,14 @@ pub(crate) enum TlsCommand {
         #[cfg(unix)]
         #[arg(long, value_name = "NUMBER")]
         owner: Option<u32>,
+    },
+    /// Create a certificate with which a client logs in as a user.
+    Client {
+        /// Directory containing the certificate authority and its key.
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+        /// The user's name.
+        user: String,
     },
     /// Renew certificates for another ten years, keeping the same keys and certificate authority. The old certificates
     /// remain valid.

@@ -1,25 +1,38 @@
-//! `kv tls init` and `kv tls renew`: create and renew a cluster's certificates. Also loads the client certificate that
-//! `kv` uses.
+//! `kv tls`: creates and renews a cluster's certificates.
 
 use crate::Failure;
 use crate::show::print;
-use kv_cluster::certificates::{self, Holder, holders, make};
-use kv_cluster::{Files, Tls};
+use kv_cluster::certificates::{self, Holder, current_year, holders, make};
 use raftlab_types::Server;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The base name of the certificate and key files for `kv`.
 const CLIENT_NAME: &str = "kv";
 
-/// Loads the client certificate that `kv tls init` created in this directory.
-pub(crate) fn open(folder: &Path) -> Result<Tls, Failure> {
-    let file = |name: &str| folder.join(name);
-    let (certificate, key) = (file(&format!("{CLIENT_NAME}.pem")), file(&format!("{CLIENT_NAME}-key.pem")));
-    Tls::open(Files { authority: file("ca.pem"), certificate, key })
-        .map_err(|why| Failure::Usage(why.to_string()))
+/// Creates a user's certificate.
+pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
+    let is_plain = user.chars().all(|letter| letter.is_alphanumeric() || "-_.@".contains(letter));
+    if !is_plain || !user.starts_with(char::is_alphanumeric) || user == "ca" || user.ends_with("-key") {
+        let user = user.escape_debug();
+        return Err(Failure::Usage(format!(
+            "cannot name a certificate `{user}`. Choose a name such as ann or web-1"
+        )));
+    }
+    // `make` would create a new authority, which no server trusts.
+    if !folder.join("ca.pem").exists() {
+        let folder = folder.display();
+        return Err(Failure::Usage(format!(
+            "no ca.pem in {folder}. Specify the directory with the cluster's certificates"
+        )));
+    }
+    let holder = Holder { name: user.to_owned(), server: false, hosts: Vec::new() };
+    for file in make(folder, &[holder], current_year()).map_err(usage)? {
+        print(&format!("{}\n", file.display()))?;
+    }
+    eprintln!("Give the user these two files and ca.pem. To use them: kv --tls DIR --user {user} status");
+    Ok(())
 }
 
 /// Creates a certificate authority, a certificate for `kv` and one for each of these servers, skipping any that already
@@ -137,11 +150,4 @@ fn chown_files(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
 #[cfg(not(unix))]
 fn chown_files(_: &[PathBuf], _: u32) -> Result<(), Failure> {
     Ok(())
-}
-
-fn current_year() -> i32 {
-    /// Seconds in an average year.
-    const SECONDS_PER_YEAR: u64 = 31_556_952;
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    1970 + i32::try_from(since_1970 / SECONDS_PER_YEAR).unwrap_or_default()
 }

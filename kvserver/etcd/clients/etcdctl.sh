@@ -9,15 +9,6 @@ e() {
     [ $code = 0 ] || echo "exit code $code"
 }
 
-# Runs a command that this project does not support. It must be rejected with a message that says what to do instead.
-lacks() {
-    if [ "$side" = etcd ]; then
-        printf '\n$ %s\nrefused, with a hint\n' "$*"
-    else
-        e "$@" | sed '/^{"level/d; s/^Error: .*code = Unimplemented desc = ..*/refused, with a hint/; /^exit code/d'
-    fi
-}
-
 # Runs etcdctl with the given standard input, such as a transaction.
 with() {
     local input=$1
@@ -267,7 +258,7 @@ load_checks() {
     timeout 90 etcdctl --endpoints "$servers" check perf 2>&1 | grep -aoE '(PASS|FAIL)(: [A-Za-z]+)?'
 }
 
-# User and role commands, on a cluster that has neither.
+# User and role commands, and what they allow.
 users() {
     e auth status
     e auth disable
@@ -276,7 +267,36 @@ users() {
     e role list
     e role get nothing
     e --user nobody:secret get a
-    lacks role add reader
+    e auth enable
+    e user add root:secret
+    e role add reader
+    e role grant-permission reader read web/ --prefix
+    e role grant-permission reader readwrite a c
+    e role grant-permission reader write z --from-key
+    e role get reader
+    e user add ann:pw
+    e user add bob --no-password
+    e user grant-role ann reader
+    e user get ann --detail
+    e auth enable
+    local user
+    for user in '' ann:pw ann:wrong root:secret; do
+        e --user "$user" put b 1
+        e --user "$user" get x
+        e --user "$user" user list
+        e --user "$user" lease list
+        e --user "$user" alarm list
+        e --user "$user" compaction 1
+    done
+    with new user passwd ann --interactive=false --user root:secret
+    e --user ann:new get b
+    e role revoke-permission reader a c --user root:secret
+    e --user ann:new get b
+    e user revoke-role ann reader --user root:secret
+    e user delete root --user root:secret
+    e role delete reader --user root:secret
+    e auth status --user root:secret
+    e auth disable --user root:secret
 }
 
 # Masks values that differ between any two clusters.

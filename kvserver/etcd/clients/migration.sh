@@ -1,6 +1,6 @@
-# Moves data from etcd to this project and back with snapshots. Every key, revision, event and lease must be the same, byte for byte.
+# Moves data from etcd to this project and back with snapshots. Every key, revision, event, lease, user and role must be the same, byte for byte.
 
-c() { etcdctl --endpoints "$servers" "$@"; }
+c() { etcdctl --user root:secret --endpoints "$servers" "$@"; }
 
 # Writes several versions of many keys, with binary and large values, leases, deletions and a compaction.
 fill() {
@@ -16,24 +16,31 @@ fill() {
     done >/dev/null
     c compaction 50 --physical >/dev/null
     c put last 1 >/dev/null
+    {
+        c user add root:secret; c user add ann:pässword; c user add bob --no-password
+        c role add web; c role grant-permission web read key/1 --prefix; c role grant-permission web write z --from-key
+        c user grant-role ann web; c auth enable
+    } >/dev/null 2>&1
 }
 
 # Prints all that clients can see, apart from the IDs of cluster and members, and the remaining time of leases.
 contents() {
-    local revision lease
+    local revision lease key
     for revision in 0 49 50 51 120; do
         c get '' --prefix --rev $revision -w json 2>&1 | grep -v '^{"level' || true
     done
     # At the revision of a compaction, etcd responds with the hash that it computed during the compaction.
     for revision in 0 51 120; do c endpoint hashkv --rev $revision | cut -d , -f 2 | uniq; done
-    timeout 2 etcdctl --endpoints "$servers" watch '' --prefix --rev 51 --prev-kv || true
+    c auth status; c user list; c user get ann --detail
+    for key in key/1/ last; do c get $key --prefix --user ann:pässword 2>&1 | grep -v '^{"level' || true; done
+    timeout 2 etcdctl --user root:secret --endpoints "$servers" watch '' --prefix --rev 51 --prev-kv || true
     for lease in $(c lease list | tail -n +2 | sort); do c lease timetolive "$lease" --keys | sed -E 's/remaining\([0-9]+s\)//' | tr ' []' '\n' | sort; done
 }
 
 # Saves the contents and a snapshot of the running cluster under the given name, and stops the cluster.
 save_and_stop() {
     contents | sed -E 's/"(cluster_id|member_id|raft_term)":[0-9]+,?//g' >"$work/$1.contents"
-    etcdctl --endpoints "${servers%%,*}" snapshot save "$work/$1.db" >/dev/null 2>&1
+    etcdctl --user root:secret --endpoints "${servers%%,*}" snapshot save "$work/$1.db" >/dev/null 2>&1
     etcdutl snapshot status "$work/$1.db" || return 1
     # The cluster must accept writes that split and merge the pages of its database.
     c del key/1 --prefix >/dev/null && c compaction "$(c put last 2 -w fields | awk '/"Revision"/ { print $3 }')" --physical >/dev/null || return 1

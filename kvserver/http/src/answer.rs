@@ -4,10 +4,13 @@
 
 use crate::App;
 use axum::body::Body;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kv_cluster::protocol::{Consistency, NodeError, ReadInfo};
+use kv_store::auth::AuthError;
 use serde::Serialize;
 use std::future::Future;
 use tarpc::client::RpcError;
@@ -123,6 +126,10 @@ impl IntoResponse for ApiError {
         if self.status == StatusCode::SERVICE_UNAVAILABLE {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
+        if self.status == StatusCode::UNAUTHORIZED {
+            let challenge = HeaderValue::from_static(r#"Basic realm="kv", charset="UTF-8""#);
+            response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+        }
         response
     }
 }
@@ -139,6 +146,12 @@ impl From<NodeError> for ApiError {
             NodeError::Invalid(_) => StatusCode::BAD_REQUEST,
             NodeError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
             NodeError::NoSpace => StatusCode::INSUFFICIENT_STORAGE,
+            NodeError::Auth(AuthError::TooManyAttempts) => StatusCode::TOO_MANY_REQUESTS,
+            NodeError::Auth(why) if why.needs_login() => StatusCode::UNAUTHORIZED,
+            NodeError::Auth(why) if why.is_denial() => StatusCode::FORBIDDEN,
+            NodeError::Auth(AuthError::UserExists | AuthError::RoleExists) => StatusCode::CONFLICT,
+            NodeError::Auth(AuthError::UserNotFound | AuthError::RoleNotFound) => StatusCode::NOT_FOUND,
+            NodeError::Auth(_) => StatusCode::BAD_REQUEST,
         };
         ApiError::new(status, why.to_string())
     }

@@ -5,7 +5,7 @@ use crate::answer::{ApiError, add_index_header, json};
 use crate::conditions::require_empty_body;
 use crate::query::Query;
 use axum::body::{Body, Bytes};
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::protocol::{Member, NodeError, NodeStatus};
@@ -14,7 +14,7 @@ use raftlab_types::{Index, Role, Server, Term};
 use serde::{Deserialize, Serialize};
 
 /// Returns the server's complete status.
-pub(crate) async fn status(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn status(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Status<'a> {
         index: Index,
@@ -30,7 +30,7 @@ pub(crate) async fn status(State(app): State<App>, uri: Uri) -> Result<Response,
 }
 
 /// Returns the leader and its address.
-pub(crate) async fn leader(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn leader(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Leader {
         leader: Server,
@@ -49,7 +49,7 @@ pub(crate) async fn leader(State(app): State<App>, uri: Uri) -> Result<Response,
 }
 
 /// Returns the members of the cluster with their roles and lag.
-pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn peers(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Peers {
         peers: Vec<Peer>,
@@ -81,7 +81,7 @@ pub(crate) async fn peers(State(app): State<App>, uri: Uri) -> Result<Response, 
 }
 
 /// Adds a server.
-pub(crate) async fn join(State(app): State<App>, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
+pub(crate) async fn join(app: App, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct JoinRequest {
@@ -101,12 +101,12 @@ pub(crate) async fn join(State(app): State<App>, uri: Uri, body: Bytes) -> Resul
         Some(gone) => Some(resolve_server(&app, gone).await?),
         None => None,
     };
-    let asked = app.backend.node.join(context(), newcomer, address, gone);
+    let asked = app.node.join(context(), newcomer, address, gone);
     change_response(&app, app.await_response(asked).await?).await
 }
 
 /// Transfers leadership.
-pub(crate) async fn transfer(State(app): State<App>, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
+pub(crate) async fn transfer(app: App, uri: Uri, body: Bytes) -> Result<Response, ApiError> {
     #[derive(Default, Deserialize)]
     #[serde(deny_unknown_fields)]
     struct TransferRequest {
@@ -127,21 +127,21 @@ pub(crate) async fn transfer(State(app): State<App>, uri: Uri, body: Bytes) -> R
         Some(to) => Some(resolve_server(&app, to).await?),
         None => None,
     };
-    let leader = app.await_response(app.backend.node.transfer(context(), to)).await??;
+    let leader = app.await_response(app.node.transfer(context(), to)).await??;
     let index = app.status().await?.applied_index;
     Ok(with_index(index, json(StatusCode::OK, &TransferResponse { success: true, leader, index })))
 }
 
 /// Removes a server.
 pub(crate) async fn leave(
-    State(app): State<App>,
+    app: App,
     uri: Uri,
     Path(name): Path<String>,
     body: Body,
 ) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     require_empty_body(&app, body).await?;
-    let asked = app.backend.node.leave(context(), resolve_server(&app, &name).await?);
+    let asked = app.node.leave(context(), resolve_server(&app, &name).await?);
     change_response(&app, app.await_response(asked).await?).await
 }
 
@@ -172,7 +172,7 @@ async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Re
 }
 
 /// Takes a snapshot now.
-pub(crate) async fn snapshot(State(app): State<App>, uri: Uri, body: Body) -> Result<Response, ApiError> {
+pub(crate) async fn snapshot(app: App, uri: Uri, body: Body) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct SnapshotResponse {
         success: bool,
@@ -180,7 +180,7 @@ pub(crate) async fn snapshot(State(app): State<App>, uri: Uri, body: Body) -> Re
     }
     Query::parse(&uri, &[])?;
     require_empty_body(&app, body).await?;
-    let index = app.await_response(app.backend.node.snapshot(context())).await??;
+    let index = app.await_response(app.node.snapshot(context())).await??;
     Ok(with_index(index, json(StatusCode::OK, &SnapshotResponse { success: true, index })))
 }
 
@@ -193,10 +193,17 @@ impl App {
     /// Returns the server's status. Servers do not exchange their HTTP addresses, but those may be listed in the
     /// settings.
     pub(crate) async fn status(&self) -> Result<NodeStatus, ApiError> {
-        let mut status = self.await_response(self.backend.node.status(context())).await?;
+        let mut status = self.await_response(self.node.status(context())).await?;
         for member in status.members.iter_mut().filter(|member| member.http.is_none()) {
             member.http = self.backend.places.get(&member.server).cloned();
         }
         Ok(status)
     }
+}
+
+/// Creates a join token.
+pub(crate) async fn token(app: App) -> Result<Response, ApiError> {
+    const SECONDS: u64 = 3_600;
+    let token = app.await_response(app.node.join_token(context(), SECONDS)).await??;
+    Ok(json(StatusCode::OK, &serde_json::json!({"token": token.to_text(), "seconds": SECONDS})))
 }

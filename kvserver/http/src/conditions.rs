@@ -6,7 +6,7 @@
 use crate::App;
 use crate::answer::ApiError;
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use axum::http::{HeaderMap, HeaderName, Method};
 use axum::middleware::Next;
@@ -15,11 +15,7 @@ use axum::response::Response;
 const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
 
 /// Rejects requests with unsupported conditions, and passes on the rest.
-pub(crate) async fn check(
-    State(app): State<App>,
-    request: Request,
-    next: Next,
-) -> Result<Response, ApiError> {
+pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Response, ApiError> {
     let (method, headers) = (request.method(), request.headers());
     let writes =
         (method == Method::PUT || method == Method::POST) && request.uri().path().starts_with("/kv/");

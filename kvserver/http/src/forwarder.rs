@@ -5,6 +5,7 @@
 //! `Send`.
 
 use futures::future::BoxFuture;
+use kv_cluster::auth::Client;
 use kv_cluster::protocol::{NodeRpcClient, NodeRpcRequest, NodeRpcResponse};
 use std::sync::Arc;
 use tarpc::client::{RpcError, stub::Stub};
@@ -34,3 +35,6 @@ impl Stub for Forwarder {
         (self.0)(context, request).await
     }
 }
+
+/// Returns the server as one client sees it, so that the server can check that client's permissions.
+pub type Sessions = Arc<dyn Fn(Client) -> Node + Send + Sync>;

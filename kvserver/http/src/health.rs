@@ -11,7 +11,6 @@ use crate::metrics::Format;
 use crate::query::Query;
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::header::ACCEPT;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::Response;
@@ -34,6 +33,8 @@ POST              /cluster/snapshot  take a snapshot and compact the log
 POST              /cluster/transfer  transfer leadership
 POST              /cluster/join      add a server: {\"node_id\":\"s4\",\"address\":\"10.0.0.4:7001\"}
 DELETE            /cluster/leave/s4  remove a server
+POST              /cluster/token     create a token with which one machine can join
+GET               /auth              users and roles; /auth/users/NAME and /auth/roles/NAME change them
 GET               /livez, /readyz    health checks
 GET               /metrics           Prometheus metrics
 GET               /openapi.json      OpenAPI description
@@ -66,7 +67,7 @@ pub(crate) fn startup_router() -> Router {
 }
 
 /// Returns whether the server is ready. The status is always 200, because the server is alive.
-pub(crate) async fn health(State(app): State<App>) -> Result<Response, ApiError> {
+pub(crate) async fn health(app: App) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct Health {
         alive: bool,
@@ -82,13 +83,13 @@ pub(crate) async fn health(State(app): State<App>) -> Result<Response, ApiError>
 }
 
 /// Succeeds if the server responds.
-pub(crate) async fn alive(State(app): State<App>) -> Result<Response, ApiError> {
+pub(crate) async fn alive(app: App) -> Result<Response, ApiError> {
     app.status().await?;
     Ok(text(StatusCode::OK, "ok\n".to_owned()))
 }
 
 /// Returns whether the server is ready for requests.
-pub(crate) async fn ready(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn ready(app: App, uri: Uri) -> Result<Response, ApiError> {
     let verbose = Query::parse(&uri, &["verbose"])?.verbose;
     let checks = app.checks().await?;
     let ready = checks.iter().all(passes);
@@ -103,7 +104,7 @@ pub(crate) async fn ready(State(app): State<App>, uri: Uri) -> Result<Response, 
 }
 
 /// Returns the metrics for Prometheus.
-pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, ApiError> {
+pub(crate) async fn metrics(app: App, headers: HeaderMap) -> Result<Response, ApiError> {
     let (status, metrics) = (app.status().await?, &app.backend.metrics);
     if let Some(tls) = &app.backend.tls {
         metrics.set_certificate_expiry(&tls.expiry());
@@ -123,7 +124,7 @@ fn passes(check: &Check) -> bool {
 impl App {
     /// Returns the results of the server's health checks.
     async fn checks(&self) -> Result<Vec<Check>, ApiError> {
-        self.await_response(self.backend.node.checks(context())).await
+        self.await_response(self.node.checks(context())).await
     }
 }
 

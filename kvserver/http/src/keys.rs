@@ -10,7 +10,7 @@ use crate::query::{Query, decode};
 use crate::update::update;
 use crate::write::{Write, deletion, write as written};
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
@@ -22,7 +22,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-pub(crate) async fn read(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct ValueResponse {
         #[serde(flatten)]
@@ -40,7 +40,7 @@ pub(crate) async fn read(State(app): State<App>, uri: Uri) -> Result<Response, A
     let key = key(&uri);
     let query = Query::parse(&uri, &["consistency", "raw"])?;
     // The key itself is the first key with this prefix.
-    let first = app.backend.node.pairs(context(), key.clone(), None, 1, query.consistency);
+    let first = app.node.pairs(context(), key.clone(), None, 1, query.consistency);
     let Pairs { pairs, how: read, .. } = app.await_response(first).await??;
     let how = ReadFields::from(&read);
     let mut response = match pairs.into_iter().next().filter(|pair| pair.key == key) {
@@ -63,7 +63,7 @@ pub(crate) async fn read(State(app): State<App>, uri: Uri) -> Result<Response, A
     Ok(response)
 }
 
-pub(crate) async fn write(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn write(app: App, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
@@ -73,7 +73,7 @@ pub(crate) async fn write(State(app): State<App>, request: Request) -> Result<Re
     execute_write(&app, &parts.uri, write).await
 }
 
-pub(crate) async fn delete(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn delete(app: App, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
@@ -100,7 +100,7 @@ async fn execute_write(app: &App, uri: &Uri, write: Write) -> Result<Response, A
     Ok(response)
 }
 
-pub(crate) async fn list(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn list(app: App, uri: Uri) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct ListResponse<'a> {
         /// The pairs whose key and value are both text.
@@ -117,7 +117,7 @@ pub(crate) async fn list(State(app): State<App>, uri: Uri) -> Result<Response, A
     }
     let query = Query::parse(&uri, &["prefix", "after", "limit", "consistency"])?;
     let (prefix, limit) = (query.prefix.clone(), query.limit.unwrap_or(1_000));
-    let listed = app.backend.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
+    let listed = app.node.pairs(context(), prefix, query.after.clone(), limit, query.consistency);
     let Pairs { pairs, more, how, .. } = app.await_response(listed).await??;
     let last = pairs.last().filter(|_| more);
     let listed = ListResponse {

@@ -13,6 +13,7 @@
 //! This crate contains no store logic. It sends requests to the server like any other client.
 
 mod answer;
+mod auth;
 mod body;
 mod cluster;
 mod conditions;
@@ -32,20 +33,22 @@ mod transfer;
 mod update;
 mod write;
 
-pub use forwarder::{Forwarder, Node};
+pub use forwarder::{Forwarder, Node, Sessions};
 pub use listen::ListenAddress;
 pub use server::{Backend, HttpServer, Limits, ServerOptions};
 
 use axum::Router;
-use axum::routing::{any, delete, get, post};
+use axum::routing::{any, delete, get, post, put};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]
 pub use deprecated::{Ask, Behind, Doors, Entry, Place};
 
-/// The state shared by all requests.
+/// The state of a request. Handlers extract it, which [identifies the client](auth).
 #[derive(Clone)]
 struct App {
+    /// The server, as the request's client sees it.
+    node: Node,
     backend: std::sync::Arc<Backend>,
     limits: Limits,
     /// The available import slots.
@@ -79,8 +82,17 @@ fn router(app: App) -> Router {
         .route("/cluster/snapshot", post(cluster::snapshot))
         .route("/cluster/join", post(cluster::join))
         .route("/admin/nodes", post(cluster::join))
+        .route("/cluster/token", post(cluster::token))
         .route("/cluster/transfer", post(cluster::transfer))
         .route("/cluster/leave/{server}", delete(cluster::leave))
+        .route("/auth", get(auth::overview))
+        .route("/auth/enable", post(auth::enable))
+        .route("/auth/disable", post(auth::disable))
+        .route("/auth/token", post(auth::token))
+        .route("/auth/users/{user}", put(auth::add_user).post(auth::set_password).delete(auth::delete_user))
+        .route("/auth/users/{user}/roles/{role}", put(auth::grant_role).delete(auth::revoke_role))
+        .route("/auth/roles/{role}", put(auth::add_role).delete(auth::delete_role))
+        .route("/auth/roles/{role}/permissions", post(auth::grant).delete(auth::revoke))
         .route_layer(conditions);
     health_routes()
         .merge(routes)

@@ -10,7 +10,7 @@ use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
 use crate::listen::{ListenAddress, Listener};
 use crate::metrics::Metrics;
-use crate::{App, Node, health, health_router, router};
+use crate::{App, Node, Sessions, health, health_router, router};
 use axum::Router;
 use axum::body::Body;
 use axum::http::HeaderValue;
@@ -21,6 +21,8 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use kv_cluster::Tls;
+use kv_cluster::auth::{Channel, Client};
+use kv_cluster::tls::{AcceptOptions, PeerCertificate};
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -37,18 +39,20 @@ use tokio::sync::{Semaphore, oneshot};
 pub struct Backend {
     /// The server.
     pub node: Node,
+    /// The server as each client sees it. Without this, all clients have the rights of `node`, and cannot log in.
+    pub sessions: Option<Sessions>,
     /// Its metrics.
     pub metrics: Arc<Metrics>,
     /// The known HTTP addresses of the servers.
     pub places: BTreeMap<Server, String>,
-    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate.
+    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate or a login.
     pub tls: Option<Tls>,
 }
 
 impl From<Node> for Backend {
     /// Creates a backend without any additional cluster information.
     fn from(node: Node) -> Backend {
-        Backend { node, metrics: Arc::default(), places: BTreeMap::new(), tls: None }
+        Backend { node, sessions: None, metrics: Arc::default(), places: BTreeMap::new(), tls: None }
     }
 }
 
@@ -80,7 +84,7 @@ impl Default for Limits {
 pub struct ServerOptions {
     /// The address of the socket, if it may change.
     pub place: Option<ListenAddress>,
-    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate.
+    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate or a login.
     pub tls: Option<Tls>,
     /// The accepted host names. If empty, this machine's names are accepted, or any name if the socket is reachable
     /// from other machines.
@@ -91,6 +95,9 @@ pub struct ServerOptions {
     pub limits: Limits,
 }
 
+/// The current routes, and the metrics of their backend if it has sessions.
+type Routes = Arc<RwLock<(Router, Option<Arc<Metrics>>)>>;
+
 /// A running HTTP server. Dropping it stops it without waiting for requests.
 #[derive(Debug)]
 pub struct HttpServer {
@@ -98,7 +105,7 @@ pub struct HttpServer {
     only_health: bool,
     limits: Limits,
     /// The current routes.
-    routes: Arc<RwLock<Router>>,
+    routes: Routes,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -147,7 +154,7 @@ impl HttpServer {
             Listener::new(socket, options.place.clone())?
         };
         let (stop, stopped) = oneshot::channel();
-        let routes = Arc::new(RwLock::new(health::startup_router()));
+        let routes = Arc::new(RwLock::new((health::startup_router(), None)));
         let (only_health, limits, present) = (options.only_health, options.limits.clone(), routes.clone());
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
@@ -158,9 +165,12 @@ impl HttpServer {
     /// Forwards requests to this backend from now on.
     pub fn set_backend(&self, backend: impl Into<Backend>) {
         let imports = Arc::new(Semaphore::new(self.limits.imports));
-        let app = App { backend: Arc::new(backend.into()), limits: self.limits.clone(), imports };
+        let backend: Arc<Backend> = Arc::new(backend.into());
+        let (node, metrics) =
+            (backend.node.clone(), backend.sessions.as_ref().map(|_| backend.metrics.clone()));
+        let app = App { node, backend, limits: self.limits.clone(), imports };
         let routes = if self.only_health { health_router(app) } else { router(app) };
-        *self.routes.write().unwrap_or_else(PoisonError::into_inner) = routes;
+        *self.routes.write().unwrap_or_else(PoisonError::into_inner) = (routes, metrics);
     }
 
     /// Returns the listening address.
@@ -186,7 +196,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 async fn serve(
     mut listener: Listener,
     options: ServerOptions,
-    routes: Arc<RwLock<Router>>,
+    routes: Routes,
     mut stopped: oneshot::Receiver<()>,
 ) {
     let ServerOptions { tls, limits, hosts, only_health, .. } = options;
@@ -212,7 +222,8 @@ async fn serve(
         // Responses are small and written in one go, so buffering them would only add latency.
         let _ = stream.set_nodelay(true);
         let slot = Arc::new(slot);
-        let context = ConnectionContext {
+        let mut context = ConnectionContext {
+            client: Client { address: stream.peer_addr().ok(), channel: Channel::Plain, credentials: None },
             slot: slot.clone(),
             routes: routes.clone(),
             guard: Guard::for_socket(at, hosts.clone(), only_health),
@@ -223,11 +234,18 @@ async fn serve(
             let served = async {
                 match tls {
                     None => serve_connection(stream, context, watcher).await,
-                    Some(tls) => match tokio::time::timeout(header, tls.accept(stream)).await {
-                        Ok(Ok((stream, _))) => serve_connection(stream, context, watcher).await,
-                        Ok(Err(why)) => tracing::debug!("rejected an HTTP connection: {why}"),
-                        Err(_) => {}
-                    },
+                    Some(tls) => {
+                        match tokio::time::timeout(header, tls.accept_with(stream, context.accept_options()))
+                            .await
+                        {
+                            Ok(Ok((stream, certificate))) => {
+                                context.client.channel = PeerCertificate::channel(certificate.as_ref());
+                                serve_connection(stream, context, watcher).await;
+                            }
+                            Ok(Err(why)) => tracing::debug!("rejected an HTTP connection: {why}"),
+                            Err(_) => {}
+                        }
+                    }
                 }
             };
             tokio::select! {
@@ -244,13 +262,21 @@ async fn serve(
 /// The state of a connection.
 struct ConnectionContext {
     slot: Arc<Slot>,
-    routes: Arc<RwLock<Router>>,
+    routes: Routes,
+    client: Client,
     guard: Guard,
     header: Duration,
 }
 
 impl ConnectionContext {
-    async fn handle(&self, request: hyper::Request<Incoming>) -> Response {
+    fn accept_options(&self) -> AcceptOptions {
+        let (_, metrics) = &*self.routes.read().unwrap_or_else(PoisonError::into_inner);
+        let can_log_in = metrics.as_ref().is_some_and(|metrics| metrics.auth_enabled.get() > 0);
+        AcceptOptions { http2: false, optional_certificate: can_log_in }
+    }
+
+    async fn handle(&self, mut request: hyper::Request<Incoming>) -> Response {
+        request.extensions_mut().insert(self.client.clone());
         let refused = self.guard.check(&request).err();
         // A rejected request does not need a slot.
         let at_once = refused.is_some() || health::is_health_path(request.uri().path());
@@ -262,7 +288,7 @@ impl ConnectionContext {
                 return refused;
             }
         };
-        let mut routes = self.routes.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut routes = self.routes.read().unwrap_or_else(PoisonError::into_inner).0.clone();
         let response = match refused {
             Some(why) => why.into_response(),
             None => match tower_service::Service::call(&mut routes, request.map(Body::new)).await {

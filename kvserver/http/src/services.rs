@@ -5,7 +5,7 @@ use crate::answer::{ApiError, json};
 use crate::body::collect;
 use crate::query::Query;
 use crate::store::{execute, find};
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::protocol::Consistency;
@@ -47,20 +47,16 @@ async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiE
     Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": found })))
 }
 
-pub(crate) async fn list_all(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
     list(&app, &uri, None).await
 }
 
-pub(crate) async fn list_one(
-    State(app): State<App>,
-    Path(name): Path<String>,
-    uri: Uri,
-) -> Result<Response, ApiError> {
+pub(crate) async fn list_one(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, ApiError> {
     list(&app, &uri, Some(&services::validate_name(&name).map_err(ApiError::bad_request)?)).await
 }
 
 pub(crate) async fn register(
-    State(app): State<App>,
+    app: App,
     Path((name, address)): Path<(String, String)>,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -92,13 +88,13 @@ pub(crate) async fn register(
 }
 
 pub(crate) async fn renew(
-    State(app): State<App>,
+    app: App,
     Path((name, address)): Path<(String, String)>,
     uri: Uri,
 ) -> Result<Response, ApiError> {
     Query::parse_for_write(&uri)?;
     let lease = lease(&app, &name, &address).await?;
-    let seconds = app.await_response(app.backend.node.renew(context(), vec![lease])).await??;
+    let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     let seconds = seconds.first().copied().filter(|seconds| *seconds > 0);
     let mut told = service_json(&name, &address);
     told["seconds"] = seconds.ok_or_else(|| not_registered(&name, &address))?.into();
@@ -107,13 +103,13 @@ pub(crate) async fn renew(
 
 /// Returns whether the service is registered at the address, and its remaining TTL.
 pub(crate) async fn health(
-    State(app): State<App>,
+    app: App,
     Path((name, address)): Path<(String, String)>,
     uri: Uri,
 ) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     let lease = lease(&app, &name, &address).await?;
-    let left = app.await_response(app.backend.node.remaining(context(), lease)).await??;
+    let left = app.await_response(app.node.remaining(context(), lease)).await??;
     let (left, seconds) = left.ok_or_else(|| not_registered(&name, &address))?;
     let mut told = service_json(&name, &address);
     (told["seconds"], told["left"]) = (seconds.into(), left.into());
@@ -121,7 +117,7 @@ pub(crate) async fn health(
 }
 
 pub(crate) async fn deregister(
-    State(app): State<App>,
+    app: App,
     Path((name, address)): Path<(String, String)>,
     uri: Uri,
 ) -> Result<Response, ApiError> {

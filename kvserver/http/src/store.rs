@@ -6,7 +6,7 @@ use crate::answer::{ApiError, json, set_content_headers};
 use crate::body::collect;
 use crate::query::Query;
 use axum::body::{Body, Bytes};
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Request};
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use kv_cluster::json;
@@ -32,16 +32,16 @@ fn store_error(why: &Refusal) -> ApiError {
 }
 
 pub(crate) async fn execute(app: &App, command: Command) -> Result<Answer, ApiError> {
-    let answer = app.await_response(app.backend.node.execute(context(), command)).await??;
+    let answer = app.await_response(app.node.execute(context(), command)).await??;
     answer.map_err(|why| store_error(&why))
 }
 
 pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Answer, ApiError> {
-    let answer = app.await_response(app.backend.node.find(context(), read, how)).await??;
+    let answer = app.await_response(app.node.find(context(), read, how)).await??;
     answer.map_err(|why| store_error(&why))
 }
 
-pub(crate) async fn txn(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
     let body = collect(&app, &parts.headers, body).await?;
@@ -61,7 +61,7 @@ fn keys(query: &Query) -> Keys {
     }
 }
 
-pub(crate) async fn pairs(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "limit", "revision", "consistency"])?;
     let limit = Some(query.limit.unwrap_or(1_000).into());
     let read = Read { revision: query.revision, limit, ..Read::of(keys(&query)) };
@@ -72,13 +72,12 @@ pub(crate) async fn pairs(State(app): State<App>, uri: Uri) -> Result<Response, 
 
 /// Returns the next events for these keys.
 async fn events(app: &App, keys: &Keys, from: Option<Revision>, within_ms: u64) -> Result<Events, ApiError> {
-    let told =
-        app.await_response(app.backend.node.events(context(), keys.clone(), from, within_ms)).await??;
+    let told = app.await_response(app.node.events(context(), keys.clone(), from, within_ms)).await??;
     told.map_err(|why| store_error(&why))
 }
 
 /// Streams events, one per line, until the client disconnects. Empty lines serve as keep-alives.
-pub(crate) async fn watch(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "revision"])?;
     let keys = keys(&query);
     // Errors must be detected before the header is sent.
@@ -115,7 +114,7 @@ fn lease_json(lease: LeaseId, seconds: i64) -> Value {
     object!({ "lease": json::format_lease_id(lease), "seconds": seconds })
 }
 
-pub(crate) async fn grant(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct GrantRequest {
@@ -132,35 +131,32 @@ pub(crate) async fn grant(State(app): State<App>, request: Request) -> Result<Re
     Ok(json(StatusCode::CREATED, &lease_json(lease, seconds)))
 }
 
-pub(crate) async fn leases(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn leases(app: App, uri: Uri) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
-    let leases = app.await_response(app.backend.node.leases(context())).await??;
+    let leases = app.await_response(app.node.leases(context())).await??;
     let leases: Vec<Value> = leases.into_iter().map(|(lease, seconds)| lease_json(lease, seconds)).collect();
     Ok(json(StatusCode::OK, &object!({ "leases": leases })))
 }
 
-pub(crate) async fn renew(State(app): State<App>, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn renew(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
     let lease = parse_lease(&name)?;
-    let seconds = app.await_response(app.backend.node.renew(context(), vec![lease])).await??;
+    let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     match seconds.first() {
         Some(seconds) if *seconds > 0 => Ok(json(StatusCode::OK, &lease_json(lease, *seconds))),
         _ => Err(store_error(&Refusal::NoLease)),
     }
 }
 
-pub(crate) async fn remaining(
-    State(app): State<App>,
-    Path(name): Path<String>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn remaining(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
     let lease = parse_lease(&name)?;
-    let left = app.await_response(app.backend.node.remaining(context(), lease)).await??;
+    let left = app.await_response(app.node.remaining(context(), lease)).await??;
     let (left, granted) = left.ok_or_else(|| store_error(&Refusal::NoLease))?;
     let mut told = lease_json(lease, granted);
     told["left"] = left.into();
     Ok(json(StatusCode::OK, &told))
 }
 
-pub(crate) async fn revoke(State(app): State<App>, Path(name): Path<String>) -> Result<Response, ApiError> {
+pub(crate) async fn revoke(app: App, Path(name): Path<String>) -> Result<Response, ApiError> {
     let answer = execute(&app, Command::Revoke(parse_lease(&name)?)).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
 }

@@ -10,10 +10,10 @@ use crate::App;
 use crate::answer::{ApiError, add_index_header, add_read_headers, json, set_content_headers};
 use crate::query::Query;
 use crate::store::execute;
-use crate::update::{find, put};
+use crate::update::{put, runs_store};
 use crate::write::Write;
 use axum::body::{Body, BodyDataStream, Bytes};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
@@ -21,7 +21,7 @@ use futures::StreamExt;
 use futures::future::try_join_all;
 use kv_cluster::protocol::{Consistency, NodeError, Pairs, TEXT_ONLY_MESSAGE};
 use kv_cluster::transfer::{Batch, BinaryBatch, Export, Format, SkippedKeys};
-use kv_store::{Command, Keys, Pair, Read as ReadPairs, Revision};
+use kv_store::{Command, Pair, Revision};
 use labrpc::context;
 use raftlab_types::KvCall;
 use serde::Serialize;
@@ -32,7 +32,7 @@ use tokio::sync::mpsc;
 /// Number of keys per page. The server returns fewer if they are large.
 const PAGE_SIZE: u32 = 10_000;
 
-pub(crate) async fn export(State(app): State<App>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["prefix", "consistency"])?;
     let (prefix, consistency) = (query.prefix, query.consistency);
     // Read the first page before sending the header, so that a missing leader can be reported.
@@ -97,10 +97,10 @@ async fn page(
     after: Option<kv_store::Bytes>,
     how: Consistency,
 ) -> Result<Pairs, ApiError> {
-    Ok(app.await_response(app.backend.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, how)).await??)
+    Ok(app.await_response(app.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, how)).await??)
 }
 
-pub(crate) async fn import(State(app): State<App>, request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct ImportResponse {
         success: bool,
@@ -160,7 +160,7 @@ async fn write_all(
             others.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
             write_binary(app, others, so_far).await?;
             let writes = batch.into_iter().map(|(key, value)| async {
-                app.await_response(app.backend.node.operate(context(), KvCall::Put { key, value }))
+                app.await_response(app.node.operate(context(), KvCall::Put { key, value }))
                     .await?
                     .map_err(ApiError::from)
             });
@@ -179,8 +179,7 @@ async fn write_binary(app: &App, others: BinaryBatch, so_far: &mut ImportProgres
     if others.is_empty() {
         return Ok(());
     }
-    let any = ReadPairs { only_count: true, ..ReadPairs::of(Keys::One((&[0]).into())) };
-    if find(app, any, Consistency::Strong).await?.is_none() {
+    if !runs_store(app).await? {
         let mut empty = Batch::new();
         for (key, value) in others {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
@@ -193,7 +192,7 @@ async fn write_binary(app: &App, others: BinaryBatch, so_far: &mut ImportProgres
         .into_iter()
         .map(async |(key, value)| execute(app, Command::Do(put(key.into(), value.into()))).await);
     so_far.imported += try_join_all(puts).await?.len() as u64;
-    so_far.index = app.await_response(app.backend.node.status(context())).await?.applied_index;
+    so_far.index = app.await_response(app.node.status(context())).await?.applied_index;
     Ok(())
 }
 

@@ -3,12 +3,12 @@
 use crate::App;
 use crate::answer::ApiError;
 use crate::body::too_large;
-use crate::store::execute;
+use crate::store::{execute, find};
 use crate::write::Write;
 use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE};
 use kv_store::{
-    Answer, Bytes, Command, Compare, Delete, Done as Answered, Keys, Operand, Operation, Put, Read,
-    ReadResult, Relation, Txn,
+    Bytes, Command, Compare, Delete, Done as Answered, Keys, Operand, Operation, Put, Read, ReadResult,
+    Relation, Txn,
 };
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome};
@@ -31,14 +31,14 @@ pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool,
         }
     }
     if let Some(done) = update_store(app, &key, &write).await? {
-        return Ok((done, app.await_response(app.backend.node.status(context())).await?.applied_index));
+        return Ok((done, app.await_response(app.node.status(context())).await?.applied_index));
     }
     let call = write.to_legacy_call(&key).ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?;
     Ok(operate(app, call).await??)
 }
 
 async fn operate(app: &App, call: KvCall) -> Result<Result<(bool, u64), NodeError>, ApiError> {
-    let done = app.await_response(app.backend.node.operate(context(), call)).await?;
+    let done = app.await_response(app.node.operate(context(), call)).await?;
     Ok(done
         .map(|OperationResult { outcome, index }| (outcome != KvOutcome::Swapped { swapped: false }, index)))
 }
@@ -46,8 +46,20 @@ async fn operate(app: &App, call: KvCall) -> Result<Result<(bool, u64), NodeErro
 /// Executes a write on the store. Returns `None` if the cluster does not run the store.
 async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bool>, ApiError> {
     let one = || Keys::One(key.clone());
+    if !runs_store(app).await? {
+        return Ok(None);
+    }
     loop {
-        let Some(found) = find(app, Read::of(one()), Consistency::Strong).await? else { return Ok(None) };
+        // Permission to write is enough unless the write depends on the current value.
+        let found = match write {
+            Write::Put(_) | Write::Delete => ReadResult::default(),
+            Write::Append(_) | Write::Swap(..) => {
+                match find(app, Read::of(one()), Consistency::Strong).await?.done {
+                    Answered::Read(found) => found,
+                    _ => return Err(ApiError::bad_request("unexpected response from the store")),
+                }
+            }
+        };
         let held = found.pairs.first();
         let Some(value) = write.new_value(held.map(|pair| &pair.value)) else { return Ok(Some(false)) };
         if key.len() + value.as_ref().map_or(0, |value| value.len()) > MAX_REQUEST_BYTES {
@@ -78,12 +90,11 @@ pub(crate) fn put(key: Bytes, value: Bytes) -> Operation {
     Operation::Put(Put { key, value: Some(value), lease: Some(0), previous: false })
 }
 
-/// Reads from the store. Returns `None` if the cluster does not run the store.
-pub(crate) async fn find(app: &App, read: Read, how: Consistency) -> Result<Option<ReadResult>, ApiError> {
-    match app.await_response(app.backend.node.find(context(), read, how)).await? {
-        Ok(Ok(Answer { done: Answered::Read(found), .. })) => Ok(Some(found)),
-        Err(NodeError::Invalid(_)) => Ok(None),
-        Err(why) => Err(why.into()),
-        Ok(_) => Err(ApiError::bad_request("unexpected response from the store")),
+/// Whether the cluster runs the store.
+pub(crate) async fn runs_store(app: &App) -> Result<bool, ApiError> {
+    match app.await_response(app.node.execute(context(), Command::Do(Operation::Txn(Txn::default())))).await?
+    {
+        Err(NodeError::Invalid(_)) => Ok(false),
+        answer => Ok(answer.map(|_| true)?),
     }
 }

@@ -22,6 +22,7 @@
 //!
 //! HTTP and configuration loading are handled outside this crate.
 
+mod access;
 mod error;
 pub mod etcd;
 mod lifecycle;

@@ -5,6 +5,7 @@ use crate::lifecycle::background::LocalRequest;
 use crate::lifecycle::run::{Channels, run};
 use crate::network::listeners::AddedSockets;
 use crate::settings::Settings;
+use kv_cluster::auth::Client;
 use kv_cluster::protocol::{NodeRpcClient, NodeRpcRequest, NodeRpcResponse};
 use kv_http::metrics::Metrics;
 use std::io::ErrorKind;
@@ -25,15 +26,30 @@ pub struct Handle(mpsc::UnboundedSender<LocalRequest>);
 /// A client for [`NodeRpc`](kv_cluster::protocol::NodeRpc) calls to a server in this process.
 pub type NodeClient = NodeRpcClient<Handle>;
 
+/// Calls have the rights of a server.
 impl Stub for Handle {
     type Req = NodeRpcRequest;
     type Resp = NodeRpcResponse;
 
     async fn call(&self, _: Context, request: NodeRpcRequest) -> Result<NodeRpcResponse, RpcError> {
+        self.call_for(Client::SERVER, request).await
+    }
+}
+
+impl Handle {
+    /// Makes a call with the rights of this client.
+    ///
+    /// # Errors
+    /// Returns an error if the server has stopped.
+    pub async fn call_for(
+        &self,
+        client: Client,
+        request: NodeRpcRequest,
+    ) -> Result<NodeRpcResponse, RpcError> {
         let (asker, answer) = oneshot::channel();
         let gone =
             || RpcError::Server(ServerError::new(ErrorKind::NotConnected, "the server has stopped".into()));
-        self.0.send((request, asker)).map_err(|_| gone())?;
+        self.0.send((client, request, asker)).map_err(|_| gone())?;
         answer.await.map_err(|_| gone())
     }
 }

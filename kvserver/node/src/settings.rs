@@ -61,8 +61,12 @@ pub struct Settings {
     /// The free disk space below which writes are refused. The default is enough for two log segments and a snapshot.
     pub reserve_bytes: Option<u64>,
     /// The server's certificate and key, and the cluster's CA. If set, all connections are encrypted, and only clients
-    /// with a certificate are accepted.
+    /// with a certificate or a password are accepted.
     pub tls: Option<Files>,
+    /// The private key of the cluster's CA. Servers that have it accept join tokens.
+    pub authority_key: Option<PathBuf>,
+    /// Whether the audit log also records writes and denied requests.
+    pub audit: bool,
     /// The path of the trace, if one is written. `-INCARNATION.jsonl` is appended.
     pub trace: Option<PathBuf>,
 }
@@ -93,6 +97,8 @@ impl Settings {
             segment_bytes: raft_wal::Options::default().segment_bytes,
             reserve_bytes: None,
             tls: None,
+            authority_key: None,
+            audit: false,
             trace: None,
         }
     }

@@ -9,14 +9,13 @@ use crate::resource::GROUP;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use kv_cluster::certificates::{Holder, make, renew};
+use kv_cluster::certificates::{Holder, current_year, make, renew};
 use kv_cluster::{Files, Tls};
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
 type SecretData = BTreeMap<String, ByteString>;
@@ -39,7 +38,7 @@ pub(crate) async fn prepare(
     servers: impl Iterator<Item = Server>,
     known: Option<Certificates>,
 ) -> Result<Certificates, StepError> {
-    let (name, year) = (objects.name(), this_year());
+    let (name, year) = (objects.name(), current_year());
     let mut issued = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
     let contents = issued.data.get_or_insert_default();
     let spellings = |host: String| {
@@ -57,8 +56,10 @@ pub(crate) async fn prepare(
         server: true,
         hosts: hosts.iter().cloned().chain(spellings(format!("{server}.{}", objects.subdomain))).collect(),
     };
-    let program = Holder { name: "kv".to_owned(), server: false, hosts: Vec::new() };
-    let holders: Vec<_> = [program].into_iter().chain(servers.map(holder)).collect();
+    // `kv` is for applications. The operator is `root`, so that it keeps working when authentication is enabled.
+    let clients =
+        ["kv", "root"].map(|name| Holder { name: name.to_owned(), server: false, hosts: Vec::new() });
+    let holders: Vec<_> = clients.into_iter().chain(servers.map(holder)).collect();
     let has = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
     let (old, new): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has(holder));
     let current =
@@ -127,10 +128,10 @@ fn open(known: Option<Certificates>, issued: &Secret) -> Result<Certificates, St
     }
     let folder = temp_dir()?;
     let mut own = issued.data.clone().unwrap_or_default();
-    own.retain(|file, _| ["ca.pem", "kv.pem", "kv-key.pem"].contains(&file.as_str()));
+    own.retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
     write(folder.path(), &own)?;
     let file = |name: &str| folder.path().join(name);
-    let files = Files { authority: file("ca.pem"), certificate: file("kv.pem"), key: file("kv-key.pem") };
+    let files = Files { authority: file("ca.pem"), certificate: file("root.pem"), key: file("root-key.pem") };
     let tls = Tls::open(files).map_err(|why| StepError::Transient(why.to_string()))?;
     Ok(Certificates { _folder: folder, version, tls })
 }
@@ -152,11 +153,4 @@ fn read(folder: &Path) -> io::Result<SecretData> {
         Ok((file.file_name().to_string_lossy().into_owned(), ByteString(fs::read(file.path())?)))
     });
     files.collect()
-}
-
-fn this_year() -> i32 {
-    /// Seconds in an average year.
-    const SECONDS_PER_YEAR: u64 = 31_556_952;
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    1970 + i32::try_from(since_1970 / SECONDS_PER_YEAR).unwrap_or_default()
 }

@@ -401,9 +401,9 @@ impl<'a> Objects<'a> {
         let claim = server.map(|server| self.server_name(server));
         let env = settings.into_iter().map(|(name, value)| json!({ "name": name, "value": value }));
         let env = env.chain([json!({ "name": "KV_TLS", "value": CERTIFICATES_DIR })]);
-        // Each server mounts only its own key and the one for `kv`.
-        let mut files =
-            ["ca.pem", "kv.pem", "kv-key.pem"].map(|file| json!({ "key": file, "path": file })).to_vec();
+        // Each server mounts only its own key and the one with which `kv` acts as the user `root`.
+        let files = [("ca.pem", "ca.pem"), ("root.pem", "kv.pem"), ("root-key.pem", "kv-key.pem")];
+        let mut files = files.map(|(key, path)| json!({ "key": key, "path": path })).to_vec();
         files.extend(server.into_iter().flat_map(|server| {
             [".pem", "-key.pem"]
                 .map(|end| json!({ "key": format!("{server}{end}"), "path": format!("server{end}") }))

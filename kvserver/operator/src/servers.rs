@@ -33,7 +33,12 @@ pub enum ServerRequestError {
 impl Servers {
     /// Queries all servers at once.
     pub(crate) async fn query(name: &str, addresses: BTreeMap<Server, String>, tls: Tls) -> Servers {
-        let options = Options { cluster: Some(name.to_owned()), timeout: RESPONSE_TIMEOUT, tls: Some(tls) };
+        let options = Options {
+            cluster: Some(name.to_owned()),
+            timeout: RESPONSE_TIMEOUT,
+            tls: Some(tls),
+            credentials: None,
+        };
         let cluster = Cluster::new(addresses.values().cloned().collect(), options);
         let told = if addresses.is_empty() {
             BTreeMap::new()

@@ -8,7 +8,11 @@ use std::io::{self, Write};
 pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
     let rows = SETTINGS.iter().map(|setting| {
         let text = settings.text(setting.name);
-        let text = if text.is_empty() { "-".to_owned() } else { text.escape_debug().to_string() };
+        let text = match text {
+            "" => "-".to_owned(),
+            _ if setting.name == "cluster.token" => "(hidden)".to_owned(),
+            _ => text.escape_debug().to_string(),
+        };
         (setting.name, text, settings.origin(setting.name).to_string())
     });
     let rows: Vec<_> = rows.collect();

@@ -25,7 +25,7 @@ pub(crate) fn run() -> Result<(), Failure> {
             service: options.get_one::<kv_node::Service>("service").copied(),
             extra_args: options.get_many("more").into_iter().flatten().cloned().collect(),
         }),
-        Some(("run", options)) => run::main(&settings(options)?, options.get_flag("until-stdin-closes")),
+        Some(("run", options)) => run::main(|| settings(options), options.get_flag("until-stdin-closes")),
         Some(("check", options)) => check::main(&settings(options)?),
         Some(("restore", options)) => {
             let file = options.get_one::<PathBuf>("backup").cloned().unwrap_or_default();

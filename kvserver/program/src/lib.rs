@@ -7,6 +7,7 @@ mod check;
 mod cli;
 mod dev;
 mod health;
+mod identity;
 mod log;
 mod open;
 mod recover;

@@ -55,11 +55,6 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
              writes; `etcdctl snapshot save` includes them"
         );
     }
-    if snapshot.has_authentication {
-        eprintln!(
-            "warning: etcd's users and roles are not restored, so every client will have full access. Require certificates"
-        );
-    }
     Ok(Box::new(Cursor::new(snapshot.backup)))
 }
 

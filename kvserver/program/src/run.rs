@@ -4,19 +4,35 @@
 
 use crate::open::{Event, open};
 use crate::settings::{Plan, Settings};
-use crate::{Failure, log, stop, system};
-use kv_http::{Backend, Forwarder, HttpServer};
+use crate::{Failure, identity, log, stop, system};
+use kv_cluster::auth::Client;
+use kv_http::{Backend, Forwarder, HttpServer, Sessions};
 use kv_node::Node;
 use std::io::{self, Read, Write};
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
-use tarpc::client::stub::Stub;
 
 /// Timeout for a clean shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(12);
 
-pub(crate) fn main(settings: &Settings, until_stdin_closes: bool) -> Result<(), Failure> {
+pub(crate) fn main(
+    load: impl Fn() -> Result<Settings, Failure>,
+    until_stdin_closes: bool,
+) -> Result<(), Failure> {
+    let mut settings = load()?;
+    if settings.needs_identity() {
+        settings.plan().map_err(Failure::usage)?;
+        identity::create(&settings)?;
+        settings = load()?;
+    }
+    if settings.has_identity() {
+        identity::Certificates::new(&settings).keep_current()?;
+        // This is how `kv` finds the server on its machine. It is only a convenience.
+        let address = settings.text_or("cluster.address", "127.0.0.1:7001");
+        let _ = std::fs::write(settings.identity_folder().with_file_name("servers"), format!("{address}\n"));
+    }
     let plan = settings.plan().map_err(Failure::usage)?;
     let mut log = log::start(&plan.log)?;
     let served = serve(plan, until_stdin_closes);
@@ -63,11 +79,15 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         follow.map_err(|why| Failure::failed(format!("cannot start a thread: {why}")))?;
     }
     let handle = node.handle();
-    let server = Forwarder::with(move |context, request| {
+    let sessions: Sessions = Arc::new(move |client: Client| {
         let handle = handle.clone();
-        Box::pin(async move { handle.call(context, request).await })
+        Forwarder::with(move |_, request| {
+            let (handle, client) = (handle.clone(), client.clone());
+            Box::pin(async move { handle.call_for(client, request).await })
+        })
     });
-    let backend = Backend { node: server, metrics: node.metrics(), places, tls };
+    let (server, sessions) = (sessions(Client::SERVER), Some(sessions));
+    let backend = Backend { node: server, sessions, metrics: node.metrics(), places, tls };
     listeners.http_servers().for_each(|server| server.set_backend(backend.clone()));
 
     // The reader may have closed standard output.

@@ -47,7 +47,7 @@ impl Socket {
         let found = self.place.resolve().map_err(|why| match why.kind() {
             ErrorKind::PermissionDenied => SocketError::Invalid(format!(
                 "{name} is {address}, which other machines can reach. They could read and change every key. \
-                 Create certificates for the servers (`kv tls init`), or allow this with \
+                 Use TLS (--security-auto, or `kv tls init`), or allow this with \
                  --security-unprotected if the network is trusted"
             )),
             _ => SocketError::Unavailable(format!(

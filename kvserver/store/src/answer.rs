@@ -1,5 +1,6 @@
 //! The store's responses, events and errors.
 
+use crate::auth::AuthError;
 use crate::{Bytes, LeaseId, Revision};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -48,7 +49,7 @@ pub enum Done {
     Delete(u64, Vec<Pair>),
     /// Whether all conditions held, and the response to each executed operation.
     Txn(bool, Vec<Answer>),
-    /// Revisions were compacted, or a lease was granted or revoked.
+    /// Revisions were compacted, a lease was granted or revoked, or users or roles were changed.
     Settled,
 }
 
@@ -126,4 +127,7 @@ pub enum Refusal {
     /// A lease with this ID already exists.
     #[error("a lease with this ID already exists; omit the ID to have one generated")]
     LeaseExists,
+    /// The caller lacks a permission, or a change to users or roles is invalid.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
 }

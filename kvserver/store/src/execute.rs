@@ -85,6 +85,10 @@ impl Store {
                 };
                 Done::Txn(holds, Vec::new())
             }
+            Command::Auth(change) => {
+                self.auth.apply(change)?;
+                Done::Settled
+            }
             Command::Compact(revision) => {
                 if *revision <= self.compacted {
                     return Err(Refusal::Compacted(self.compacted));

@@ -18,6 +18,7 @@
 //! list. Rejected: a persistent tree for each revision, which needs twice the memory for a million keys.
 
 mod answer;
+pub mod auth;
 mod bytes;
 mod changes;
 mod execute;

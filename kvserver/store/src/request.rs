@@ -3,6 +3,7 @@
 //! Invariant: the encoding of [`Command`] never changes, because logs contain it. New variants are added at the end.
 
 use crate::Bytes;
+use crate::auth::AuthChange;
 use serde::{Deserialize, Serialize};
 
 /// The revision of the store, which increases with every write. An empty store has revision 1. It is signed because
@@ -258,11 +259,13 @@ pub enum Command {
         /// The new value.
         to: Option<Bytes>,
     },
+    /// Changes users or roles.
+    Auth(AuthChange),
 }
 
 impl Command {
     /// The number of command kinds in this version.
-    pub const KINDS: u32 = 7;
+    pub const KINDS: u32 = 8;
     /// The number of command kinds in the first version that included this store.
     pub const KINDS_IN_FIRST_VERSION: u32 = 4;
 
@@ -280,6 +283,7 @@ impl Command {
             Command::GrantNegative { .. } => 5,
             Command::DoOverlapping(_) => 6,
             Command::SetMetadata { .. } => 7,
+            Command::Auth(_) => 8,
         }
     }
 }

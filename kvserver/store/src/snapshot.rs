@@ -4,6 +4,7 @@
 //! Invariant: the encoded snapshot depends only on the commands, byte for byte. Compacted versions that are still in
 //! memory are left out.
 
+use crate::auth::Auth;
 use crate::store::Lease;
 use crate::versions::{Version, Versions};
 use crate::{Bytes, LeaseId, Revision, Store};
@@ -45,6 +46,8 @@ pub struct Snapshot {
     pub head: Head,
     /// The values that [`Command::SetMetadata`](crate::Command::SetMetadata) has set.
     pub metadata: BTreeMap<String, Bytes>,
+    /// The users and roles, unless there have never been any.
+    pub auth: Option<Auth>,
     after: Bound<Bytes>,
     /// The keys collected for the next part, and their size in bytes.
     part: (Vec<KeyHistory>, usize),
@@ -74,6 +77,7 @@ impl Store {
         Snapshot {
             head,
             metadata: self.metadata.clone(),
+            auth: self.auth.is_used().then(|| self.auth.clone()),
             after: Bound::Unbounded,
             part: Default::default(),
             floor,
@@ -132,6 +136,11 @@ impl StoreBuilder {
     /// Sets the values of [`Snapshot::metadata`].
     pub fn set_metadata(&mut self, metadata: BTreeMap<String, Bytes>) {
         self.store.metadata = metadata;
+    }
+
+    /// Sets the users and roles.
+    pub fn set_auth(&mut self, auth: Auth) {
+        self.store.auth = auth;
     }
 
     /// Adds the next keys.

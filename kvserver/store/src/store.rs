@@ -1,5 +1,6 @@
 //! The state of the store, and its simple accessors.
 
+use crate::auth::{Auth, Secret};
 use crate::history::{Changes, DEFAULT_HISTORY_BYTES};
 use crate::versions::Versions;
 use crate::{Bytes, LeaseId, Revision};
@@ -26,6 +27,7 @@ pub struct Store {
     pub(crate) leases: BTreeMap<LeaseId, Lease>,
     /// State that the servers replicate for their own use. It has no revisions, and clients' reads do not see it.
     pub(crate) metadata: BTreeMap<String, Bytes>,
+    pub(crate) auth: Auth,
     /// For each snapshot in progress, the oldest revision that it needs.
     pub(crate) readers: Vec<Weak<Revision>>,
     pub(crate) history: u64,
@@ -58,6 +60,7 @@ impl Store {
             changes: Changes::default(),
             leases: BTreeMap::new(),
             metadata: BTreeMap::new(),
+            auth: Auth::default(),
             readers: Vec::new(),
             history: bytes,
         }
@@ -103,6 +106,28 @@ impl Store {
     /// Removes a metadata value before a new cluster is created from this store.
     pub fn take_metadata(&mut self, name: &str) -> Option<Bytes> {
         self.metadata.remove(name)
+    }
+
+    /// Returns the users and roles.
+    pub fn auth(&self) -> &Auth {
+        &self.auth
+    }
+
+    /// Invalidates all tokens before a new cluster is created from this store.
+    pub fn replace_token_key(&mut self, key: Secret<Bytes>) {
+        if self.auth.enabled {
+            self.auth.token_key = key;
+        }
+    }
+
+    /// Returns how many [command kinds](crate::Command::KINDS) every server is known to support, because the cluster has
+    /// executed such a command.
+    pub fn proven_kinds(&self) -> u32 {
+        match () {
+            () if self.auth.is_used() => 8,
+            () if !self.metadata.is_empty() => 7,
+            () => crate::Command::KINDS_IN_FIRST_VERSION,
+        }
     }
 
     /// Returns all leases, with their time to live in seconds.

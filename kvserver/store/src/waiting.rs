@@ -53,6 +53,12 @@ impl<T> Waiters<T> {
         }
     }
 
+    /// Removes and returns all waiters.
+    pub fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
+        let Waiters { by_key, ranges, .. } = std::mem::take(self);
+        by_key.into_values().flatten().chain(ranges.into_iter().map(|(_, waiter)| waiter))
+    }
+
     /// Removes the waiters for this key and passes each to `notify`.
     pub fn take(&mut self, key: &Bytes, mut notify: impl FnMut(T)) {
         let ranges = self.ranges.extract_if(.., |(keys, _)| keys.contains(key)).map(|(_, waiter)| waiter);

@@ -1,6 +1,7 @@
 //! Compares the store with a simple model by executing random commands. The model stores a complete map for each
 //! revision.
 
+mod auth;
 mod model;
 mod random;
 mod rules;

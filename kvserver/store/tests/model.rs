@@ -45,7 +45,9 @@ impl Model {
         let mut draft =
             Draft { before: state.clone(), state, changed: Vec::new(), revision: self.last() + 1 };
         let done = match command {
-            Command::DoOverlapping(_) | Command::SetMetadata { .. } => unreachable!("`rules` tests these"),
+            Command::DoOverlapping(_) | Command::SetMetadata { .. } | Command::Auth(_) => {
+                unreachable!("`rules` tests these")
+            }
             Command::Do(operation) => {
                 self.validate(operation, 128)?;
                 touched(std::slice::from_ref(operation))?;

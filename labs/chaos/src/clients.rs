@@ -73,7 +73,7 @@ impl Workload {
     /// Creates connections to the servers, with the given response timeout.
     fn cluster(&self, timeout: Duration) -> Cluster {
         let cluster = Some(self.header.run.name.clone());
-        Cluster::new(self.addresses().collect(), Options { cluster, timeout, tls: None })
+        Cluster::new(self.addresses().collect(), Options { cluster, timeout, ..Options::default() })
     }
 }
 

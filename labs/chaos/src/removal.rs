@@ -35,8 +35,11 @@ impl TemporaryRemoval {
         let (over, given_up) = (Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
         let (ends, gives_up) = (over.clone(), given_up.clone());
         let addresses: Vec<String> = servers.iter().map(SocketAddr::to_string).collect();
-        let options =
-            Options { cluster: Some(cluster.to_owned()), timeout: Duration::from_secs(5), tls: None };
+        let options = Options {
+            cluster: Some(cluster.to_owned()),
+            timeout: Duration::from_secs(5),
+            ..Options::default()
+        };
         let administrator = thread::Builder::new().name("administrator".to_owned()).spawn(move || {
             // If the thread cannot enter the network namespace, it cannot send requests, which the run will report.
             if host.is_none_or(|host| host.enter().is_ok()) {

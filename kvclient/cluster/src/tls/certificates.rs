@@ -5,8 +5,8 @@
 //!   match.
 //! - No certificate is replaced until all the new ones have been written.
 
-use crate::tls::x509::subject_alt_names;
-use crate::tls::{ANY_SERVER, server_name};
+use crate::tls::x509::{expiry_times, subject_alt_names};
+use crate::tls::{ANY_SERVER, Anchor, server_name};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
@@ -132,8 +132,7 @@ pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
         if name == "ca" || !folder.join(format!("{name}-key.pem")).exists() {
             continue;
         }
-        let unreadable = |why| io::Error::other(format!("cannot read {}: {why}", path.display()));
-        let certificate = CertificateDer::from_pem_file(&path).map_err(unreadable)?;
+        let certificate = read_certificate(&path)?;
         let (own, hosts): (Vec<_>, _) =
             subject_alt_names(&certificate).into_iter().partition(|name| name.ends_with(ANY_SERVER));
         holders.push(Holder { name: name.to_owned(), server: !own.is_empty(), hosts });
@@ -158,6 +157,56 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
             holder.sign(&read_key(&holder.key(folder))?, &issuer, year)?,
         ));
     }
+    replace_files(signed)
+}
+
+/// Extends the certificate of the authority in `folder`. Its key stays the same, so copies of the old certificate work
+/// until they expire.
+///
+/// # Errors
+/// Returns an error if the key is missing or the certificate cannot be written.
+pub fn renew_authority(folder: &Path, year: i32) -> io::Result<()> {
+    let certificate = ca_params(year)?.self_signed(&read_key(&folder.join("ca-key.pem"))?);
+    let text = certificate.map_err(io::Error::other)?.pem();
+    replace_files(vec![(folder.join("ca.part"), folder.join("ca.pem"), text)]).map(drop)
+}
+
+/// Whether a certificate in this file would last longer if it were renewed in this year.
+///
+/// # Errors
+/// Returns an error if the file cannot be read.
+pub fn is_due(file: &Path, year: i32) -> io::Result<bool> {
+    let certificate = [read_certificate(file)?];
+    let expiry = expiry_times(&certificate, &certificate).map_err(io::Error::other)?.certificate;
+    Ok(expiry < SystemTime::from(rcgen::date_time_ymd(year + VALIDITY_YEARS, 1, 1)))
+}
+
+fn read_certificate(file: &Path) -> io::Result<CertificateDer<'static>> {
+    CertificateDer::from_pem_file(file)
+        .map_err(|why| io::Error::other(format!("cannot read {}: {why}", file.display())))
+}
+
+/// Returns the public part of the authority whose certificate is in this file.
+///
+/// # Errors
+/// Returns an error if the file cannot be read.
+pub fn anchor(file: &Path) -> io::Result<Anchor> {
+    let mut store = rustls::RootCertStore::empty();
+    store.add(read_certificate(file)?).map_err(io::Error::other)?;
+    let root = store.roots.remove(0);
+    Ok(Anchor { subject: root.subject.to_vec(), public_key: root.subject_public_key_info.to_vec() })
+}
+
+/// Returns the current year, for [`make`] and [`renew`].
+pub fn current_year() -> i32 {
+    /// Seconds in an average year.
+    const SECONDS_PER_YEAR: u64 = 31_556_952;
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    1970 + i32::try_from(since_1970 / SECONDS_PER_YEAR).unwrap_or_default()
+}
+
+/// Replaces files. Each has a temporary path, a final path and its text.
+fn replace_files(signed: Vec<(PathBuf, PathBuf, String)>) -> io::Result<Vec<PathBuf>> {
     for (part, _, text) in &signed {
         let failed = |why| io::Error::other(format!("cannot write {}: {why}", part.display()));
         File::create(part)
@@ -170,14 +219,20 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
     Ok(signed.into_iter().map(|(_, path, _)| path).collect())
 }
 
-fn write_new(path: &Path, text: &str, secret: bool) -> io::Result<()> {
+/// Creates a file and syncs it. Only its owner can read a `secret` one.
+///
+/// # Errors
+/// Returns an error if the file exists or cannot be written.
+pub fn write_new(path: &Path, text: &str, secret: bool) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]
     if secret {
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     }
-    let written = options.open(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    let written = options
+        .open(path)
+        .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
     written.map_err(|why| {
         let exists = why.kind() == ErrorKind::AlreadyExists;
         let hint =

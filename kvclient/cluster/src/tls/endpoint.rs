@@ -1,11 +1,12 @@
 //! TLS for one server or client, configured from files.
 
+use crate::auth::Channel;
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
     Verifier, explain_tls_error, is_valid_for, servers, wrong_authority_message, wrong_server_message,
 };
-use crate::tls::x509::expiry_times;
-use crate::tls::{Expiry, server_name};
+use crate::tls::x509::{common_name, expiry_times};
+use crate::tls::{ANY_SERVER, Expiry, server_name};
 use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -28,7 +29,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Files {
     /// The cluster's CA certificate, or several during CA rotation.
     pub authority: PathBuf,
-    /// The certificate of this server or client.
+    /// The certificate of this server or client. It is empty for a client that logs in with a password or a token.
     pub certificate: PathBuf,
     /// The private key.
     pub key: PathBuf,
@@ -58,9 +59,8 @@ pub enum TlsError {
 /// The configuration derived from the files.
 struct Config {
     connector: TlsConnector,
-    acceptor: TlsAcceptor,
-    /// The acceptor for clients that negotiate an HTTP version.
-    http2_acceptor: TlsAcceptor,
+    /// The acceptors, by whether they negotiate an HTTP version and whether a client certificate is optional.
+    acceptors: Option<[[TlsAcceptor; 2]; 2]>,
     own: Vec<CertificateDer<'static>>,
     ends: Expiry,
     judge: Verifier,
@@ -83,6 +83,15 @@ struct LoadedConfig {
 #[derive(Clone)]
 pub struct Tls(Arc<Inner>);
 
+/// How a server accepts a connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct AcceptOptions {
+    /// Whether to negotiate HTTP/2 or HTTP/1.1 with ALPN, which many gRPC clients require.
+    pub http2: bool,
+    /// Whether the client may omit its certificate. The caller must then authenticate it in another way.
+    pub optional_certificate: bool,
+}
+
 impl std::fmt::Debug for Tls {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Tls").field(&self.0.files).finish()
@@ -98,6 +107,15 @@ impl PeerCertificate {
     pub fn is_valid_for(&self, name: &str) -> bool {
         is_valid_for(&self.0, name)
     }
+
+    /// Returns what a TLS connection with this certificate, or without one, proves about its client.
+    pub fn channel(certificate: Option<&PeerCertificate>) -> Channel {
+        match certificate {
+            None => Channel::NoCertificate,
+            Some(certificate) if certificate.is_valid_for(ANY_SERVER) => Channel::Server,
+            Some(certificate) => Channel::Certificate(common_name(&certificate.0)),
+        }
+    }
 }
 
 impl Tls {
@@ -110,6 +128,11 @@ impl Tls {
         let config = Arc::new(configure(&files)?);
         let present = Mutex::new(LoadedConfig { config, changed, looked: Instant::now(), refused: None });
         Ok(Tls(Arc::new(Inner { files, present })))
+    }
+
+    /// Returns the paths of the files.
+    pub fn files(&self) -> &Files {
+        &self.0.files
     }
 
     /// Checks that the certificate belongs to this server and was issued by the CA. An expired certificate passes,
@@ -197,12 +220,10 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let config = self.config();
-        accept(&config.acceptor, socket).await
+        self.accept_with(socket, AcceptOptions::default()).await.and_then(with_certificate)
     }
 
-    /// Like [`accept`](Tls::accept), for HTTP/2 and HTTP/1.1. Many gRPC clients require the server to negotiate the
-    /// version with ALPN.
+    /// Like [`accept`](Tls::accept), for HTTP/2 and HTTP/1.1.
     ///
     /// # Errors
     /// Fails in the same cases as [`accept`](Tls::accept).
@@ -213,30 +234,45 @@ impl Tls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        let options = AcceptOptions { http2: true, optional_certificate: false };
+        self.accept_with(socket, options).await.and_then(with_certificate)
+    }
+
+    /// Like [`accept`](Tls::accept), with options.
+    ///
+    /// # Errors
+    /// Returns an error if the client does not use TLS, or lacks a required certificate from this CA.
+    pub async fn accept_with<S>(
+        &self,
+        socket: S,
+        options: AcceptOptions,
+    ) -> io::Result<(server::TlsStream<Socket<S>>, Option<PeerCertificate>)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
         let config = self.config();
-        accept(&config.http2_acceptor, socket).await
+        let acceptors =
+            config.acceptors.as_ref().ok_or_else(|| io::Error::other("a server needs a certificate"))?;
+        let acceptor = &acceptors[usize::from(options.http2)][usize::from(options.optional_certificate)];
+        let stream = acceptor.accept(open(socket).await?).await?;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        Ok((stream, certificate.map(PeerCertificate)))
     }
 }
 
-async fn accept<S>(
-    acceptor: &TlsAcceptor,
-    socket: S,
-) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let stream = acceptor.accept(open(socket).await?).await?;
-    let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-    let certificate = shown
-        .ok_or_else(|| io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate"))?;
-    Ok((stream, PeerCertificate(certificate)))
+fn with_certificate<S>(
+    (stream, certificate): (S, Option<PeerCertificate>),
+) -> io::Result<(S, PeerCertificate)> {
+    let missing = || io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate");
+    Ok((stream, certificate.ok_or_else(missing)?))
 }
 
 impl Config {
     /// Returns the new configuration, unless other servers would reject its certificate for a reason that does not
     /// apply to the current one.
     fn replace_with(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
-        let servers = servers(&self.own[0]);
+        let Some(own) = self.own.first() else { return Ok(new) };
+        let servers = servers(own);
         let objections =
             |config: &Config| config.judge.find_problems(&config.own, &servers, &files.authority);
         match objections(&new).difference(&objections(self)).next() {
@@ -253,7 +289,7 @@ fn modification_times(files: &Files) -> [Option<SystemTime>; 3] {
 }
 
 #[allow(deprecated, reason = "ring supports the default TLS versions")]
-fn provider() -> Arc<CryptoProvider> {
+pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
@@ -281,41 +317,53 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         roots.add(certificate.clone()).map_err(|why| unfit(&files.authority, why.to_string()))?;
     }
     let (roots, provider) = (Arc::new(roots), provider());
+    let authority = |why: rustls::server::VerifierBuilderError| unfit(&files.authority, why.to_string());
+    let of_servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
+        .build()
+        .map_err(authority)?;
+    let connecting = ClientConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()
+        .map_err(|why| unfit(&files.authority, why.to_string()))?
+        .with_webpki_verifier(of_servers.clone());
+    let verifier = || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+    let of_callers = verifier().build().map_err(authority)?;
+    let judge = Verifier { of_servers, of_callers: of_callers.clone() };
+    if files.certificate.as_os_str().is_empty() {
+        let ends = expiry_times(&authorities, &authorities)
+            .map_err(|why| unfit(&files.authority, why.to_string()))?;
+        let connector = Arc::new(connecting.with_no_client_auth()).into();
+        return Ok(Config { connector, acceptors: None, own: Vec::new(), ends, judge });
+    }
+
     let own = certificates(&files.certificate)?;
     let ends = expiry_times(&own, &authorities).map_err(|why| unfit(&files.certificate, why.to_string()))?;
     let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
-    let authority = |why: rustls::server::VerifierBuilderError| unfit(&files.authority, why.to_string());
     let certificate = |why: rustls::Error| {
         let other_key = matches!(why, rustls::Error::InconsistentKeys(_));
         let mismatch = || format!("the certificate does not match the key in {}", files.key.display());
         unfit(&files.certificate, if other_key { mismatch() } else { why.to_string() })
     };
 
-    let of_servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
-        .build()
-        .map_err(authority)?;
-    let connecting = ClientConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()
-        .map_err(certificate)?
-        .with_webpki_verifier(of_servers.clone())
-        .with_client_auth_cert(own.clone(), key.clone_key())
-        .map_err(certificate)?;
-    let of_callers =
-        WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build().map_err(authority)?;
-    let accepting = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(certificate)?
-        .with_client_cert_verifier(of_callers.clone())
-        .with_single_cert(own.clone(), key)
-        .map_err(certificate)?;
+    let connecting = connecting.with_client_auth_cert(own.clone(), key.clone_key()).map_err(certificate)?;
+    let accepting = |verifier| {
+        ServerConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .and_then(|config| {
+                config.with_client_cert_verifier(verifier).with_single_cert(own.clone(), key.clone_key())
+            })
+            .map_err(certificate)
+    };
+    let lenient = verifier().allow_unauthenticated().build().map_err(authority)?;
+    let accepting = [accepting(of_callers.clone())?, accepting(lenient)?];
     let mut for_http2 = accepting.clone();
-    for_http2.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    for config in &mut for_http2 {
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    }
     Ok(Config {
         connector: Arc::new(connecting).into(),
-        acceptor: Arc::new(accepting).into(),
-        http2_acceptor: Arc::new(for_http2).into(),
+        acceptors: Some([accepting, for_http2].map(|both| both.map(|config| Arc::new(config).into()))),
         own,
         ends,
-        judge: Verifier { of_servers, of_callers },
+        judge,
     })
 }

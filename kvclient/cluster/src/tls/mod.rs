@@ -1,24 +1,26 @@
-//! Mutual TLS for a cluster. Clients without a certificate from the cluster's own certificate authority are rejected.
+//! Mutual TLS for a cluster. Clients need a certificate from the cluster's own certificate authority, or a password.
 //!
 //! Each server's certificate contains the name `sN.server.raftlab`, which does not depend on its address, so servers
 //! can move. Client certificates contain no such name. [`make`](certificates::make) creates the authority and all
 //! certificates in one step.
 //!
 //! Invariants
-//! - Both sides present a certificate, and both certificates must be issued by the same CA.
+//! - Every certificate that is presented must be issued by the cluster's CA.
 //! - Updated certificates, keys and CAs apply to new connections without a restart. Working files are never replaced by
 //!   files that other servers would reject.
 //!
 //! Decision: ring provides the cryptography. Rejected: aws-lc, which adds a minute to the build for a post-quantum key
 //! exchange.
 
+mod anchor;
 pub mod certificates;
 mod endpoint;
 mod plaintext;
 mod verify;
 mod x509;
 
-pub use endpoint::{Files, PeerCertificate, Tls, TlsError};
+pub use anchor::Anchor;
+pub use endpoint::{AcceptOptions, Files, PeerCertificate, Tls, TlsError};
 pub use plaintext::{Socket, warn_limited};
 pub use verify::explain_tls_error;
 pub use x509::Expiry;

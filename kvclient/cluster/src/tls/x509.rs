@@ -32,6 +32,14 @@ pub(crate) fn expiry_times(
     Ok(Expiry { certificate: first, authority: authority.unwrap_or(UNIX_EPOCH) })
 }
 
+/// Returns the common name of a certificate's subject; empty if it has none.
+pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> String {
+    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return String::new() };
+    // Like etcd, use the last one.
+    let name = certificate.subject().iter_common_name().last();
+    name.and_then(|name| name.as_str().ok()).unwrap_or_default().to_owned()
+}
+
 /// Returns the host names and IP addresses in a certificate.
 pub(crate) fn subject_alt_names(certificate: &CertificateDer<'_>) -> Vec<String> {
     let Ok((_, certificate)) = X509Certificate::from_der(certificate) else { return Vec::new() };

@@ -11,6 +11,7 @@ mod restart;
 mod store;
 mod tls;
 mod unresponsive;
+mod users;
 
 use kv_node::{Node, Settings};
 use labrpc::context;

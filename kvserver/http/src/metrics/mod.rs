@@ -36,6 +36,8 @@ pub struct Metrics {
     applied: ByCommand,
     /// The metrics for etcd's dashboards.
     pub etcd: EtcdMetrics,
+    /// 1 while authentication is enabled. The listeners then accept clients without a certificate, who must log in.
+    pub auth_enabled: Gauge,
     /// Elections started by this server.
     pub elections: Counter,
     /// Number of servers that can fail, in any combination, before the cluster can no longer write. Only the leader
@@ -85,6 +87,7 @@ impl Default for Metrics {
             gauges,
             applied: ByCommand::default(),
             etcd: EtcdMetrics::default(),
+            auth_enabled: Gauge::default(),
             elections: Counter::default(),
             failure_tolerance: Gauge::default(),
             leader_changes: Counter::default(),
@@ -107,6 +110,7 @@ impl Default for Metrics {
 impl Metrics {
     fn register(mut self) -> Self {
         let registry = &mut self.registry;
+        registry.register("kv_auth_enabled", "Whether authentication is enabled", self.auth_enabled.clone());
         // The library appends `_total` to the names of counters.
         registry.register("raft_apply", "Commands applied, by kind", self.applied.clone());
         registry.register(

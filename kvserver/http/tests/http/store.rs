@@ -1,5 +1,7 @@
 //! An in-memory server, and an HTTP client for it.
 
+use kv_cluster::auth::{AuthRequest, AuthResponse, Overview};
+use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
     Check, Consistency, Disk, Events, Member, NodeRpcRequest, NodeRpcResponse, OperationResult, ReadInfo,
 };
@@ -86,6 +88,17 @@ impl FakeNode {
             }
             NodeRpcRequest::KnownCommands {} | NodeRpcRequest::PairsAt { .. } => {
                 unreachable!("the HTTP API has no commands of its own")
+            }
+            // The tests of the `kvserver` program cover what these calls do.
+            NodeRpcRequest::Auth { request } => NodeRpcResponse::Auth(Ok(match request {
+                AuthRequest::Overview => AuthResponse::Overview(Overview::default()),
+                AuthRequest::Login => AuthResponse::Token(Default::default()),
+                _ => AuthResponse::Done,
+            })),
+            NodeRpcRequest::JoinToken { .. } => {
+                let authority =
+                    serde_json::from_str(r#"{"subject":[],"public_key":[]}"#).expect("valid JSON");
+                NodeRpcResponse::JoinToken(Ok(JoinToken { secret: Default::default(), authority }))
             }
             NodeRpcRequest::Leases {} => NodeRpcResponse::Leases(Ok(self.machine.store.leases().collect())),
             NodeRpcRequest::Remaining { lease } => NodeRpcResponse::Remaining(Ok(self

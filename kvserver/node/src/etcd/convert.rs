@@ -3,11 +3,12 @@
 //! Requests that etcd rejects before accessing its store are rejected here too, using the same validation order.
 
 use crate::etcd::messages::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, Permission, PutRequest, PutResponse,
+    RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use crate::etcd::status::Status;
 use bytes::Bytes;
+use kv_store::auth::{self, Access};
 use kv_store::{
     Answer, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read, Refusal,
     Relation, Revision, Txn,
@@ -20,6 +21,26 @@ pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
         [0] => Keys::From(key.into()),
         end => Keys::Range(key.into(), end.into()),
     }
+}
+
+/// The kinds of access, in the order of their numbers.
+const ACCESS: [Access; 3] = [Access::Read, Access::Write, Access::ReadWrite];
+
+/// Converts a permission from etcd's format. Returns `None` for an unknown kind of access.
+pub(crate) fn permission(permission: &Permission) -> Option<auth::Permission> {
+    let access = *ACCESS.get(usize::try_from(permission.permType).ok()?)?;
+    Some(auth::Permission { access, keys: keys(&permission.key, &permission.range_end) })
+}
+
+/// Converts a permission to etcd's format.
+pub(crate) fn permission_message(auth::Permission { access, keys }: &auth::Permission) -> Permission {
+    let range_end = match keys {
+        Keys::One(_) => Bytes::new(),
+        Keys::Range(_, end) => Bytes::from_owner(end.clone()),
+        Keys::From(_) => Bytes::from_static(&[0]),
+    };
+    let number = ACCESS.iter().position(|known| known == access).unwrap_or_default() as i32;
+    Permission { permType: number, key: Bytes::from_owner(keys.first().clone()), range_end }
 }
 
 fn required_keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {

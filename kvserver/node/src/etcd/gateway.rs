@@ -17,6 +17,7 @@ use hyper::body::Frame;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kv_http::metrics::Format;
+use kv_store::auth::Requirement;
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -71,6 +72,10 @@ fn error_response(why: &Status) -> Response<Body> {
 
 /// Handles a GET request.
 async fn get<N: Node>(ctx: &ServerContext<N>, path: &str, query: &str) -> Result<Response<Body>, Status> {
+    // Clients choose the protocol version before they log in.
+    if ctx.node.lacks_certificate() && path != "/version" {
+        ctx.authorize(Requirement::Login).await?;
+    }
     let (content_type, (status, body)) = match path {
         "/version" => (
             JSON,
@@ -92,6 +97,7 @@ where
     B: hyper::body::Body,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
+    let ctx = ctx.for_request(request.headers());
     let (path, method) = (request.uri().path(), request.method());
     if *method == Method::GET {
         let found = get(&ctx, path, request.uri().query().unwrap_or_default()).await;

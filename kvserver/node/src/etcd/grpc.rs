@@ -70,6 +70,7 @@ async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
         let _ = respond_with(responses.respond, gateway::handle(ctx, request).await).await;
         return;
     }
+    let ctx = ctx.for_request(&head.headers);
     let call = Call {
         method: head.uri.path().trim_start_matches('/').to_owned(),
         needs_leader: head.headers.get("hasleader").is_some_and(|value| value == "true"),

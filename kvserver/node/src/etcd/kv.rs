@@ -7,6 +7,7 @@ use crate::etcd::messages::{
 };
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::Status;
+use kv_store::auth::Requirement;
 use kv_store::{Answer, Command, Read, Refusal, Revision};
 
 /// The number of pairs read at a time.
@@ -81,6 +82,7 @@ impl<N: Node> ServerContext<N> {
         let operation = txn.operation()?;
         let answer = if operation.only_reads() && is_serializable(txn) {
             operation.check()?;
+            self.authorize(Requirement::Operation(&operation)).await?;
             self.with_store(|store| store.execute_read_only(&operation))??
         } else {
             self.perform(operation).await?

@@ -13,6 +13,7 @@ use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use futures::FutureExt;
 use kv_cluster::protocol::NodeError;
+use kv_store::auth::{Access, Requirement};
 use kv_store::{Command, LeaseId, Refusal};
 use labrpc::context;
 
@@ -59,6 +60,7 @@ impl<N: Node> ServerContext<N> {
         let keys = if ctx.keys && remaining.is_some() {
             // This server may lag behind the leader.
             self.catch_up().await?;
+            self.authorize(Requirement::Leases(Access::Read, &[ctx.ID])).await?;
             let all = |store: &kv_store::Store| {
                 let keys = store.keys_of(ctx.ID).into_iter().flatten();
                 keys.map(|key| Bytes::from_owner(key.clone())).collect()
@@ -71,8 +73,8 @@ impl<N: Node> ServerContext<N> {
     }
 
     pub(crate) async fn leases(&self, _: &LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Status> {
-        self.catch_up().await?;
-        let leases = self.with_store(|store| store.leases().map(|(ID, _)| LeaseStatus { ID }).collect())?;
+        let leases = self.node.clone().leases(context()).await?;
+        let leases = leases.into_iter().map(|(ID, _)| LeaseStatus { ID }).collect();
         Ok(LeaseLeasesResponse { header: self.current_header(), leases })
     }
 }

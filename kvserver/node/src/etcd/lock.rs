@@ -14,6 +14,7 @@ use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
+use kv_store::auth::Requirement;
 use kv_store::{
     Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation,
     Revision, Txn,
@@ -116,7 +117,8 @@ impl<N: Node> ServerContext<N> {
             if *holder.key == *position.key {
                 return if holder.created == position.created { Ok(()) } else { Err(expired()) };
             }
-            let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1);
+            let caller = self.authorize(Requirement::Login).await?;
+            let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
             // The result does not matter, because the next read shows the current holder.
             let _ = watcher.events(self.replica()?).await;
         }
@@ -191,7 +193,8 @@ impl<N: Node> ServerContext<N> {
                 responses.send(LeaderResponse { header: self.header(revision), kv: leader.clone() }).await?;
                 sent = leader;
             }
-            let mut watcher = Watcher::new(keys_under(&name), revision + 1);
+            let caller = self.authorize(Requirement::Login).await?;
+            let mut watcher = Watcher::new(keys_under(&name), revision + 1).for_caller(caller);
             let replica = self.replica()?;
             tokio::select! {
                 // The result does not matter, because the next read shows the current leader.

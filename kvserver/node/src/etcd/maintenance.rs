@@ -7,6 +7,7 @@ use crate::etcd::messages::{
 };
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
+use kv_store::auth::Requirement;
 use kv_store::{Refusal, Store};
 use labrpc::context;
 use raftlab_types::Server;
@@ -42,6 +43,7 @@ impl<N: Node> ServerContext<N> {
 
     /// A full disk is the only alarm. It clears automatically when space is available again.
     pub(crate) async fn alarm(&self, request: &AlarmRequest) -> Result<AlarmResponse, Status> {
+        self.authorize(if request.action == 0 { Requirement::Login } else { Requirement::Root }).await?;
         if request.action == 1 {
             return Err(Status::unsupported(
                 "alarms cannot be changed by clients: the server raises NOSPACE while its disk is nearly \

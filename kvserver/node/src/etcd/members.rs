@@ -46,7 +46,7 @@ impl<N: Node> ServerContext<N> {
             self.catch_up().await?;
         }
         let (clients, running) = (self.node.addresses().await, self.node_status().await.members);
-        let Announcements { mut added, moved } = Announcements::read(self.replica()?);
+        let Announcements { mut added, moved, .. } = Announcements::read(self.replica()?);
         added.retain(|server, _| running.iter().all(|member| member.server != *server));
         let running = running.into_iter().map(|member| Member {
             ID: member.server.0.into(),
@@ -80,14 +80,11 @@ impl<N: Node> ServerContext<N> {
         let added = Added { urls: request.peerURLs.clone(), is_learner: request.isLearner };
         let add = |all: &mut Announcements| {
             check_urls(&added.urls, None, &running, all)?;
-            let last = self.node.known_servers().into_iter().chain(all.added.keys().copied()).max();
-            let no_ids =
-                "all 255 member IDs have been used; create a new cluster and restore a snapshot there";
-            let id = last
-                .and_then(|last| last.0.checked_add(1))
-                .ok_or(Status::new(Code::ResourceExhausted, no_ids))?;
-            all.added.insert(Server(id), added.clone());
-            Ok::<_, Status>(Server(id))
+            let id = all
+                .next_id(self.node.known_servers())
+                .map_err(|why| Status::new(Code::ResourceExhausted, why))?;
+            all.added.insert(id, added.clone());
+            Ok::<_, Status>(id)
         };
         let server = Announcements::update(&self.node, self.replica()?, add).await?;
         let MembersResponse { header, members } = self.members_after_change().await;

@@ -187,6 +187,23 @@ messages! {
     AuthRequest {}
     AuthResponse { 1 header: ResponseHeader, }
     AuthStatusResponse { 1 header: ResponseHeader, 2 enabled: bool, 3 authRevision: uint64, }
+    AuthenticateRequest { 1 name: string, 2 password: string, }
+    AuthenticateResponse { 1 header: ResponseHeader, 2 token: string, }
+    UserAddOptions { 1 no_password: bool, }
+    Permission { 1 permType: "Named::<PermissionType>", 2 key: bytes, 3 range_end: bytes, }
+    User { 1 name: string, 2 password: bytes, 3 roles: [string], 4 options: UserAddOptions, }
+    Role { 1 name: string, 2 keyPermission: [Permission], }
+    AuthNameRequest { 1 name: string, }
+    AuthRoleRequest { 1 role: string, }
+    AuthUserAddRequest { 1 name: string, 2 password: string, 3 options: UserAddOptions, }
+    AuthUserChangePasswordRequest { 1 name: string, 2 password: string, 3 hashedPassword: string, }
+    AuthUserGrantRoleRequest { 1 user: string, 2 role: string, }
+    AuthUserRevokeRoleRequest { 1 name: string, 2 role: string, }
+    AuthRoleGrantPermissionRequest { 1 name: string, 2 perm: Permission, }
+    AuthRoleRevokePermissionRequest { 1 role: string, 2 key: bytes, 3 range_end: bytes, }
+    AuthUsersResponse { 1 header: ResponseHeader, 2 users: [string], }
+    AuthRolesResponse { 1 header: ResponseHeader, 2 roles: [string], }
+    AuthRoleGetResponse { 1 header: ResponseHeader, 2 perm: [Permission], }
 
     LockRequest { 1 name: bytes, 2 lease: int64, }
     LockResponse { 1 header: ResponseHeader, 2 key: bytes, }
@@ -226,6 +243,7 @@ value_names! {
     SortTarget [KEY VERSION CREATE MOD VALUE]
     CompareResult [EQUAL GREATER LESS NOT_EQUAL]
     CompareTarget [VERSION CREATE MOD VALUE LEASE]
+    PermissionType [READ WRITE READWRITE]
     AlarmAction [GET ACTIVATE DEACTIVATE]
     AlarmType [NONE NOSPACE CORRUPT]
     ServingStatus [UNKNOWN SERVING NOT_SERVING SERVICE_UNKNOWN]

@@ -1,16 +1,14 @@
 //! Dispatches calls to their methods.
 
 use crate::etcd::exchange::{RequestStream, ResponseStream, cancellable, unary};
-use crate::etcd::messages::{
-    AuthRequest, AuthResponse, AuthStatusResponse, HealthCheckRequest, HealthCheckResponse, StatusRequest,
-};
+use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse, StatusRequest};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
 use kv_http::metrics::{EtcdMetrics, MethodMetrics};
+use kv_store::auth::Requirement;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -94,6 +92,18 @@ async fn leader_lost<M: Machine>(replica: &Replica<M>) {
     }
 }
 
+/// Returns what a method requires regardless of its request. Permissions for keys and leases are checked later.
+fn requirement(service: &str, method: &str, lacks_certificate: bool) -> Option<Requirement<'static>> {
+    match (service, method) {
+        ("etcdserverpb.Cluster", "MemberList") | ("etcdserverpb.Maintenance", "Alarm") => {
+            Some(Requirement::Login)
+        }
+        ("etcdserverpb.Cluster" | "etcdserverpb.Maintenance", _) | (_, "Compact") => Some(Requirement::Root),
+        ("grpc.health.v1.Health", _) if lacks_certificate => Some(Requirement::Login),
+        _ => None,
+    }
+}
+
 async fn dispatch<N: Node>(
     ctx: &ServerContext<N>,
     method: &str,
@@ -101,6 +111,9 @@ async fn dispatch<N: Node>(
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
     let (service, method) = method.split_once('/').unwrap_or_default();
+    if let Some(requirement) = requirement(service, method, ctx.node.lacks_certificate()) {
+        ctx.authorize(requirement).await?;
+    }
     match (service, method) {
         ("etcdserverpb.KV", "Range") => {
             unary(requests, responses, async |range| ctx.range(&range).await).await
@@ -181,27 +194,7 @@ async fn dispatch<N: Node>(
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
             "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier version, one at a time",
         )),
-        ("etcdserverpb.Auth", "AuthStatus") => {
-            let status = AuthStatusResponse { header: ctx.current_header(), enabled: false, authRevision: 1 };
-            unary(requests, responses, async |_: AuthRequest| Ok(status)).await
-        }
-        ("etcdserverpb.Auth", "Authenticate") => {
-            Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"))
-        }
-        // These calls succeed with an empty result, because there are no users or roles.
-        ("etcdserverpb.Auth", "AuthDisable" | "UserList" | "RoleList") => {
-            let header = ctx.current_header();
-            unary(requests, responses, async |_: AuthRequest| Ok(AuthResponse { header })).await
-        }
-        ("etcdserverpb.Auth", "UserGet") => {
-            Err(Status::new(Code::FailedPrecondition, "etcdserver: user name not found"))
-        }
-        ("etcdserverpb.Auth", "RoleGet") => {
-            Err(Status::new(Code::FailedPrecondition, "etcdserver: role name not found"))
-        }
-        ("etcdserverpb.Auth", _) => Err(Status::unsupported(
-            "users and roles are not supported; use certificates to restrict access (`kv tls init`)",
-        )),
+        ("etcdserverpb.Auth", _) => ctx.auth(method, requests, responses).await,
         ("grpc.health.v1.Health", "Check") => {
             unary(requests, responses, async |health| check_health(&health)).await
         }
@@ -256,20 +249,29 @@ const ROUTES: &[(&str, &str)] = &[
     ("maintenance/snapshot", "etcdserverpb.Maintenance/Snapshot"),
     ("maintenance/transfer-leadership", "etcdserverpb.Maintenance/MoveLeader"),
     ("auth/authenticate", "etcdserverpb.Auth/Authenticate"),
+    ("auth/enable", "etcdserverpb.Auth/AuthEnable"),
     ("auth/disable", "etcdserverpb.Auth/AuthDisable"),
-    ("auth/user/list", "etcdserverpb.Auth/UserList"),
-    ("auth/role/list", "etcdserverpb.Auth/RoleList"),
-    ("auth/user/get", "etcdserverpb.Auth/UserGet"),
-    ("auth/role/get", "etcdserverpb.Auth/RoleGet"),
     ("auth/status", "etcdserverpb.Auth/AuthStatus"),
+    ("auth/user/add", "etcdserverpb.Auth/UserAdd"),
+    ("auth/user/get", "etcdserverpb.Auth/UserGet"),
+    ("auth/user/list", "etcdserverpb.Auth/UserList"),
+    ("auth/user/delete", "etcdserverpb.Auth/UserDelete"),
+    ("auth/user/changepw", "etcdserverpb.Auth/UserChangePassword"),
+    ("auth/user/grant", "etcdserverpb.Auth/UserGrantRole"),
+    ("auth/user/revoke", "etcdserverpb.Auth/UserRevokeRole"),
+    ("auth/role/add", "etcdserverpb.Auth/RoleAdd"),
+    ("auth/role/get", "etcdserverpb.Auth/RoleGet"),
+    ("auth/role/list", "etcdserverpb.Auth/RoleList"),
+    ("auth/role/delete", "etcdserverpb.Auth/RoleDelete"),
+    ("auth/role/grant", "etcdserverpb.Auth/RoleGrantPermission"),
+    ("auth/role/revoke", "etcdserverpb.Auth/RoleRevokePermission"),
     ("maintenance/downgrade", "etcdserverpb.Maintenance/Downgrade"),
 ];
 
 /// Returns the method for a path of the JSON gateway.
 pub(crate) fn method_for_path(path: &str) -> Option<&'static str> {
     let path = path.strip_prefix("/v3beta/").or_else(|| path.strip_prefix("/v3/"))?;
-    let found = ROUTES.iter().find(|(known, _)| *known == path).map(|(_, method)| *method);
-    found.or(path.starts_with("auth/").then_some("etcdserverpb.Auth/AuthEnable"))
+    ROUTES.iter().find(|(known, _)| *known == path).map(|(_, method)| *method)
 }
 
 /// Returns the kind of a method, as named in metrics.
@@ -287,10 +289,10 @@ pub(crate) fn is_streaming(method: &str) -> bool {
 }
 
 /// Returns the metrics of each known method. Callers cannot create further ones.
-pub(crate) fn metrics(all: &EtcdMetrics) -> Rc<BTreeMap<&'static str, MethodMetrics>> {
+pub(crate) fn metrics(all: &EtcdMetrics) -> BTreeMap<&'static str, MethodMetrics> {
     let of = |(_, method): &(&str, &'static str)| {
         let (service, name) = method.split_once('/').unwrap_or_default();
         (*method, all.method(service, name, kind(method)))
     };
-    Rc::new(ROUTES.iter().map(of).collect())
+    ROUTES.iter().map(of).collect()
 }

@@ -15,6 +15,7 @@
 //! Decision: `h2` with a small gRPC layer, on the server's own thread. Rejected: `tonic`, whose services must be
 //! `Send`, so that each request would wake two threads.
 
+mod auth;
 mod authority;
 mod convert;
 mod encoded;
@@ -40,7 +41,8 @@ pub(crate) use snapshot::KEEP_REVISION;
 pub use snapshot::{EtcdSnapshot, is_etcd_snapshot};
 
 use authority::{AuthorityRepair, PREFACE};
-use node::ServerContext;
+use kv_http::metrics::Metrics;
+use node::{ServerContext, Shared};
 use raftlab_types::Server;
 use std::io;
 use std::pin::Pin;
@@ -55,37 +57,36 @@ const MAX_SCANS: usize = 2;
 
 /// Serves etcd clients.
 #[derive(Clone)]
-pub struct EtcdServer<N>(ServerContext<N>);
+pub struct EtcdServer(Rc<Shared>);
 
-impl<N: Node> EtcdServer<N> {
+impl EtcdServer {
     /// Creates the service for server `me` of this cluster.
-    pub fn new(node: N, cluster: &str, me: Server) -> Self {
+    pub fn new(metrics: &Metrics, cluster: &str, me: Server) -> Self {
         let (cluster, cache) = (xxh3_64(cluster.as_bytes()), encoded::EventCache::default());
-        EtcdServer(ServerContext {
-            methods: methods::metrics(&node.metrics().etcd),
-            node,
-            cluster,
-            me,
-            cache,
-            scans: Rc::new(Semaphore::new(MAX_SCANS)),
-        })
+        let (methods, scans) = (methods::metrics(&metrics.etcd), Semaphore::new(MAX_SCANS));
+        EtcdServer(Rc::new(Shared { methods, cluster, me, cache, scans }))
     }
 
-    /// Serves a connection until it ends. The protocol is detected from its first bytes.
+    /// Serves a connection until it ends. `node` is the server as this connection's client sees it. The protocol is detected from its first bytes.
     ///
     /// # Errors
     /// Returns an error if the protocol is unknown, or the connection fails.
-    pub async fn serve(self, mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static) -> io::Result<()> {
+    pub async fn serve(
+        self,
+        node: impl Node,
+        mut stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+    ) -> io::Result<()> {
         let mut begins = Vec::with_capacity(PREFACE.len());
         while begins.len() < PREFACE.len() && PREFACE.starts_with(&begins) {
             if (&mut stream).take((PREFACE.len() - begins.len()) as u64).read_buf(&mut begins).await? == 0 {
                 return Ok(());
             }
         }
+        let ctx = ServerContext { node, shared: self.0 };
         if begins == PREFACE {
-            grpc::serve(AuthorityRepair::new(stream, begins), self.0).await
+            grpc::serve(AuthorityRepair::new(stream, begins), ctx).await
         } else {
-            gateway::serve(PrefixedStream { begins, stream }, self.0).await
+            gateway::serve(PrefixedStream { begins, stream }, ctx).await
         }
     }
 }

@@ -4,17 +4,20 @@ use crate::etcd::encoded::EventCache;
 use crate::etcd::messages::ResponseHeader;
 use crate::etcd::status::Status;
 use crate::replication::{Machine, Replica, StoreMachine};
+use kv_cluster::auth::Credentials;
 use kv_cluster::protocol::{Consistency, NodeError, NodeRpc, NodeStatus};
 use kv_http::metrics::{MethodMetrics, Metrics};
-use kv_store::{Answer, Command, Keys, Operation, Read, Refusal, Revision, Store};
+use kv_store::auth::{Caller, Requirement};
+use kv_store::{Answer, Command, Operation, Read, Refusal, Revision, Store};
 use labrpc::context;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::ops::Deref;
 use std::rc::Rc;
 use tokio::sync::Semaphore;
 
-/// A cluster member, running on its own thread.
+/// A cluster member, running on its own thread, as one client sees it. Its calls check that client's permissions.
 pub trait Node: NodeRpc + Clone + 'static {
     /// The state machine that Raft replicates on this server.
     type Machine: Machine + AsMut<StoreMachine>;
@@ -24,6 +27,18 @@ pub trait Node: NodeRpc + Clone + 'static {
     /// # Errors
     /// Returns an error if the cluster runs a different service, or the server has been removed from it.
     fn replica(&self) -> Result<&Replica<Self::Machine>, NodeError>;
+
+    /// Returns the server as the same client sees it with these credentials.
+    fn with_credentials(&self, credentials: Credentials) -> Self;
+
+    /// Whether the client has connected with TLS, but without a certificate.
+    fn lacks_certificate(&self) -> bool;
+
+    /// Returns the caller if it meets a requirement.
+    fn authorize(&self, requirement: Requirement<'_>) -> impl Future<Output = Result<Caller, NodeError>>;
+
+    /// Waits until this server has applied everything that was committed before this call.
+    fn catch_up(&self) -> impl Future<Output = Result<(), NodeError>>;
 
     /// Returns the server's metrics.
     fn metrics(&self) -> &Metrics;
@@ -41,17 +56,30 @@ pub trait Node: NodeRpc + Clone + 'static {
     fn full_disks(&self) -> impl Future<Output = Vec<Server>>;
 }
 
-/// A server, together with the IDs that go in its response headers.
+/// A server as one client sees it.
 #[derive(Clone)]
 pub(crate) struct ServerContext<N> {
     pub(crate) node: N,
+    pub(crate) shared: Rc<Shared>,
+}
+
+impl<N> Deref for ServerContext<N> {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+/// What all clients share.
+pub(crate) struct Shared {
     pub(crate) cluster: u64,
     pub(crate) me: Server,
     pub(crate) cache: EventCache,
     /// The metrics of each known method.
-    pub(crate) methods: Rc<BTreeMap<&'static str, MethodMetrics>>,
+    pub(crate) methods: BTreeMap<&'static str, MethodMetrics>,
     /// Limits the calls that read the whole history.
-    pub(crate) scans: Rc<Semaphore>,
+    pub(crate) scans: Semaphore,
 }
 
 impl<N: Node> ServerContext<N> {
@@ -80,8 +108,20 @@ impl<N: Node> ServerContext<N> {
 
     /// Waits until this server has applied everything that was committed before this call.
     pub(crate) async fn catch_up(&self) -> Result<(), Status> {
-        let nothing = Read { only_count: true, ..Read::of(Keys::One([0].as_ref().into())) };
-        self.find(nothing, false).await.map(drop)
+        Ok(self.node.catch_up().await?)
+    }
+
+    pub(crate) async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, Status> {
+        Ok(self.node.authorize(requirement).await?)
+    }
+
+    /// Uses the credentials in a request's headers, if there are any.
+    pub(crate) fn for_request(self, headers: &http::HeaderMap) -> Self {
+        let Some(header) = headers.get("token").or_else(|| headers.get("authorization")) else { return self };
+        ServerContext {
+            node: self.node.with_credentials(Credentials::from_header(header.as_bytes())),
+            ..self
+        }
     }
 
     pub(crate) async fn execute(&self, command: Command) -> Result<Answer, Status> {

@@ -3,6 +3,7 @@
 use http::StatusCode;
 use kv_cluster::protocol::NodeError;
 use kv_store::Refusal;
+use kv_store::auth::AuthError;
 use std::borrow::Cow;
 
 /// The gRPC status codes in use.
@@ -18,6 +19,7 @@ pub(crate) enum Code {
     OutOfRange = 11,
     Unimplemented = 12,
     Unavailable = 14,
+    Unauthenticated = 16,
 }
 
 impl Code {
@@ -32,6 +34,7 @@ impl Code {
             Code::PermissionDenied => StatusCode::FORBIDDEN,
             Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
             Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+            Code::Unauthenticated => StatusCode::UNAUTHORIZED,
             Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
@@ -88,6 +91,7 @@ impl From<Refusal> for Status {
             }
             Refusal::NoLease => (Code::NotFound, "etcdserver: requested lease not found"),
             Refusal::LeaseExists => (Code::FailedPrecondition, "etcdserver: lease already exists"),
+            Refusal::Auth(why) => return why.into(),
         };
         Status::new(code, text)
     }
@@ -104,10 +108,46 @@ impl From<NodeError> for Status {
             NodeError::NoSpace => (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
             NodeError::Busy => (Code::ResourceExhausted, "etcdserver: too many requests"),
             NodeError::Removed | NodeError::Stopping => (Code::Unavailable, "etcdserver: server stopped"),
+            NodeError::Auth(why) => return why.into(),
             why @ (NodeError::Invalid(_) | NodeError::UnderWay) => {
                 return Status::new(Code::FailedPrecondition, why.to_string());
             }
         };
         Status::new(code, text)
+    }
+}
+
+impl From<AuthError> for Status {
+    fn from(why: AuthError) -> Status {
+        use Code::{FailedPrecondition, InvalidArgument};
+        let (code, text) = match why {
+            AuthError::LoginRequired | AuthError::EmptyUser => (InvalidArgument, "user name is empty"),
+            AuthError::LoginFailed => (InvalidArgument, "authentication failed, invalid user ID or password"),
+            AuthError::TooManyAttempts => (Code::ResourceExhausted, "too many requests"),
+            AuthError::InvalidToken => (Code::Unauthenticated, "invalid auth token"),
+            AuthError::PermissionDenied | AuthError::UnknownCertificate => {
+                (Code::PermissionDenied, "permission denied")
+            }
+            AuthError::NotEnabled => (FailedPrecondition, "authentication is not enabled"),
+            AuthError::NoRootUser => (FailedPrecondition, "root user does not exist"),
+            AuthError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
+            AuthError::RootRequired | AuthError::EmptyRange => (InvalidArgument, "invalid auth management"),
+            AuthError::EmptyRole => (InvalidArgument, "role name is empty"),
+            AuthError::UserExists => (FailedPrecondition, "user name already exists"),
+            AuthError::RoleExists => (FailedPrecondition, "role name already exists"),
+            AuthError::UserNotFound => (FailedPrecondition, "user name not found"),
+            AuthError::RoleNotFound => (FailedPrecondition, "role name not found"),
+            AuthError::RoleNotGranted => (FailedPrecondition, "role is not granted to the user"),
+            AuthError::PermissionNotGranted => (FailedPrecondition, "permission is not granted to the role"),
+            AuthError::NoPassword => {
+                let text = "auth: authentication failed, password was given for no password user";
+                return Status::new(Code::Unknown, text);
+            }
+            AuthError::PasswordTooLong => {
+                return Status::new(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
+            }
+            AuthError::CertificateRequired => return Status::new(Code::Unauthenticated, why.to_string()),
+        };
+        Status::new(code, format!("etcdserver: {text}"))
     }
 }

@@ -15,11 +15,13 @@
 use crate::etcd::convert;
 use crate::etcd::encoded::{EncodedEvent, EncodedResponse};
 use crate::etcd::exchange::{RequestStream, ResponseStream};
-use crate::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::etcd::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::Status;
 use crate::replication::Watcher;
 use futures::future::join_all;
+use kv_cluster::protocol::NodeError;
+use kv_store::auth::{Access, AuthError, Requirement};
 use kv_store::{Refusal, Revision, Store};
 use prost::Message;
 use std::collections::BTreeMap;
@@ -111,6 +113,7 @@ impl<N: Node> Stream<'_, N> {
             self.send(WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() }).await;
         }
         if request.progress_request.is_some() {
+            self.ctx.authorize(Requirement::Login).await?;
             let header = self.ctx.header(self.sent_up_to().await?);
             self.send(WatchResponse { header, watch_id: -1, ..WatchResponse::default() }).await;
         }
@@ -135,30 +138,36 @@ impl<N: Node> Stream<'_, N> {
             // Start after the latest write in the cluster, not just the latest one that this server has seen.
             self.ctx.catch_up().await?;
         }
-        let header = self.ctx.current_header();
+        let mut header = self.ctx.current_header();
         let last = header.as_ref().map_or(0, |header| header.revision);
         let (first, end) =
             (if create.key.is_empty() { &[0][..] } else { &create.key }, &create.range_end[..]);
-        let refused = if !end.is_empty() && end != [0] && first >= end {
-            Some("mvcc: watcher range is empty")
-        } else if create.watch_id != 0 && self.watches.contains_key(&create.watch_id) {
-            Some("mvcc: duplicate watch ID provided on the WatchStream")
-        } else {
-            None
+        let keys = convert::keys(first, end);
+        let caller = match self.ctx.node.authorize(Requirement::Keys(Access::Read, &keys)).await {
+            Err(NodeError::Auth(why)) if why.needs_login() && self.ctx.node.lacks_certificate() => {
+                // Do not even reveal the revision.
+                header = Some(ResponseHeader::default());
+                Err(denial(why))
+            }
+            Err(NodeError::Auth(why)) => Err(denial(why)),
+            Err(why) => return Err(why.into()),
+            Ok(_) if !end.is_empty() && end != [0] && first >= end => {
+                Err("mvcc: watcher range is empty".to_owned())
+            }
+            Ok(_) if create.watch_id != 0 && self.watches.contains_key(&create.watch_id) => {
+                Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned())
+            }
+            Ok(caller) => Ok(caller),
         };
-        if let Some(why) = refused {
-            let (created, canceled, cancel_reason) = (true, true, why.to_owned());
-            let refusal = WatchResponse {
-                header,
-                watch_id: -1,
-                created,
-                canceled,
-                cancel_reason,
-                ..WatchResponse::default()
-            };
-            self.send(refusal).await;
-            return Ok(());
-        }
+        let caller = match caller {
+            Ok(caller) => caller,
+            Err(cancel_reason) => {
+                let refusal =
+                    WatchResponse { header, watch_id: -1, cancel_reason, ..WatchResponse::default() };
+                self.send(WatchResponse { created: true, canceled: true, ..refusal }).await;
+                return Ok(());
+            }
+        };
         let id = match create.watch_id {
             0 => {
                 while self.watches.contains_key(&self.next_id) {
@@ -171,13 +180,20 @@ impl<N: Node> Stream<'_, N> {
         };
         self.send(WatchResponse { header, watch_id: id, created: true, ..WatchResponse::default() }).await;
         let from = if create.start_revision > 0 { create.start_revision } else { last + 1 };
-        let watcher = Watcher::new(convert::keys(first, end), from);
+        let watcher = Watcher::new(keys, from).for_caller(caller);
         let (progress, progress_wanted) = mpsc::unbounded_channel();
         let running = RunningWatch { ctx: self.ctx.clone(), id, create, responses: self.responses.clone() };
         let task = self.tasks.spawn_local(running.run(watcher, progress_wanted));
         self.watches.insert(id, Watch { progress, task });
         Ok(())
     }
+}
+
+/// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to decide whether to log in
+/// again.
+fn denial(why: AuthError) -> String {
+    let Status { code, text } = why.into();
+    format!("rpc error: code = {code:?} desc = {text}")
 }
 
 /// A running watch.
@@ -255,7 +271,10 @@ impl<N: Node> RunningWatch<N> {
 
     async fn end(&self, why: &Refusal) {
         let compact_revision = if let Refusal::Compacted(oldest) = why { *oldest } else { 0 };
-        let cancel_reason = Status::from(why.clone()).text.into_owned();
+        let cancel_reason = match why {
+            Refusal::Auth(why) => denial(*why),
+            why => Status::from(why.clone()).text.into_owned(),
+        };
         let (header, canceled) = (self.ctx.current_header(), true);
         let head =
             WatchResponse { header, canceled, compact_revision, cancel_reason, ..WatchResponse::default() };

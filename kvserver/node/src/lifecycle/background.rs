@@ -1,5 +1,6 @@
 //! The server's background tasks: creating, joining or rejoining its cluster, and maintenance.
 
+use crate::access::session::Session;
 use crate::lifecycle::bootstrap::Bootstrap;
 use crate::lifecycle::roles::log_roles;
 use crate::lifecycle::service_choice::Service;
@@ -9,14 +10,15 @@ use crate::requests::node_service::{Components, NodeService};
 use crate::storage::stored_backup::remove_backup;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use kv_cluster::auth::Client;
 use kv_cluster::protocol::{NodeRpc, NodeRpcRequest, NodeRpcResponse};
 use labrpc::context;
 use std::rc::Rc;
 use tarpc::server::Serve;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-/// A request from another thread, and the channel for its response.
-pub(crate) type LocalRequest = (NodeRpcRequest, oneshot::Sender<NodeRpcResponse>);
+/// A request from another thread, with its client and the channel for its response.
+pub(crate) type LocalRequest = (Client, NodeRpcRequest, oneshot::Sender<NodeRpcResponse>);
 
 /// Starts the background tasks.
 pub(crate) fn start_tasks(node: &NodeService) {
@@ -77,8 +79,8 @@ pub(crate) async fn serve_local_requests(
     loop {
         tokio::select! {
             question = questions.recv() => {
-                let Some((request, asker)) = question else { return };
-                let serving = NodeRpc::serve(node.clone()).serve(context(), request);
+                let Some((client, request, asker)) = question else { return };
+                let serving = NodeRpc::serve(Session::new(node.clone(), client, false)).serve(context(), request);
                 answering.push(async move {
                     if let Ok(answer) = serving.await {
                         // Sending fails if the caller has given up.

@@ -9,6 +9,7 @@
 //!   internally.
 //! - A crash during recovery loses nothing. Running the recovery again completes it.
 
+use crate::access::secrets;
 use crate::error::{StartError, failed_to};
 use crate::etcd::KEEP_REVISION;
 use crate::lifecycle::service_choice::Service;
@@ -117,6 +118,7 @@ pub(crate) fn create_single_server_cluster(
             let microseconds = Revision::try_from(since_1970.as_micros()).unwrap_or_default();
             let store = &mut log.machine.store;
             store.take_metadata(announcements::METADATA_NAME);
+            store.replace_token_key(secrets::token_key());
             match mark {
                 Marker::Restoring if store.take_metadata(KEEP_REVISION).is_some() => {}
                 Marker::Restoring => store.start_from_backup(microseconds),

@@ -1,5 +1,6 @@
 //! The main function of the server thread, from opening the data directory to shutdown.
 
+use crate::access::logins::Logins;
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::background::{LocalRequest, serve_local_requests, start_tasks};
 use crate::lifecycle::handover;
@@ -15,6 +16,7 @@ use crate::membership::disk_history::DiskHistory;
 use crate::membership::disks::Disks;
 use crate::membership::join;
 use crate::network::acceptor::{Acceptor, Services, handler};
+use crate::network::clients::Clients;
 use crate::network::listeners::{AddedSockets, Listeners};
 use crate::network::peer_rpc::{PeerRpc, PeerService};
 use crate::network::peers::{Caller, Refusals};
@@ -347,6 +349,7 @@ fn build(
         backups: Backups::default(),
         wal: wal.clone(),
         client_ids: ClientIds::new(me, &*host),
+        logins: Logins::default(),
         known_commands: RefCell::default(),
         etcd_addresses: RefCell::default(),
         confirmed_term: Cell::new(0),
@@ -379,6 +382,7 @@ fn build(
             raft: handler(me, &last, raft.serve()),
             kv: handler(me, &last, KvService::new(host.clone(), server.clone()).serve()),
             node: handler(me, &last, NodeRpc::serve(node.clone())),
+            clients: Box::new(Clients { node: node.clone(), last: last.clone() }),
             peer: handler(me, &last, peer_service.serve()),
             control: handler(me, &last, ControlRpc::serve(node.clone())),
             replica: store.map(|store| handler(me, &last, ReplicaRpc::serve(store.replica.clone()))),

@@ -1,4 +1,4 @@
-//! Membership changes that were announced through etcd's API, but have not happened yet.
+//! Membership changes that were announced through etcd's API or by a join token, but have not happened yet.
 //!
 //! In etcd, a member is added or given a new address first, and started afterwards. Here, a server asks to join and
 //! reports its own address. An announcement bridges the time in between. It is replicated as metadata of the store.
@@ -23,6 +23,17 @@ pub(crate) struct Announcements {
     pub(crate) added: BTreeMap<Server, Added>,
     /// The members that were given new URLs.
     pub(crate) moved: BTreeMap<Server, Moved>,
+    /// The join tokens, by their hash.
+    #[serde(default)]
+    pub(crate) invitations: BTreeMap<String, Invitation>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Invitation {
+    /// In seconds since the Unix epoch.
+    pub(crate) expiry: u64,
+    /// The ID that was assigned, and the hash of the attempt that received it.
+    pub(crate) used: Option<(Server, String)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -77,6 +88,15 @@ impl Announcements {
                 return Ok(result);
             }
         }
+    }
+
+    /// Returns the ID for a new server. `known` are the current and former members.
+    pub(crate) fn next_id(&self, known: Vec<Server>) -> Result<Server, String> {
+        let invited = self.invitations.values().filter_map(|invitation| Some(invitation.used.as_ref()?.0));
+        let last = known.into_iter().chain(self.added.keys().copied()).chain(invited).max();
+        let none_left =
+            "all 255 member IDs have been used; create a new cluster and restore a snapshot there";
+        last.and_then(|last| last.0.checked_add(1)).map(Server).ok_or_else(|| none_left.to_owned())
     }
 
     /// Whether a server must not become a voter until it is promoted.

@@ -20,7 +20,8 @@ impl NodeService {
     /// Rejects a command if any member might not support it.
     pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
         let needs = command.needs();
-        if needs <= Command::KINDS_IN_FIRST_VERSION {
+        // What the cluster has already executed must keep working while a server is down.
+        if needs <= self.store()?.replica.with_machine(|machine| machine.store.store.proven_kinds()) {
             return Ok(());
         }
         let known = &self.0.known_commands;

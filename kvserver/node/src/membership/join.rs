@@ -21,7 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
     let cluster = Some(settings.cluster.clone());
-    let options = Options { cluster, timeout: Duration::from_secs(5), tls: tls.clone() };
+    let options = Options { cluster, timeout: Duration::from_secs(5), tls: tls.clone(), credentials: None };
     Cluster::new(addresses, options)
 }
 

@@ -123,7 +123,7 @@ impl NodeService {
             || members.learners().iter().any(|learner| !self.announcements().is_learner(*learner))
     }
 
-    fn announcements(&self) -> Announcements {
+    pub(crate) fn announcements(&self) -> Announcements {
         self.store().map(|store| Announcements::read(&store.replica)).unwrap_or_default()
     }
 

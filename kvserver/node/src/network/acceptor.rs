@@ -4,13 +4,18 @@
 //! Invariants
 //! - A client that does not start with a handshake gets no response.
 //! - A caller that expects a different cluster or server is refused with an explanation.
+//! - With TLS, a caller without a certificate learns nothing unless its password, token or join token is valid.
 
 use crate::membership::address_book::{AddressBook, Stage};
 use crate::membership::admission::Admission;
 use crate::membership::disk_history::{Refusal, RefusalAction};
 use crate::membership::disks::Disks;
 use crate::network::counted::Counted;
-use kv_cluster::handshake::{self, Hello, Purpose, Reply, Welcome};
+use kv_cluster::auth::{Channel, Client};
+use kv_cluster::handshake::{self, ClientExtension, Hello, Purpose, Reply, Welcome};
+use kv_cluster::join::{Enrollment, EnrollmentRequest};
+use kv_cluster::protocol::NodeError;
+use kv_cluster::tls::{AcceptOptions, PeerCertificate};
 use kv_cluster::{Tls, server_name};
 use kv_http::metrics::Metrics;
 use labrpc::schema::{Node, Stamp};
@@ -63,11 +68,34 @@ pub(crate) struct Services {
     pub(crate) raft: ConnectionHandler,
     pub(crate) kv: ConnectionHandler,
     pub(crate) node: ConnectionHandler,
+    pub(crate) clients: Box<dyn ClientServices>,
     pub(crate) peer: ConnectionHandler,
     pub(crate) control: ConnectionHandler,
     /// Set only if this server runs the store.
     pub(crate) replica: Option<ConnectionHandler>,
     pub(crate) store: Option<ConnectionHandler>,
+}
+
+/// The services for callers that are not servers.
+pub(crate) trait ClientServices {
+    /// Returns the handler for a client's connection. `is_legacy` is set for earlier versions, which cannot log in.
+    fn handler(&self, client: Client, is_legacy: bool, purpose: Purpose) -> ConnectionHandler;
+    /// Verifies a client's credentials.
+    fn log_in(&self, client: Client) -> LocalBoxFuture<'_, Result<(), NodeError>>;
+    /// Redeems a join token.
+    fn enroll(
+        &self,
+        client: Client,
+        request: EnrollmentRequest,
+    ) -> LocalBoxFuture<'_, Result<Enrollment, NodeError>>;
+}
+
+/// A connection after its handshake.
+struct Admitted {
+    stream: Box<dyn Stream>,
+    hello: Hello,
+    /// The handler, unless the caller is a server.
+    for_client: Option<ConnectionHandler>,
 }
 
 /// Handles a stream after the handshake until it ends.
@@ -182,14 +210,15 @@ impl Acceptor {
     pub(crate) async fn serve(&self, socket: TcpStream) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket)).await;
         let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some((mut stream, hello)) = admitted else { return Ok(()) };
+        let Some(Admitted { mut stream, hello, for_client }) = admitted else { return Ok(()) };
         if let Some(server) = hello.from.server() {
             stream = Box::new(Counted(stream, self.metrics.etcd.peer(server)));
         }
         let handler = match hello.purpose {
             Purpose::Raft | Purpose::StoreRaft => &self.services.raft,
-            Purpose::Kv => &self.services.kv,
-            Purpose::Node => &self.services.node,
+            Purpose::Kv => for_client.as_ref().unwrap_or(&self.services.kv),
+            Purpose::Node => for_client.as_ref().unwrap_or(&self.services.node),
+            Purpose::Enroll => return Ok(()),
             Purpose::Peer => &self.services.peer,
             Purpose::Control => &self.services.control,
             Purpose::Replica | Purpose::Store => {
@@ -217,15 +246,31 @@ impl Acceptor {
 
     /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after sending it the
     /// reason.
-    async fn admit(&self, socket: TcpStream) -> io::Result<Option<(Box<dyn Stream>, Hello)>> {
+    async fn admit(&self, socket: TcpStream) -> io::Result<Option<Admitted>> {
+        let address = socket.peer_addr().ok();
         let (mut stream, certificate): (Box<dyn Stream>, _) = match &self.tls {
             Some(tls) => {
-                let (stream, certificate) = tls.accept(socket).await?;
-                (Box::new(stream), Some(certificate))
+                let (stream, certificate) = tls
+                    .accept_with(socket, AcceptOptions { http2: false, optional_certificate: true })
+                    .await?;
+                (Box::new(stream), certificate)
             }
             None => (Box::new(socket), None),
         };
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
+        let sent: Option<ClientExtension> = decode(&extension).ok().filter(|_| hello.from.server().is_none());
+        let channel =
+            if self.tls.is_some() { PeerCertificate::channel(certificate.as_ref()) } else { Channel::Plain };
+        let is_legacy = sent.is_none();
+        let client = Client { address, channel, credentials: sent.and_then(|sent| sent.credentials) };
+        if hello.purpose == Purpose::Enroll {
+            return handshake::reply(&mut *stream, self.enroll(client, &extension).await)
+                .await
+                .map(|()| None);
+        }
+        if let Err(why) = self.require_proof(&client).await {
+            return handshake::refuse(&mut *stream, &why).await.map(|()| None);
+        }
         let end = Instant::now() + GOSSIP_TIMEOUT;
         while self.decision_may_change(&hello) && Instant::now() < end {
             self.book.recheck.notify_one();
@@ -255,10 +300,40 @@ impl Acceptor {
             }
             return Ok(None);
         }
-        let (cluster, server, card) = (self.cluster.clone(), self.me, self.disks.own.clone());
-        let (answer, extension) = (Ok(Welcome { cluster, server, card }), self.admission.encoded_history());
+        let (answer, extension) = (Ok(self.welcome()), self.admission.encoded_history());
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;
         hello.from.server().and_then(|server| self.refused.borrow_mut().remove(&server));
-        Ok(Some((stream, hello)))
+        let for_client = hello.from.server().is_none();
+        let for_client = for_client.then(|| self.services.clients.handler(client, is_legacy, hello.purpose));
+        Ok(Some(Admitted { stream, hello, for_client }))
+    }
+
+    fn welcome(&self) -> Welcome {
+        Welcome { cluster: self.cluster.clone(), server: self.me, card: self.disks.own.clone() }
+    }
+
+    /// Checks that a caller has a certificate or valid credentials, if the cluster uses TLS.
+    async fn require_proof(&self, client: &Client) -> Result<(), String> {
+        match (&client.channel, &client.credentials) {
+            (Channel::NoCertificate, None) => {
+                Err("this server requires a client certificate, or a login".to_owned())
+            }
+            (Channel::NoCertificate, Some(_)) => {
+                self.services.clients.log_in(client.clone()).await.map_err(|why| why.to_string())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn enroll(&self, client: Client, extension: &[u8]) -> Reply {
+        let request =
+            decode(extension).map_err(|why| NodeError::Invalid(format!("invalid join request: {why}")));
+        match async { self.services.clients.enroll(client, request?).await }.await {
+            Ok(enrollment) => Reply { answer: Ok(self.welcome()), extension: encode(&enrollment) },
+            Err(why) => Reply {
+                answer: Err(why.to_string()),
+                extension: encode(&matches!(why, NodeError::Invalid(_))),
+            },
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The listener for etcd clients.
 
+use crate::access::session::Session;
 use crate::etcd::{EtcdServer, Node};
 use crate::network::counted::Counted;
 use crate::replication::Replica;
@@ -7,9 +8,11 @@ use crate::requests::engine::Backend;
 use crate::requests::node_service::NodeService;
 use crate::requests::store_server::{NodeMachine, StoreServer};
 use futures::future::join_all;
-use kv_cluster::Tls;
+use kv_cluster::auth::{Channel, Client, Credentials};
 use kv_cluster::protocol::NodeError;
+use kv_cluster::tls::{AcceptOptions, PeerCertificate};
 use kv_http::metrics::Metrics;
+use kv_store::auth::{Caller, Requirement};
 use labrpc::context;
 use labrpc::tcp::{Listener, Server as Sockets, serve_sockets};
 use raft::core::Server;
@@ -24,44 +27,61 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Node for NodeService {
+impl Node for Session {
     type Machine = NodeMachine;
 
     fn replica(&self) -> Result<&Replica<NodeMachine>, NodeError> {
-        self.store().map(|StoreServer { replica, .. }| replica)
+        self.0.node.store().map(|StoreServer { replica, .. }| replica)
+    }
+
+    fn with_credentials(&self, credentials: Credentials) -> Session {
+        let client = Client { credentials: Some(credentials), ..self.0.client.clone() };
+        Session::new(self.0.node.clone(), client, false)
+    }
+
+    fn lacks_certificate(&self) -> bool {
+        self.0.client.channel == Channel::NoCertificate
+    }
+
+    async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+        Session::authorize(self, requirement).await
+    }
+
+    async fn catch_up(&self) -> Result<(), NodeError> {
+        Session::catch_up(self).await
     }
 
     fn metrics(&self) -> &Metrics {
-        &self.0.server.meter.metrics
+        &self.0.node.0.server.meter.metrics
     }
 
     fn known_servers(&self) -> Vec<Server> {
-        self.0.book.servers()
+        self.0.node.0.book.servers()
     }
 
     fn scheme(&self) -> &'static str {
-        if self.0.tls.is_some() { "https" } else { "http" }
+        if self.0.node.0.tls.is_some() { "https" } else { "http" }
     }
 
     async fn full_disks(&self) -> Vec<Server> {
-        let others = self.0.peers.iter().map(async |(server, peer)| {
+        let others = self.0.node.0.peers.iter().map(async |(server, peer)| {
             let status = timeout(RESPONSE_TIMEOUT, peer.node.status(context())).await;
             status.is_ok_and(|status| status.is_ok_and(|status| status.disk.nearly_full)).then_some(*server)
         });
-        let own = self.0.wal.space().low.then_some(self.0.settings.me);
+        let own = self.0.node.0.wal.space().low.then_some(self.0.node.0.settings.me);
         own.into_iter().chain(join_all(others).await.into_iter().flatten()).collect()
     }
 
     async fn addresses(&self) -> BTreeMap<Server, String> {
-        let asked = self.0.peers.iter().map(async |(server, peer)| {
+        let asked = self.0.node.0.peers.iter().map(async |(server, peer)| {
             // Servers that are down keep their last known address. Earlier versions have none.
             if let Ok(Ok(place)) = timeout(RESPONSE_TIMEOUT, peer.node.etcd_address(context())).await {
-                self.0.etcd_addresses.borrow_mut().insert(*server, place);
+                self.0.node.0.etcd_addresses.borrow_mut().insert(*server, place);
             }
         });
         join_all(asked).await;
-        let own = (self.0.settings.me, self.0.settings.etcd.clone());
-        let known = self.0.etcd_addresses.borrow().clone();
+        let own = (self.0.node.0.settings.me, self.0.node.0.settings.etcd.clone());
+        let known = self.0.node.0.etcd_addresses.borrow().clone();
         let known = known.into_iter().chain([own]);
         let scheme = self.scheme();
         known.filter_map(|(server, place)| Some((server, format!("{scheme}://{}", place?)))).collect()
@@ -71,27 +91,28 @@ impl Node for NodeService {
 /// Serves etcd clients on this socket. The socket stays open after serving stops.
 pub(crate) fn serve_at(socket: &TcpListener, node: &NodeService) -> io::Result<Sockets> {
     let (tls, book) = (node.0.tls.clone(), &node.0.book);
-    let server = EtcdServer::new(node.clone(), &book.cluster, node.0.settings.me);
+    let server = EtcdServer::new(&node.0.server.meter.metrics, &book.cluster, node.0.settings.me);
     if matches!(node.0.server.backend, Backend::Lab(_)) {
         tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
     }
     let listener = socket.try_clone().and_then(Listener::take)?;
-    let traffic = node.metrics().etcd.clients.clone();
+    let node = node.clone();
     Ok(serve_sockets(listener, move |socket, _| {
-        let (server, tls, traffic) = (server.clone(), tls.clone(), traffic.clone());
+        let (server, tls, node) = (server.clone(), tls.clone(), node.clone());
         Box::pin(async move {
-            match tls {
-                None => server.serve(Counted(socket, traffic)).await,
-                Some(tls) => server.serve(Counted(accept_tls(&tls, socket).await?, traffic)).await,
-            }
+            let (address, metrics) = (socket.peer_addr().ok(), node.0.server.meter.metrics.clone());
+            let session = |channel| Session::new(node, Client { address, channel, credentials: None }, false);
+            let traffic = metrics.etcd.clients.clone();
+            let Some(tls) = tls else {
+                return server.serve(session(Channel::Plain), Counted(socket, traffic)).await;
+            };
+            let options = AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
+            let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await;
+            let (stream, certificate) =
+                accepted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
+            server
+                .serve(session(PeerCertificate::channel(certificate.as_ref())), Counted(stream, traffic))
+                .await
         })
     }))
-}
-
-async fn accept_tls(
-    tls: &Tls,
-    socket: tokio::net::TcpStream,
-) -> io::Result<impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + 'static> {
-    let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_http2(socket)).await;
-    Ok(accepted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??.0)
 }

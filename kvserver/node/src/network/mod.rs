@@ -1,6 +1,7 @@
 //! Sockets: listeners, the handshake for incoming connections, and connections to the other servers.
 
 pub(crate) mod acceptor;
+pub(crate) mod clients;
 pub(crate) mod counted;
 pub(crate) mod etcd_listener;
 pub(crate) mod listeners;

@@ -4,11 +4,21 @@
 //! Invariant: they have the same effects as in earlier versions, so existing logs and clients remain valid.
 
 use crate::replication::StoreMachine;
+use kv_store::auth::{Access, Caller, Requirement};
 use kv_store::{Bytes, Command, Delete, Keys, Operation, Put};
 use raftlab_types::{KvCall, KvOutcome, Op};
 
 /// The maximum total size of a key and its value after an append.
 const MAX_VALUE_BYTES: usize = 1 << 20;
+
+/// Returns the access that an operation needs. The outcomes of an append and a compare-and-swap depend on the value.
+pub(crate) fn access_for(call: &KvCall) -> Access {
+    match call {
+        KvCall::Get { .. } => Access::Read,
+        KvCall::Put { .. } | KvCall::Delete { .. } => Access::Write,
+        KvCall::Append { .. } | KvCall::Cas { .. } => Access::ReadWrite,
+    }
+}
 
 impl StoreMachine {
     /// Returns the value of a key as text; empty if the key does not exist.
@@ -18,21 +28,51 @@ impl StoreMachine {
     }
 
     /// Executes an operation unless it is a duplicate.
-    pub(crate) fn execute_numbered(&mut self, op: Op, call: &KvCall) -> KvOutcome {
-        match self.sessions.0.get(&op.client_id) {
+    pub(crate) fn execute_numbered(&mut self, caller: &Caller, op: Op, call: &KvCall) -> KvOutcome {
+        let auth = self.store.auth();
+        if auth.enabled && self.store.authorize(caller, Requirement::Login).is_err() {
+            // An earlier attempt may have been executed while the login was still valid.
+            return KvOutcome::Unknown {};
+        }
+        let user = caller.name().filter(|_| auth.enabled);
+        // The first attempt may have been executed before authentication was enabled.
+        let tables = user.and_then(|user| self.user_sessions.get(user)).into_iter().chain([&self.sessions]);
+        match tables.filter_map(|table| table.0.get(&op.client_id)).max_by_key(|(last, _)| *last) {
             Some((last, outcome)) if *last == op.op_id => return outcome.clone(),
             // A late retry. The client has moved on to its next operation and is no longer waiting for a response.
             Some((last, _)) if *last > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }
-        let outcome = self.execute_call(call);
-        self.sessions.0.insert(op.client_id, (op.op_id, outcome.clone()));
+        let outcome = self.execute_call(caller, call);
+        let table = match user {
+            Some(user) => self.user_sessions.entry(user.to_owned()).or_default(),
+            None => &mut self.sessions,
+        };
+        table.0.insert(op.client_id, (op.op_id, outcome.clone()));
         outcome
     }
 
-    /// Executes an operation.
-    pub(crate) fn execute_call(&mut self, call: &KvCall) -> KvOutcome {
+    /// Returns to a single table of sessions if authentication has been disabled, because retries are anonymous then.
+    pub(crate) fn merge_sessions(&mut self) {
+        if self.store.auth().enabled {
+            return;
+        }
+        for (client, session) in
+            std::mem::take(&mut self.user_sessions).into_values().flat_map(|table| table.0)
+        {
+            if self.sessions.0.get(&client).is_none_or(|(last, _)| *last < session.0) {
+                self.sessions.0.insert(client, session);
+            }
+        }
+    }
+
+    /// Executes an operation. It fails if the caller lacks the permission.
+    pub(crate) fn execute_call(&mut self, caller: &Caller, call: &KvCall) -> KvOutcome {
         let key: Bytes = call.key().into();
+        if self.store.authorize(caller, Requirement::Keys(access_for(call), &Keys::One(key.clone()))).is_err()
+        {
+            return KvOutcome::Failed {};
+        }
         let held = self.store.value(&key).cloned().unwrap_or_default();
         let (value, outcome) = match call {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },

@@ -5,6 +5,7 @@
 
 use crate::replication::store_machine::{Entry, EntryResult, Sessions};
 use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
+use kv_store::auth::{Auth, Secret};
 use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Next, Snapshot, StoreBuilder};
 use labrpc::{decode, encode};
 use raft::core::Snap;
@@ -36,21 +37,32 @@ enum Content {
     Keys(Vec<KeyHistory>),
     /// Omitted if empty, so that earlier versions can read the snapshot.
     Metadata(BTreeMap<String, Bytes>),
+    /// Users and roles, and the sessions of each user. Omitted if there have never been any.
+    Auth(Auth, BTreeMap<String, Sessions>),
 }
 
 /// A snapshot that is being written. While it exists, the store retains the versions that it needs.
 pub struct SnapshotParts {
     first: Option<Part>,
+    user_sessions: BTreeMap<String, Sessions>,
     snapshot: Snapshot,
 }
 
 impl SnapshotParts {
     /// Starts a snapshot of the machine's current state.
     pub fn begin<M: AsMut<StoreMachine>>(log: &mut Log<M>) -> SnapshotParts {
-        let StoreMachine { store, sessions, .. } = log.machine.as_mut();
+        let StoreMachine { store, sessions, user_sessions, .. } = log.machine.as_mut();
         let snapshot = store.snapshot();
         let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
-        SnapshotParts { first: Some(Part(Some(first))), snapshot }
+        SnapshotParts { first: Some(Part(Some(first))), user_sessions: user_sessions.clone(), snapshot }
+    }
+
+    /// Leaves out the key that signs tokens, so that whoever has a backup cannot log in to the running cluster.
+    pub fn without_token_key(mut self) -> SnapshotParts {
+        if let Some(auth) = &mut self.snapshot.auth {
+            auth.token_key = Secret::default();
+        }
+        self
     }
 
     /// Returns the next part, or `None` at the end.
@@ -64,6 +76,9 @@ impl SnapshotParts {
         }
         if !self.snapshot.metadata.is_empty() {
             return Ok(Some(Part(Some(Content::Metadata(std::mem::take(&mut self.snapshot.metadata))))));
+        }
+        if let Some(auth) = self.snapshot.auth.take() {
+            return Ok(Some(Part(Some(Content::Auth(auth, std::mem::take(&mut self.user_sessions))))));
         }
         match self.snapshot.next(&machine.store, PART_BYTES) {
             Next::Part(kept) => Ok(Some(Part(Some(Content::Keys(kept))))),
@@ -139,14 +154,20 @@ pub fn load(mut from: impl Read) -> io::Result<Log<StoreMachine>> {
     let first = if is_store_snapshot(&first_bytes) { Part::read(&mut from)? } else { None };
     let Some(Content::Head(once, sessions, head)) = first else { return Err(none()) };
     let mut restoring = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
+    let mut user_sessions = BTreeMap::new();
     while let Some(part) = Part::read(&mut from)? {
         match part {
             Content::Keys(kept) => restoring.add(kept),
             Content::Metadata(metadata) => restoring.set_metadata(metadata),
+            Content::Auth(auth, sessions) => {
+                restoring.set_auth(auth);
+                user_sessions = sessions;
+            }
             Content::Head(..) => {}
         }
     }
-    let machine = StoreMachine { store: restoring.finish(), sessions, ..StoreMachine::default() };
+    let machine =
+        StoreMachine { store: restoring.finish(), sessions, user_sessions, ..StoreMachine::default() };
     Ok(Log { machine, executed: once, applied: (0, 0) })
 }
 

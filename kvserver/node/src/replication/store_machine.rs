@@ -1,5 +1,6 @@
 //! The versioned store as a replicated state machine.
 
+use kv_store::auth::{Caller, Requirement};
 use kv_store::{Answer, Command, LeaseId, Refusal, Revision, Store, Waiters};
 use labrpc::decode;
 use portable_tokio::sync::oneshot;
@@ -27,16 +28,26 @@ pub enum Entry {
     Call(KvCall),
     /// Like `Call`, but from a client that numbers its operations and may retry them on another server.
     Numbered(Op, KvCall),
+    /// A request of this caller. Any other request is anonymous.
+    As(Caller, Box<Entry>),
 }
 
 impl Entry {
+    /// Returns the entry without its caller.
+    pub fn request(&self) -> &Entry {
+        if let Entry::As(_, request) = self { request } else { self }
+    }
+
     /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a lease.
     pub fn frees_space(&self) -> bool {
         match self {
             Entry::Asked(Command::Do(operation) | Command::DoOverlapping(operation)) => {
                 operation.only_deletes()
             }
-            Entry::Asked(Command::Compact(_) | Command::Revoke(_)) | Entry::Ended { .. } => true,
+            // It must be possible to lock a user out at any time.
+            Entry::Asked(Command::Compact(_) | Command::Revoke(_) | Command::Auth(_)) => true,
+            Entry::Ended { .. } => true,
+            Entry::As(_, request) => request.frees_space(),
             Entry::Asked(
                 Command::Grant { .. } | Command::GrantNegative { .. } | Command::SetMetadata { .. },
             ) => false,
@@ -74,6 +85,9 @@ pub struct StoreMachine {
     pub store: Store,
     /// The sessions of clients that use the unversioned protocol.
     pub(crate) sessions: Sessions,
+    /// The sessions of each user while authentication is enabled. Clients choose their own IDs, so with a single table
+    /// one user could make another's write look like a duplicate.
+    pub(crate) user_sessions: BTreeMap<String, Sessions>,
     /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
     /// The leases granted since the last check for expired leases.
@@ -88,14 +102,25 @@ impl StoreMachine {
 
     /// Executes an entry that was proposed in `term`.
     pub fn execute_entry(&mut self, term: Term, entry: Entry) -> EntryResult {
+        self.execute_as(&Caller::Anonymous, term, entry)
+    }
+
+    /// Checks the permissions here, in the order of the log, so that no write follows the revocation of its permission.
+    fn execute_as(&mut self, caller: &Caller, term: Term, entry: Entry) -> EntryResult {
         match entry {
-            Entry::Asked(command) => EntryResult::Store(self.execute_command(&command)),
+            Entry::As(caller, request) => self.execute_as(&caller, term, *request),
+            Entry::Asked(command) => {
+                let allowed = self.store.authorize(caller, Requirement::Command(&command));
+                EntryResult::Store(
+                    allowed.map_err(Refusal::from).and_then(|()| self.execute_command(&command)),
+                )
+            }
             Entry::Ended { lease, term: measured } if measured == term => {
                 EntryResult::Store(self.execute_command(&Command::Revoke(lease)))
             }
             Entry::Ended { .. } => EntryResult::Store(Err(Refusal::NoLease)),
-            Entry::Call(call) => EntryResult::Call(self.execute_call(&call)),
-            Entry::Numbered(op, call) => EntryResult::Call(self.execute_numbered(op, &call)),
+            Entry::Call(call) => EntryResult::Call(self.execute_call(caller, &call)),
+            Entry::Numbered(op, call) => EntryResult::Call(self.execute_numbered(caller, op, &call)),
         }
     }
 
@@ -104,6 +129,11 @@ impl StoreMachine {
         let answer = self.store.execute(command)?;
         if let Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } = command {
             self.granted.push(*lease);
+        }
+        if let Command::Auth(_) = command {
+            // Every watcher checks its permission again. Sending fails if the watcher no longer exists.
+            self.watchers.take_all().for_each(|watcher| _ = watcher.send(answer.revision + 1));
+            self.merge_sessions();
         }
         if answer.revision > before && !self.watchers.is_empty() {
             for key in self.store.changed_at(answer.revision) {

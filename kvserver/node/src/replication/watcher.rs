@@ -4,6 +4,7 @@
 //! and blocks nothing. If the history that it needs has been compacted, it gets an error.
 
 use crate::replication::{Machine, Replica, StoreMachine};
+use kv_store::auth::{Access, Caller, Requirement};
 use kv_store::{Event, Keys, Refusal, Revision};
 use portable_tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -16,6 +17,7 @@ const SCAN_BATCH: usize = 1_000;
 pub struct Watcher {
     keys: Keys,
     next: Revision,
+    caller: Caller,
     /// Notified when one of the keys changes. Set while there are no events to deliver.
     notification: Option<oneshot::Receiver<Revision>>,
 }
@@ -23,7 +25,12 @@ pub struct Watcher {
 impl Watcher {
     /// Creates a watcher for these keys that starts at revision `from`.
     pub fn new(keys: Keys, from: Revision) -> Watcher {
-        Watcher { keys, next: from, notification: None }
+        Watcher { keys, next: from, caller: Caller::Anonymous, notification: None }
+    }
+
+    /// Watches with this caller's permissions instead of anonymously.
+    pub fn for_caller(self, caller: Caller) -> Watcher {
+        Watcher { caller, ..self }
     }
 
     /// Returns the revision to resume from: all earlier events have been delivered. It also advances when other keys
@@ -47,7 +54,7 @@ impl Watcher {
     /// Waits for the next events. Events of one revision are always returned together.
     ///
     /// # Errors
-    /// Returns an error if some of the events have been compacted.
+    /// Returns an error if some of the events have been compacted, or as soon as the caller may not read the keys.
     pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, Refusal>
     where
         M: Machine + AsMut<StoreMachine>,
@@ -61,6 +68,7 @@ impl Watcher {
             }
             let events = replica.with_log(|log| {
                 let StoreMachine { store, watchers, .. } = log.machine.as_mut();
+                store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
                 let (events, next) = store.events(&self.keys, self.next, SCAN_BATCH)?;
                 self.next = next;
                 if events.is_empty() && next > store.revision() {
@@ -68,7 +76,7 @@ impl Watcher {
                     watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
                     self.notification = Some(changed);
                 }
-                Ok(events)
+                Ok::<_, Refusal>(events)
             })?;
             if !events.is_empty() {
                 return Ok(events);

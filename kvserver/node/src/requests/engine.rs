@@ -8,6 +8,7 @@ use crate::requests::data_view::DataView;
 use crate::requests::meter::Meter;
 use crate::requests::store_server::StoreServer;
 use kv_http::metrics::{Kind, RequestOutcome};
+use kv_store::auth::Caller;
 use kvclient::protocol::{KvCall, KvOutcome, Refusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use kvserver::KvServer;
@@ -99,14 +100,13 @@ impl Engine {
         self.meter.metrics.record_request(kind, outcome, began.elapsed());
         result
     }
-}
 
-impl Handlers for Engine {
-    async fn request(&self, request: Request) -> Response {
+    /// Handles a client's request.
+    pub(crate) async fn request_as(&self, caller: &Caller, request: Request) -> Response {
         let (began, kind) = (Instant::now(), Kind::from_call(&request.call));
         let response = match &self.backend {
             _ if self.lacks_space(&request) => self.refuse(&request, None, Refusal::Busy),
-            Backend::Store(server) => server.request(request).await,
+            Backend::Store(server) => server.request(caller, request).await,
             Backend::Lab(server) => server.request(request).await,
         };
         let outcome = match &response {
@@ -116,6 +116,12 @@ impl Handlers for Engine {
         };
         self.meter.metrics.record_request(kind, outcome, began.elapsed());
         response
+    }
+}
+
+impl Handlers for Engine {
+    async fn request(&self, request: Request) -> Response {
+        self.request_as(&Caller::Server, request).await
     }
 
     async fn forward(&self, from: Server, request: Request) -> Response {

@@ -5,6 +5,7 @@ pub(crate) mod engine;
 pub(crate) mod health;
 pub(crate) mod meter;
 pub(crate) mod node_service;
+mod on_behalf;
 pub(crate) mod operations;
 pub(crate) mod reads;
 pub(crate) mod store_server;

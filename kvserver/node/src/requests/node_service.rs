@@ -1,5 +1,6 @@
 //! The server's implementation of [`NodeRpc`], the requests outside the key/value protocol.
 
+use crate::access::logins::Logins;
 use crate::lifecycle::bootstrap::create_without;
 use crate::lifecycle::permits::Permits;
 use crate::lifecycle::service_choice::Service;
@@ -8,21 +9,23 @@ use crate::membership::admission::Admission;
 use crate::membership::changes::Changes;
 use crate::membership::disks::Disks;
 use crate::network::peers::{Peer, Refusals};
-use crate::replication::Watcher;
 use crate::requests::data_view::{DataView, page, pairs, pairs_at};
 use crate::requests::engine::{Backend, Engine};
-use crate::requests::operations::{ClientIds, operate};
+use crate::requests::operations::ClientIds;
 use crate::requests::store_server::StoreServer;
 use crate::settings::Settings;
 use crate::storage::backups::Backups;
 use crate::storage::disk_copy::DiskCopy;
 use crate::storage::disk_machine::DiskMachine;
 use kv_cluster::Tls;
+use kv_cluster::auth::{AuthRequest, AuthResponse};
+use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
     BackupPart, Check, Consistency, Disk, Events, Lease, Member, NodeError, NodeRpc, NodeStatus,
     OperationResult, Page, Pairs, ReadInfo, ReadValue, StoreResult,
 };
-use kv_store::{Answer, Bytes, Command, Event, Keys, LeaseId, Read, Revision};
+use kv_store::auth::Caller;
+use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Revision};
 use kvclient::protocol::KvCall;
 use kvclient::remote::{Handlers, until};
 use labrpc::{Host, context, incoming};
@@ -37,8 +40,6 @@ use tokio::sync::watch;
 
 /// How long a read waits for a leader confirmed by a majority.
 pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
-/// The maximum time that a watch request waits for a response. Connection timeouts are longer than this.
-const MAX_WATCH_TIME: Duration = Duration::from_secs(5);
 /// The timeout for a requested snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -62,6 +63,7 @@ pub(crate) struct Components {
     pub(crate) backups: Backups,
     pub(crate) wal: Wal,
     pub(crate) client_ids: ClientIds,
+    pub(crate) logins: Logins,
     pub(crate) wanted: watch::Sender<bool>,
     /// The last known etcd client addresses of the other servers.
     pub(crate) etcd_addresses: RefCell<BTreeMap<Server, Option<String>>>,
@@ -72,7 +74,7 @@ pub(crate) struct Components {
     pub(crate) started: Duration,
 }
 
-/// Implements [`NodeRpc`].
+/// Implements [`NodeRpc`] without checking permissions. Clients get a [`Session`](crate::access::session::Session).
 #[derive(Clone)]
 pub(crate) struct NodeService(pub(crate) Rc<Components>);
 
@@ -109,7 +111,7 @@ impl NodeService {
     }
 
     /// Whether the leader refuses writes because its disk is nearly full.
-    async fn leader_lacks_space(&self) -> bool {
+    pub(crate) async fn leader_lacks_space(&self) -> bool {
         let Components { settings, server, wal, .. } = &*self.0;
         match server.raft().state().leader_id {
             Some(leader) if leader == settings.me => wal.space().low,
@@ -141,31 +143,9 @@ impl NodeService {
     }
 }
 
-/// Omits the previous key/value pairs if the events would exceed the message size limit. A single deletion may have
-/// removed thousands of large values.
-fn omit_previous_if_too_large(mut events: Vec<Event>) -> Vec<Event> {
-    const MAX_BYTES: usize = 8 << 20;
-    if events.iter().map(Event::value_bytes).sum::<usize>() > MAX_BYTES {
-        for event in &mut events {
-            let (Event::Put(_, old) | Event::Delete(_, _, old)) = event;
-            *old = None;
-        }
-    }
-    events
-}
-
 impl NodeRpc for NodeService {
     async fn operate(self, _: Context, call: KvCall) -> Result<OperationResult, NodeError> {
-        if self.is_removed() {
-            return Err(NodeError::Removed);
-        }
-        let Components { host, server, client_ids, .. } = &*self.0;
-        let done = operate(server, host, client_ids, call).await;
-        if done == Err(NodeError::Busy) && self.leader_lacks_space().await {
-            Err(NodeError::NoSpace)
-        } else {
-            done
-        }
+        self.operate_as(&Caller::Server, call).await
     }
 
     async fn read(self, _: Context, key: String, consistency: Consistency) -> Result<ReadValue, NodeError> {
@@ -353,12 +333,7 @@ impl NodeRpc for NodeService {
     }
 
     async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
-        self.check_supported(&command).await?;
-        let result = self.store()?.command(command).await;
-        if let Err(NodeError::NoLeader | NodeError::Unknown) = result {
-            self.0.server.meter.metrics.etcd.proposals_failed.inc();
-        }
-        result
+        self.execute_as(&Caller::Server, command).await
     }
 
     async fn events(
@@ -368,22 +343,7 @@ impl NodeRpc for NodeService {
         from: Option<Revision>,
         within_ms: u64,
     ) -> StoreResult<Events> {
-        let Components { host, .. } = &*self.0;
-        let store = self.store()?;
-        let from = match from {
-            Some(from) => from,
-            None => {
-                // Wait for the latest write in the cluster, not just those that this server knows about.
-                let caught_up = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                caught_up.map_err(|_| NodeError::NoLeader)?;
-                store.replica.with_machine(|machine| machine.store.store.revision()) + 1
-            }
-        };
-        let mut watcher = Watcher::new(keys, from);
-        let end = host.now() + Duration::from_millis(within_ms).min(MAX_WATCH_TIME);
-        let events = until(&**host, end, watcher.events(&store.replica)).await.unwrap_or(Ok(Vec::new()));
-        let events = events.map(omit_previous_if_too_large);
-        Ok(events.map(|events| Events { events, next: watcher.next_revision(&store.replica) }))
+        self.events_as(Caller::Server, keys, from, within_ms).await
     }
 
     async fn renew(self, _: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
@@ -409,6 +369,14 @@ impl NodeRpc for NodeService {
     async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError> {
         let end = self.0.host.now() + CONFIRMATION_TIMEOUT;
         self.store()?.leases.remaining(lease, end).await.map_err(|_| NodeError::NoLeader)
+    }
+
+    async fn auth(self, _: Context, _: AuthRequest) -> Result<AuthResponse, NodeError> {
+        Err(NodeError::Invalid("users are managed through a client's session".to_owned()))
+    }
+
+    async fn join_token(self, _: Context, seconds: u64) -> Result<JoinToken, NodeError> {
+        self.create_join_token(seconds).await
     }
 
     async fn known_commands(self, _: Context) -> u32 {

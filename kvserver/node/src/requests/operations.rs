@@ -7,6 +7,7 @@ use crate::requests::engine::{Backend, Engine};
 use crate::requests::meter::{VALUE_TOO_LONG, is_too_long};
 use crate::requests::store_server::{StoreServer, to_client_error};
 use kv_cluster::protocol::{Lease, NodeError, OperationResult};
+use kv_store::auth::Caller;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response, Server};
 use kvclient::remote::{Handlers, until};
 use labrpc::Host;
@@ -101,10 +102,11 @@ pub(crate) async fn operate(
     server: &Engine,
     host: &Rc<dyn Host>,
     client_ids: &ClientIds,
+    caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
     let lab = match &server.backend {
-        Backend::Store(store) => return operate_store(server, store, call).await,
+        Backend::Store(store) => return operate_store(server, store, caller, call).await,
         Backend::Lab(lab) => lab,
     };
     let write = !call.is_get();
@@ -142,12 +144,13 @@ pub(crate) async fn operate(
 async fn operate_store(
     server: &Engine,
     store: &StoreServer,
+    caller: &Caller,
     call: KvCall,
 ) -> Result<OperationResult, NodeError> {
     let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
     request.check_size().map_err(|why| NodeError::TooLarge(why.to_string()))?;
     let Some(done) =
-        server.run_metered(&request, store.operate(request.call.clone(), OPERATION_TIMEOUT)).await
+        server.run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT)).await
     else {
         return Err(NodeError::Busy);
     };

@@ -99,7 +99,16 @@ impl NodeService {
             return Ok(None);
         }
         let known = disk_copy.get(wal).await;
-        known.map(Some).map_err(|why| NodeError::Invalid(format!("cannot read the disk: {why}")))
+        let known = known.map_err(|why| NodeError::Invalid(format!("cannot read the disk: {why}")))?;
+        // The caller was authorized by the users in memory, so that is all it may see if the disk has others.
+        let has_other_users = match (&known.0, &server.backend) {
+            (DiskMachine::Store(log), Backend::Store(store)) => {
+                let on_disk = log.machine.store.auth().version();
+                store.replica.with_machine(|machine| machine.store.store.auth().version()) != on_disk
+            }
+            _ => false,
+        };
+        Ok((!has_other_users).then_some(known))
     }
 
     /// Waits until a read with this consistency level is possible, and returns where to serve it.

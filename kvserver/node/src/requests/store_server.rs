@@ -11,7 +11,8 @@ use crate::storage::disk_machine::{DiskMachine, migrate};
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
 use kv_http::metrics::Kind;
-use kv_store::{Answer, Command};
+use kv_store::auth::{Access, Caller, Requirement};
+use kv_store::{Answer, Command, Keys};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::remote::{Remote, until};
 use labrpc::schema::Event;
@@ -103,6 +104,7 @@ impl Machine for NodeMachine {
         log.executed = restored.executed;
         log.machine.epoch = Epoch::Store;
         log.machine.store.replace_with(restored.machine);
+        log.machine.publish_auth();
     }
 }
 
@@ -121,6 +123,11 @@ impl NodeMachine {
         }
     }
 
+    /// Tells the listeners whether clients can log in without a certificate.
+    fn publish_auth(&self) {
+        self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
+    }
+
     /// Returns read access to the keys and values.
     pub(crate) fn view(&self) -> &dyn DataView {
         match &self.epoch {
@@ -131,15 +138,16 @@ impl NodeMachine {
 
     fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
         let began = Instant::now();
-        let kind = match &entry {
+        let kind = match entry.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
-            Entry::Asked(_) | Entry::Ended { .. } => Kind::Store,
+            Entry::Asked(_) | Entry::Ended { .. } | Entry::As(..) => Kind::Store,
         };
-        let traced = match &entry {
+        let traced = match entry.request() {
             Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
             _ => None,
         };
         let answer = self.store.execute_entry(term, entry);
+        self.publish_auth();
         if self.recorder.is_enabled() {
             let operation = xxh3_64(bytes);
             let event = match (traced, &answer) {
@@ -224,6 +232,16 @@ impl StoreServer {
         Ok(server)
     }
 
+    fn with_store<T>(&self, f: impl FnOnce(&kv_store::Store) -> T) -> T {
+        self.replica.with_machine(|machine| f(&machine.store.store))
+    }
+
+    /// Encodes a request. Earlier versions cannot decode its caller, but there are none once a user has been created.
+    fn encode(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
+        let names_caller = *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
+        encode(&if names_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
+    }
+
     fn reserve_slot(&self) -> Option<WaitingSlot> {
         let waiting = self.waiting.get();
         (waiting < MAX_WAITING).then(|| {
@@ -256,9 +274,9 @@ impl StoreServer {
     }
 
     /// Handles a client request, which the client may already have sent to another server.
-    pub(crate) async fn request(&self, request: Request) -> Response {
+    pub(crate) async fn request(&self, caller: &Caller, request: Request) -> Response {
         let (op, is_get) = self.record_arrival(&request, None);
-        let response = self.serve(request).await;
+        let response = self.serve(caller, request).await;
         self.record_response(op, is_get, response)
     }
 
@@ -266,7 +284,11 @@ impl StoreServer {
     pub(crate) async fn forward(&self, from: Server, request: Request) -> Response {
         let (op, is_get) = self.record_arrival(&request, Some(from));
         let response = if is_get && self.replica.raft().state().leader_id == Some(self.me) {
-            to_response(self.read(request.call.key(), self.host.now() + LEADER_TIMEOUT).await)
+            // The caller is unknown here. Once the other server has learned that it matters, it serves the get itself.
+            match self.read(&Caller::Anonymous, request.call.key(), self.host.now() + LEADER_TIMEOUT).await {
+                Ok(KvOutcome::Failed {}) => not_applied(Refusal::NotCoordinator),
+                read => to_response(read),
+            }
         } else {
             not_applied(Refusal::NotCoordinator)
         };
@@ -284,25 +306,25 @@ impl StoreServer {
         response
     }
 
-    async fn serve(&self, request: Request) -> Response {
+    async fn serve(&self, caller: &Caller, request: Request) -> Response {
         let Some(_waits) = self.reserve_slot() else {
             return not_applied(Refusal::Busy);
         };
         let end = self.host.now() + LEADER_TIMEOUT;
         if request.call.is_get() {
-            return self.get(request, end).await;
+            return self.get(caller, request, end).await;
         }
-        to_response(self.execute(&Entry::Numbered(request.op, request.call), end).await)
+        to_response(self.execute(caller, Entry::Numbered(request.op, request.call), end).await)
     }
 
     /// Forwards a get to the leader. This server could serve the read itself, but then the trace would not show that
     /// leadership was confirmed.
-    async fn get(&self, request: Request, end: Duration) -> Response {
+    async fn get(&self, caller: &Caller, request: Request, end: Duration) -> Response {
         loop {
             let moved = self.replica.raft().moved();
             match self.replica.raft().state().leader_id {
-                Some(leader) if leader == self.me => {
-                    return to_response(self.read(request.call.key(), end).await);
+                Some(leader) if leader == self.me || self.with_store(|store| store.auth().enabled) => {
+                    return to_response(self.read(caller, request.call.key(), end).await);
                 }
                 Some(leader) => {
                     self.record(Event::GetFwd { op: request.op, to: leader });
@@ -327,20 +349,21 @@ impl StoreServer {
     /// waiting.
     pub(crate) async fn operate(
         &self,
+        caller: &Caller,
         call: KvCall,
         patience: Duration,
     ) -> Option<Result<KvOutcome, RequestError>> {
         let _waits = self.reserve_slot()?;
         let end = self.host.now() + patience;
         Some(if call.is_get() {
-            self.read(call.key(), self.host.now() + LEADER_TIMEOUT).await
+            self.read(caller, call.key(), self.host.now() + LEADER_TIMEOUT).await
         } else {
-            self.execute(&Entry::Call(call), end).await
+            self.execute(caller, Entry::Call(call), end).await
         })
     }
 
     /// Executes a command.
-    pub(crate) async fn command(&self, command: Command) -> StoreResult<Answer> {
+    pub(crate) async fn command(&self, caller: &Caller, command: Command) -> StoreResult<Answer> {
         if let Command::Do(operation) = &command
             && let Err(why) = operation.check()
         {
@@ -351,9 +374,12 @@ impl StoreServer {
             && operation.only_reads()
         {
             self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
-            return Ok(self.replica.with_machine(|machine| machine.store.store.execute_read_only(operation)));
+            return Ok(self.with_store(|store| {
+                store.authorize(caller, Requirement::Operation(operation))?;
+                store.execute_read_only(operation)
+            }));
         }
-        let entry = encode(&Entry::Asked(command));
+        let entry = self.encode(caller, Entry::Asked(command));
         if entry.len() > MAX_REQUEST_BYTES {
             return Err(protocol::NodeError::TooLarge(format!(
                 "the request is {} bytes, but the limit is {MAX_REQUEST_BYTES}; split it",
@@ -368,14 +394,18 @@ impl StoreServer {
         }
     }
 
-    async fn read(&self, key: &str, end: Duration) -> Result<KvOutcome, RequestError> {
+    async fn read(&self, caller: &Caller, key: &str, end: Duration) -> Result<KvOutcome, RequestError> {
         self.replica.catch_up(end).await?;
+        let keys = Keys::One(key.into());
+        if self.with_store(|store| store.authorize(caller, Requirement::Keys(Access::Read, &keys))).is_err() {
+            return Ok(KvOutcome::Failed {});
+        }
         Ok(KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) })
     }
 
-    async fn execute(&self, entry: &Entry, end: Duration) -> Result<KvOutcome, RequestError> {
+    async fn execute(&self, caller: &Caller, entry: Entry, end: Duration) -> Result<KvOutcome, RequestError> {
         let not_applied = self.host.now() + LEADER_TIMEOUT;
-        match self.replica.execute_until(&encode(entry), not_applied, end).await? {
+        match self.replica.execute_until(&self.encode(caller, entry), not_applied, end).await? {
             EntryResult::Call(outcome) => Ok(outcome),
             EntryResult::Store(_) => unreachable!("a call returns `EntryResult::Call`"),
         }

@@ -37,7 +37,7 @@ impl Backups {
         if all.len() >= MAX_BACKUPS {
             return Err(NodeError::Busy);
         }
-        let saving = store.replica.with_log(SnapshotParts::begin);
+        let saving = store.replica.with_log(SnapshotParts::begin).without_token_key();
         let revision = store.replica.with_machine(|machine| machine.store.store.revision());
         all.insert(
             number,

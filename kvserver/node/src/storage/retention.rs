@@ -4,6 +4,7 @@
 //! revisions as new, which keeps them longer but never shorter.
 
 use crate::requests::node_service::NodeService;
+use kv_store::auth::Caller;
 use kv_store::{Command, Revision};
 use raft::core::Role;
 use std::collections::VecDeque;
@@ -46,7 +47,7 @@ impl NodeService {
             });
             if let Some(revision) = due.filter(|_| server.replica.raft().state().role == Role::Leader) {
                 // If this fails, the next round tries again.
-                let _ = server.command(Command::Compact(revision)).await;
+                let _ = server.command(&Caller::Server, Command::Compact(revision)).await;
             }
         }
     }

@@ -4,4 +4,5 @@ mod cluster;
 mod executed_requests;
 mod history;
 mod leases;
+mod users;
 mod watchers;

@@ -27,6 +27,8 @@ pub(crate) struct Settings {
     pub(crate) folder: Option<(PathBuf, usize)>,
     /// Whether each line is a JSON object.
     pub(crate) json: bool,
+    /// Whether audit records are logged at any level.
+    pub(crate) audit: bool,
 }
 
 /// The active log. Dropping it flushes all remaining lines.
@@ -63,7 +65,7 @@ fn now() -> impl fmt::Display {
 }
 
 /// Starts logging with these settings.
-pub(crate) fn start(Settings { level, folder, json }: &Settings) -> Result<Log, Failure> {
+pub(crate) fn start(Settings { level, folder, json, audit }: &Settings) -> Result<Log, Failure> {
     let open = |(folder, days): &(PathBuf, usize)| {
         daily::open(folder.clone(), *days)
             .map_err(|why| Failure::failed(format!("cannot write the log to {}: {why}", folder.display())))
@@ -72,6 +74,7 @@ pub(crate) fn start(Settings { level, folder, json }: &Settings) -> Result<Log, 
     // The RPC library logs every call, which is only useful when debugging the library itself.
     let calls = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::WARN) };
     let filter = Targets::new().with_default(level).with_target("tarpc", calls);
+    let filter = filter.with_target("audit", if *audit { LevelFilter::INFO } else { level });
     let lines = LineLayer { file: files.as_ref().map(|(file, _)| file.clone()), json: *json };
     let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
     tracing::subscriber::set_global_default(subscriber).expect("no other subscriber has been set");

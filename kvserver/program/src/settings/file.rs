@@ -13,6 +13,14 @@ pub(crate) type FileSettings = Vec<(&'static Setting, usize, String)>;
 /// The fields of a server in `cluster.nodes`.
 const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 
+/// Reads a settings file. Errors name the file and the line.
+pub(super) fn load(path: &std::path::Path) -> Result<Vec<(&'static Setting, usize, String)>, Vec<String>> {
+    let text = tracecheck_schema::text::read(path)
+        .map_err(|why| vec![format!("cannot read {}: {why}", path.display())])?;
+    let at = |(line, why)| format!("{}:{line}: {why}", path.display());
+    read(&text).map_err(|mistakes| mistakes.into_iter().map(at).collect())
+}
+
 /// Parses a settings file.
 pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
     let mut reader = Reader::default();

@@ -7,11 +7,13 @@
 
 pub(crate) mod environment;
 mod file;
+mod managed;
 mod plan;
 mod table;
 pub(crate) mod values;
 mod yaml;
 
+pub(crate) use managed::IDENTITY_FILE;
 pub(crate) use plan::Plan;
 pub(crate) use table::{Kind, SETTINGS, Setting};
 
@@ -42,7 +44,11 @@ impl fmt::Display for Origin {
 
 /// All settings, with validated values. A value is empty if it is not set and has no default.
 #[derive(Debug)]
-pub(crate) struct Settings(BTreeMap<&'static str, (String, Origin)>);
+pub(crate) struct Settings {
+    values: BTreeMap<&'static str, (String, Origin)>,
+    /// Whether the server manages its own certificates, and has created its identity.
+    has_identity: bool,
+}
 
 impl Settings {
     /// Combines the options, the environment and a file.
@@ -59,12 +65,7 @@ impl Settings {
             settings.insert(setting.name, (setting.default.to_owned(), Origin::Default));
         }
         if let Some(path) = file {
-            let text = tracecheck_schema::text::read(path)
-                .map_err(|why| vec![format!("cannot read {}: {why}", path.display())])?;
-            let at = |(line, why)| format!("{}:{line}: {why}", path.display());
-            let found =
-                file::read(&text).map_err(|mistakes| mistakes.into_iter().map(at).collect::<Vec<_>>())?;
-            for (setting, line, text) in found {
+            for (setting, line, text) in file::load(path)? {
                 settings.insert(setting.name, (text, Origin::File(path.to_owned(), line)));
             }
         }
@@ -82,16 +83,20 @@ impl Settings {
                 Err(why) => mistakes.push(format!("{origin}: {why}")),
             }
         }
-        if mistakes.is_empty() { Ok(Settings(settings)) } else { Err(mistakes) }
+        if !mistakes.is_empty() {
+            return Err(mistakes);
+        }
+        let mut settings = Settings { values: settings, has_identity: false };
+        settings.complete().map(|()| settings)
     }
 
     /// Returns the text of a setting; empty if it has no value.
     pub(crate) fn text(&self, name: &str) -> &str {
-        &self.0[table::find(name).name].0
+        &self.values[table::find(name).name].0
     }
 
     pub(crate) fn origin(&self, name: &str) -> &Origin {
-        &self.0[table::find(name).name].1
+        &self.values[table::find(name).name].1
     }
 
     /// Returns the parsed value of a setting.
@@ -99,12 +104,16 @@ impl Settings {
         read(self.text(name)).expect("values are validated when they are read, and defaults are tested")
     }
 
+    fn is_on(&self, name: &str) -> bool {
+        self.value(name, values::parse_bool)
+    }
+
     fn number<T: FromStr>(&self, name: &str) -> T {
         self.value(name, |text| text.parse().ok())
     }
 
     /// Returns the text of a setting, or `otherwise` if it is empty.
-    fn text_or<'a>(&'a self, name: &str, otherwise: &'a str) -> &'a str {
+    pub(crate) fn text_or<'a>(&'a self, name: &str, otherwise: &'a str) -> &'a str {
         Some(self.text(name)).filter(|text| !text.is_empty()).unwrap_or(otherwise)
     }
 }

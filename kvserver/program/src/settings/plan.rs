@@ -99,7 +99,10 @@ impl Settings {
         server.trailing_entries = self.number("storage.trailing-entries");
         server.max_history_age = values::parse_duration(self.text("history.max-age"));
         server.max_history_revisions = self.text("history.max-revisions").parse().ok();
-        server.fsync = self.value("storage.fsync", values::parse_bool);
+        server.fsync = self.is_on("storage.fsync");
+        server.authority_key =
+            Some(self.text("security.authority-key")).filter(|path| !path.is_empty()).map(PathBuf::from);
+        server.audit = self.is_on("log.audit");
         server.trace = Some(self.text("storage.trace")).filter(|path| !path.is_empty()).map(PathBuf::from);
         server.tls = self.tls().unwrap_or_else(|why| {
             mistakes.push(why);
@@ -113,7 +116,8 @@ impl Settings {
             });
             None
         });
-        let socket = |name, address: &str| self.socket(name, address, server.tls.is_some());
+        let socket =
+            |name, address: &str| self.socket(name, address, server.tls.is_some() || self.needs_identity());
         let sockets = Sockets {
             cluster: socket("cluster.listen", &server.listen),
             http: http.map(|address| socket("api.listen", &address)),
@@ -155,8 +159,9 @@ impl Settings {
         let folder = folder.map(|folder| (Path::new(folder).join(me.to_string()), self.number("log.days")));
         let log = log::Settings {
             level: self.number("log.level"),
+            audit: server.audit,
             folder,
-            json: self.value("log.json", values::parse_bool),
+            json: self.is_on("log.json"),
         };
         let called = values::has_zero_based_names(&nodes).then(|| nodes[&me].name.clone());
         let hosts = values::split_list(self.text("api.hosts"));
@@ -234,7 +239,7 @@ impl Settings {
     fn socket(&self, name: &'static str, address: &str, encrypted: bool) -> Socket {
         // The health socket provides no access to keys.
         let open = !encrypted && name != HEALTH_LISTEN;
-        let only_here = open && !self.value("security.unprotected", values::parse_bool);
+        let only_here = open && !self.is_on("security.unprotected");
         Socket { name, place: ListenAddress { address: address.to_owned(), only_here }, unprotected: open }
     }
 }

@@ -77,7 +77,7 @@ const fn setting(name: &'static str, kind: Kind, default: &'static str, help: &'
     Setting { name, kind, default, help }
 }
 
-pub(crate) const SETTINGS: [Setting; 34] = [
+pub(crate) const SETTINGS: [Setting; 39] = [
     setting(
         "id",
         Kind::Id,
@@ -104,6 +104,20 @@ pub(crate) const SETTINGS: [Setting; 34] = [
         "Initial cluster members, with the addresses at which servers and clients reach them. Must be identical on \
          all servers. Names may be zero-based, like StatefulSet pods: if the list contains kv-0, then kv-0 is s1, \
          kv-1 is s2, and so on",
+    ),
+    setting(
+        "cluster.address",
+        Kind::Address,
+        "",
+        "Address at which servers and clients reach this server, in place of `cluster.nodes`. With `cluster.token`, it \
+         defaults to port 7001 on the network that leads to the cluster",
+    ),
+    setting(
+        "cluster.token",
+        Kind::Text,
+        "",
+        "Token from `kv cluster token`. On its first start, the server presents it to `cluster.join`, and receives its ID \
+         and its certificates",
     ),
     setting(
         "cluster.join",
@@ -221,11 +235,24 @@ pub(crate) const SETTINGS: [Setting; 34] = [
          Prometheus, which rarely have a certificate",
     ),
     setting(
+        "security.auto",
+        Kind::Switch,
+        "false",
+        "Create a new cluster with TLS. The servers issue and renew their own certificates, and further servers join with \
+         a token",
+    ),
+    setting(
         "security.authority",
         Kind::Path,
         "",
         "The cluster's CA certificate. Enables TLS; only clients and servers with a certificate signed by this CA \
          are accepted. `kv tls init` creates these files. Replaced files take effect without a restart",
+    ),
+    setting(
+        "security.authority-key",
+        Kind::Path,
+        "",
+        "The CA's private key, `ca-key.pem` from `kv tls init`. Enables join tokens; a machine that joins receives this key",
     ),
     setting("security.certificate", Kind::Path, "", "This server's certificate"),
     setting("security.key", Kind::Path, "", "Private key for this server's certificate"),
@@ -237,6 +264,13 @@ pub(crate) const SETTINGS: [Setting; 34] = [
          read and change every key, and traffic is not encrypted",
     ),
     setting("log.level", Kind::Level, "info", "Log level: off, error, warn, info, debug or trace"),
+    setting(
+        "log.audit",
+        Kind::Switch,
+        "false",
+        "Log every write and every denied request, with its user and address. Changes to users, roles and members are \
+         logged in any case",
+    ),
     setting("log.json", Kind::Switch, "false", "Log one JSON object per line, for log collectors"),
     setting(
         "log.folder",

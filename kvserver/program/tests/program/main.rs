@@ -1,6 +1,8 @@
 //! Runs the program the way users and service managers do: as a process, with files, options, signals and sockets.
 
+mod access;
 mod cluster;
+mod join;
 mod operators;
 mod restore;
 mod settings;

@@ -291,7 +291,7 @@ fn inconsistent_settings_are_rejected() {
     assert_eq!(
         said(&["--api-listen", "0.0.0.0:0"]),
         "error: api.listen is 0.0.0.0:0, which other machines can reach. They could read and change every \
-         key. Create certificates for the servers (`kv tls init`), or allow this with \
+         key. Use TLS (--security-auto, or `kv tls init`), or allow this with \
          --security-unprotected if the network is trusted\n"
     );
     assert_eq!(

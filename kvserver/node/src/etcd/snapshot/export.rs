@@ -1,12 +1,14 @@
 //! Presents the store's history as etcd stores it: as a snapshot, or as a hash.
 
 use super::bolt::{Bucket, Value, Writer};
+use super::users;
 use crate::etcd::convert::pair;
 use crate::etcd::exchange::ResponseStream;
 use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
+use kv_store::auth::{Auth, Requirement};
 use kv_store::{Head, KeyHistory, Next, Revision, Version};
 use prost::Message;
 use tokio::sync::{SemaphorePermit, mpsc};
@@ -18,6 +20,7 @@ const PART_BYTES: usize = 1 << 18;
 pub(crate) struct History {
     pub(crate) head: Head,
     keys: Vec<KeyHistory>,
+    auth: Option<Auth>,
 }
 
 /// Returns the key under which etcd stores a change.
@@ -80,7 +83,9 @@ impl History {
             .map(compaction)
             .into_iter()
             .filter(|_| *compacted > 0);
-        Writer::new(vec![("key", changes), ("lease", leases), ("meta", meta.collect())])
+        let mut buckets = self.auth.as_ref().map(users::buckets).unwrap_or_default();
+        buckets.extend([("key", changes), ("lease", leases), ("meta", meta.collect())]);
+        Writer::new(buckets)
     }
 }
 
@@ -88,13 +93,14 @@ impl<N: Node> ServerContext<N> {
     /// Collects the history in parts, so that other requests are handled in between. Keep the permit while using it.
     pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
         let permit = self.scans.acquire().await.expect("the semaphore is never closed");
+        self.authorize(Requirement::Root).await?;
         let mut snapshot = self.replica()?.with_log(|log| log.machine.as_mut().store.snapshot());
         let mut keys = Vec::new();
         loop {
             match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
                 Next::Part(part) => keys.extend(part),
                 Next::Soon => {}
-                Next::End => return Ok((permit, History { head: snapshot.head, keys })),
+                Next::End => return Ok((permit, History { head: snapshot.head, keys, auth: snapshot.auth })),
                 Next::Replaced => {
                     return Err(Status::new(Code::Unavailable, "this server is catching up; try again"));
                 }

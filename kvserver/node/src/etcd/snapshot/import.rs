@@ -1,6 +1,7 @@
 //! Converts an etcd snapshot to a backup of the store.
 
 use super::bolt::{Database, has_magic};
+use super::users;
 use crate::etcd::messages::{KeyValue, Lease};
 use crate::replication::{Log, StoreMachine, save};
 use kv_store::{Bytes, DEFAULT_HISTORY_BYTES, Head, KeyHistory, Revision, StoreBuilder, Version};
@@ -20,8 +21,6 @@ pub struct EtcdSnapshot {
     pub backup: Vec<u8>,
     /// Whether the file ends with a checksum. If not, it was copied from a data directory.
     pub has_checksum: bool,
-    /// Whether authentication was enabled.
-    pub has_authentication: bool,
 }
 
 /// Whether a file with these first 20 bytes is an etcd snapshot.
@@ -58,9 +57,7 @@ impl EtcdSnapshot {
         let mut backup = Vec::new();
         // This also drops the versions of a compaction that etcd had not finished.
         save(&mut Log { machine, executed: Default::default(), applied: (0, 0) }, &mut backup)?;
-        let has_authentication =
-            database.bucket("auth").ok_or_else(corrupted)?.contains(&(b"authEnabled", &[1]));
-        Ok(EtcdSnapshot { backup, has_checksum, has_authentication })
+        Ok(EtcdSnapshot { backup, has_checksum })
     }
 }
 
@@ -105,5 +102,6 @@ fn read_store(database: &Database<'_>) -> Option<StoreBuilder> {
     head.revision = head.revision.max(head.compacted).max(1);
     let mut store = StoreBuilder::new(head, DEFAULT_HISTORY_BYTES);
     store.add(keys.into_iter().map(|(key, versions)| KeyHistory { key, versions }).collect());
+    store.set_auth(users::read(database)?);
     Some(store)
 }

@@ -10,6 +10,7 @@
 mod bolt;
 mod export;
 mod import;
+mod users;
 
 pub(crate) use import::KEEP_REVISION;
 pub use import::{EtcdSnapshot, is_etcd_snapshot};

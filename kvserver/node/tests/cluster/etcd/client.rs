@@ -95,7 +95,17 @@ impl Client {
         method: &str,
         question: &impl Message,
     ) -> Result<A, CallError> {
-        let mut stream = self.open(method).await;
+        self.call_with(method, &[], question).await
+    }
+
+    /// Like `call`, with metadata.
+    pub(crate) async fn call_with<A: Message + Default + std::fmt::Debug>(
+        &self,
+        method: &str,
+        metadata: &[(&str, &str)],
+        question: &impl Message,
+    ) -> Result<A, CallError> {
+        let mut stream = self.open_with(method, metadata).await;
         stream.questions.send_data(framed(question), true).expect("the connection is open");
         let answer = stream.next().await?.expect("the server answers");
         match stream.next::<A>().await? {
@@ -162,11 +172,22 @@ impl Stream {
 
 /// Sends the same call as JSON. Returns the response or the error.
 pub(crate) fn json(address: SocketAddr, path: &str, question: &impl Serialize) -> Result<Value, CallError> {
+    json_with(address, path, None, question)
+}
+
+/// Like `json`, with a login token.
+pub(crate) fn json_with(
+    address: SocketAddr,
+    path: &str,
+    token: Option<&str>,
+    question: &impl Serialize,
+) -> Result<Value, CallError> {
     let body = serde_json::to_string(question).expect("the JSON is valid");
+    let login = token.map(|token| format!("Authorization: {token}\r\n")).unwrap_or_default();
     let mut stream = TcpStream::connect(address).expect("the server is listening");
     stream.set_read_timeout(Some(Duration::from_secs(10))).expect("the option is valid");
     // HTTP/1.0 has no chunked encoding.
-    let request = format!("POST /v3/{path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let request = format!("POST /v3/{path} HTTP/1.0\r\n{login}Content-Length: {}\r\n\r\n{body}", body.len());
     stream.write_all(request.as_bytes()).expect("the server is listening");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("the server answers");

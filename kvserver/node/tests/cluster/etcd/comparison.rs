@@ -3,7 +3,7 @@
 //!
 //! `kvserver/etcd/clients/install-etcd` installs the right version.
 
-use super::client::{CallError, Client, json};
+use super::client::{CallError, Client, json, json_with};
 use super::random;
 use super::server::Server;
 use fastrand::Rng;
@@ -18,6 +18,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
+
+const USERS: [&str; 4] = ["root", "ann", "bob", "cem"];
+const PASSWORD: &str = "secret";
 
 struct Etcd {
     address: SocketAddr,
@@ -36,7 +39,7 @@ impl Etcd {
             .arg(folder.path().join("data"))
             .args(["--listen-client-urls", &own, "--advertise-client-urls", &own])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync"]);
+            .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync", "--bcrypt-cost=4"]);
         let says = File::create(folder.path().join("log")).expect("the file can be created");
         let process = Process::start(&mut command, says).expect("etcd is installed");
         while TcpStream::connect(free[0]).is_err()
@@ -53,6 +56,9 @@ struct ServerPair {
     addresses: [SocketAddr; 2],
     clients: [Client; 2],
     compared: usize,
+    /// The token for each server, if the current caller has logged in.
+    tokens: Option<[String; 2]>,
+    last_error: Option<CallError>,
 }
 
 /// Removes cluster-specific fields, and sorts leases because etcd returns them in order of expiry.
@@ -84,22 +90,28 @@ impl ServerPair {
     where
         A: Message + Default + Debug + Serialize,
     {
-        let answers = [0, 1].map(|side| self.clients[side].call::<A>(method, question));
-        let [ours, theirs] = answers;
+        let [ours, theirs] = [0, 1].map(async |side: usize| {
+            let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
+            self.clients[side].call_with::<A>(method, token.as_slice(), question).await
+        });
         let ours: Result<A, CallError> = ours.await;
         let value = |answer: Result<A, CallError>| {
             answer.map(|answer| normalize(serde_json::to_value(answer).expect("the JSON is valid")))
         };
         let (ours, theirs) = (value(ours), value(theirs.await));
         assert_eq!(ours, theirs, "{method} {question:?}");
+        self.last_error = ours.clone().err();
         self.compared += 1;
         let revision = ours.ok().and_then(|answer| answer["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
     fn ask_json(&mut self, path: &str, question: &impl Serialize) -> i64 {
-        let ours = json(self.addresses[0], path, question).map(normalize);
-        let theirs = json(self.addresses[1], path, question).map(normalize);
+        let [ours, theirs] = [0, 1].map(|side| {
+            let token = self.tokens.as_ref().map(|tokens| tokens[side].as_str());
+            json_with(self.addresses[side], path, token, question).map(normalize)
+        });
+        self.last_error = ours.clone().err();
         assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(question).expect("the JSON is valid"));
         self.compared += 1;
         let revision = ours.ok().and_then(|answer| answer["header"]["revision"].as_str()?.parse().ok());
@@ -161,6 +173,94 @@ impl ServerPair {
         }
     }
 
+    /// Sends one random request about users and roles.
+    async fn manage_users(&mut self, chance: &mut Rng, as_json: bool) {
+        macro_rules! ask {
+            ($method:literal, $path:literal, $answer:ty, $question:expr) => {{
+                let question = $question;
+                if as_json {
+                    self.ask_json(concat!("auth/", $path), &question)
+                } else {
+                    self.ask::<$answer>(concat!("etcdserverpb.Auth/", $method), &question).await
+                }
+            }};
+        }
+        // If root lost its rights, the rest of the run would compare little.
+        let (name, other) =
+            (USERS[chance.usize(..USERS.len())].to_owned(), USERS[chance.usize(1..USERS.len())].to_owned());
+        let role = ["root", "", "a", "a", "a", "b", "b", "b", "c", "c"][chance.usize(..10)].to_owned();
+        let (permission, password) = (random::permission(chance), PASSWORD.to_owned());
+        let Permission { key, range_end, .. } = permission.clone();
+        match chance.u8(..100) {
+            0..3 => {
+                let options = Some(UserAddOptions { no_password: chance.u8(..8) == 0 });
+                let name = if chance.u8(..10) == 0 { String::new() } else { name };
+                ask!("UserAdd", "user/add", AuthResponse, AuthUserAddRequest { name, password, options })
+            }
+            3 => ask!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other }),
+            4 => {
+                let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
+                ask!("UserChangePassword", "user/changepw", AuthResponse, request)
+            }
+            5..8 => ask!("AuthEnable", "enable", AuthResponse, AuthRequest {}),
+            8 if chance.bool() => ask!("AuthDisable", "disable", AuthResponse, AuthRequest {}),
+            8..12 => ask!("AuthStatus", "status", AuthStatusResponse, AuthRequest {}),
+            12..22 => ask!(
+                "UserGrantRole",
+                "user/grant",
+                AuthResponse,
+                AuthUserGrantRoleRequest { user: name, role }
+            ),
+            22..28 => ask!(
+                "UserRevokeRole",
+                "user/revoke",
+                AuthResponse,
+                AuthUserRevokeRoleRequest { name: other, role }
+            ),
+            28..36 => ask!("RoleAdd", "role/add", AuthResponse, AuthNameRequest { name: role }),
+            36 if role != "root" => ask!("RoleDelete", "role/delete", AuthResponse, AuthRoleRequest { role }),
+            36..62 => {
+                let request = AuthRoleGrantPermissionRequest {
+                    name: role,
+                    perm: (chance.u8(..20) > 0).then_some(permission),
+                };
+                ask!("RoleGrantPermission", "role/grant", AuthResponse, request)
+            }
+            62..76 => {
+                let request = AuthRoleRevokePermissionRequest { role, key, range_end };
+                ask!("RoleRevokePermission", "role/revoke", AuthResponse, request)
+            }
+            76..84 => ask!("UserGet", "user/get", AuthRolesResponse, AuthNameRequest { name }),
+            84..94 => ask!("RoleGet", "role/get", AuthRoleGetResponse, AuthRoleRequest { role }),
+            94..97 => ask!("UserList", "user/list", AuthUsersResponse, AuthRequest {}),
+            _ => ask!("RoleList", "role/list", AuthRolesResponse, AuthRequest {}),
+        };
+    }
+
+    /// Logs in to both servers. Returns their tokens.
+    fn log_in(&self, name: &str, password: &str) -> Option<[String; 2]> {
+        let request = AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
+        let [ours, theirs] = self.addresses.map(|address| json(address, "auth/authenticate", &request));
+        assert_eq!(ours.as_ref().err(), theirs.as_ref().err(), "login of {name}");
+        Some([ours.ok()?, theirs.ok()?].map(|answer| answer["token"].as_str().expect("a token").to_owned()))
+    }
+
+    /// Starts a random watch on both servers, and checks that both accept it or refuse it for the same reason.
+    async fn compare_watch(&self, chance: &mut Rng) {
+        let RangeRequest { key, range_end, .. } = random::range(chance, 0);
+        let create_request = Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
+        let (request, mut answers) = (WatchRequest { create_request, ..WatchRequest::default() }, Vec::new());
+        for (side, client) in self.clients.iter().enumerate() {
+            let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
+            let mut stream = client.open_with("etcdserverpb.Watch/Watch", token.as_slice()).await;
+            stream.send_message(&request);
+            let answer = stream.next::<WatchResponse>().await;
+            answers.push(answer.map(|answer| answer.map(|answer| WatchResponse { header: None, ..answer })));
+            stream.cancel();
+        }
+        assert_eq!(answers[0], answers[1], "{request:?}");
+    }
+
     /// Compares all events from revision `from` to `last`.
     async fn compare_events(&self, from: i64, last: i64) {
         let mut told = Vec::new();
@@ -200,7 +300,8 @@ fn responses_match_etcd() {
     let addresses = [server.address, etcd.address];
     let compare = async {
         let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
-        let (mut both, mut last, mut kept) = (ServerPair { addresses, clients, compared: 0 }, 1, 0);
+        let (mut both, mut last, mut kept) =
+            (ServerPair { addresses, clients, compared: 0, tokens: None, last_error: None }, 1, 0);
         for step in 0..REQUESTS {
             if step % 10_000 == 0 {
                 println!("{step} requests, revision {last}");
@@ -215,6 +316,49 @@ fn responses_match_etcd() {
         }
         println!("{} of {REQUESTS} requests were compared, up to revision {last}", both.compared);
         both.compare_events(kept + 1, last).await;
+    };
+    labrpc::real::run(compare).expect("the runtime starts");
+}
+
+#[test]
+#[ignore = "needs etcd: cargo test -p kv-node -- --ignored etcd"]
+fn permissions_match_etcd() {
+    const REQUESTS: usize = 30_000;
+    let (server, etcd, chance) = (Server::start(), Etcd::start(), &mut Rng::with_seed(2));
+    let addresses = [server.address, etcd.address];
+    let compare = async {
+        let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
+        let mut both = ServerPair { addresses, clients, compared: 0, tokens: None, last_error: None };
+        let (mut tokens, mut last, mut denied, mut allowed) = (USERS.map(|_| None), 1, 0, 0);
+        for _ in 0..REQUESTS {
+            let (manages, as_json) = (chance.u8(..5) == 0, chance.u8(..4) == 0);
+            let user = if manages && chance.u8(..4) > 0 { 0 } else { chance.usize(..USERS.len()) };
+            // Failed logins are slowed down, so they have to be rare.
+            if tokens[user].is_none() && chance.u8(..if user == 0 { 2 } else { 60 }) == 0 {
+                tokens[user] =
+                    both.log_in(USERS[user], if chance.u8(..10) == 0 { "wrong" } else { PASSWORD });
+            }
+            both.tokens = tokens[user].clone();
+            match chance.u8(..100) {
+                _ if manages => both.manage_users(chance, as_json).await,
+                0..4 => {
+                    both.compare_watch(chance).await;
+                    continue;
+                }
+                _ => last = last.max(both.step(chance, last, as_json, true).await),
+            }
+            match &both.last_error {
+                Some((16, _)) => tokens[user] = None,
+                Some((7, _)) => denied += 1,
+                None if user > 0 && both.tokens.is_some() => allowed += 1,
+                _ => {}
+            }
+        }
+        println!(
+            "{} requests were compared; of the ordinary users', {allowed} succeeded and {denied} were denied",
+            both.compared
+        );
+        assert!(allowed > REQUESTS / 20 && denied > REQUESTS / 20);
     };
     labrpc::real::run(compare).expect("the runtime starts");
 }

@@ -118,3 +118,11 @@ pub(crate) fn txn(chance: &mut Rng, last: i64, depth: u8) -> TxnRequest {
         failure: branch(chance),
     }
 }
+
+/// Returns a permission whose first key determines its end. With several that start at the same key, etcd may keep an
+/// old one next to its replacement.
+pub(crate) fn permission(chance: &mut Rng) -> Permission {
+    const ENDS: [&[u8]; KEYS.len()] = [b"", b"ab", b"b", b"\xff", b"a", b"\0", b""];
+    let which = chance.usize(..KEYS.len());
+    Permission { permType: chance.i32(0..5).min(2), key: KEYS[which].into(), range_end: ENDS[which].into() }
+}

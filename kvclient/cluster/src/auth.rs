@@ -1,0 +1,215 @@
+//! How clients prove who they are, and the requests that manage users and roles.
+
+use crate::json::bytes;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_store::auth::{Access, AuthChange, Permission, Secret};
+use kv_store::{Bytes, Keys};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+/// A proof of identity other than a certificate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Credentials {
+    /// A user's name and password.
+    Password(String, Secret<String>),
+    /// A token from an earlier login.
+    Token(Secret<String>),
+}
+
+impl Credentials {
+    /// Parses an `Authorization` header: `Basic …`, `Bearer TOKEN`, or a token alone, as etcd's clients send it. Anything
+    /// else becomes a token that no server accepts.
+    pub fn from_header(header: &[u8]) -> Credentials {
+        let header = String::from_utf8_lossy(header);
+        let (scheme, value) = header.trim().split_once(' ').unwrap_or(("", header.trim()));
+        let decoded =
+            scheme.eq_ignore_ascii_case("basic").then(|| STANDARD.decode(value.trim()).ok()).flatten();
+        match decoded.as_deref().map(String::from_utf8_lossy).as_ref().and_then(|pair| pair.split_once(':')) {
+            Some((user, password)) => Credentials::Password(user.to_owned(), Secret(password.to_owned())),
+            None => Credentials::Token(Secret(value.trim().to_owned())),
+        }
+    }
+}
+
+/// What a connection proves about its client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Channel {
+    /// Nothing, because the cluster does not use TLS.
+    Plain,
+    /// Nothing, although the cluster uses TLS. Such a client must log in.
+    NoCertificate,
+    /// The client has a certificate with this common name.
+    Certificate(String),
+    /// The client is a server of the cluster, or runs in a server's process.
+    Server,
+}
+
+/// A client as a server sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Client {
+    /// Where it connected from; `None` in the server's own process.
+    pub address: Option<SocketAddr>,
+    /// What its connection proves.
+    pub channel: Channel,
+    /// What it claims. Credentials take precedence over a certificate.
+    pub credentials: Option<Credentials>,
+}
+
+impl Client {
+    /// A server of the cluster.
+    pub const SERVER: Client = Client { address: None, channel: Channel::Server, credentials: None };
+}
+
+/// A request about users and roles. New variants are added at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuthRequest {
+    /// Verifies the caller, and returns [`AuthResponse::Caller`].
+    WhoAmI,
+    /// Verifies the caller's password, and returns [`AuthResponse::Token`].
+    Login,
+    /// Returns [`AuthResponse::Overview`]. A caller without the role `root` sees only its own user and roles.
+    Overview,
+    /// Enables authentication.
+    Enable,
+    /// Adds a user, who may have no password.
+    AddUser(String, Option<Secret<String>>),
+    /// Sets a user's password.
+    SetPassword(String, Secret<String>),
+    /// Makes any change except enabling authentication, for which the server must choose the key.
+    Change(AuthChange),
+}
+
+/// The response to an [`AuthRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AuthResponse {
+    /// The change was made.
+    Done,
+    /// The caller's user name; `None` for a server, and while authentication is disabled.
+    Caller(Option<String>),
+    /// A token that every server accepts in place of the password.
+    Token(Secret<String>),
+    /// Users and roles.
+    Overview(Overview),
+}
+
+/// Users and roles, without any secrets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overview {
+    /// Whether permissions are enforced.
+    pub enabled: bool,
+    /// The users, by name.
+    pub users: BTreeMap<String, UserInfo>,
+    /// The permissions of each role.
+    pub roles: BTreeMap<String, Vec<Permission>>,
+}
+
+/// A user, without the password.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserInfo {
+    /// The names of the user's roles.
+    pub roles: BTreeSet<String>,
+    /// Whether the user has a password.
+    pub password: bool,
+}
+
+impl Overview {
+    /// Returns the JSON that `kv` and the HTTP API print.
+    pub fn to_json(&self) -> Value {
+        let role = |(name, granted): (&String, &Vec<Permission>)| {
+            (name.clone(), granted.iter().map(permission_json).collect())
+        };
+        let roles: Map<String, Value> = self.roles.iter().map(role).collect();
+        json!({"enabled": self.enabled, "users": self.users, "roles": roles})
+    }
+}
+
+/// Returns the keys with a prefix, which may be empty.
+pub fn keys_with_prefix(prefix: &[u8]) -> Keys {
+    if prefix.is_empty() { Keys::all() } else { Keys::with_prefix(prefix) }
+}
+
+/// Returns the simplest description of some keys, as pairs of a JSON field's name and its value.
+pub fn describe_keys(keys: &Keys) -> Vec<(&'static str, Bytes)> {
+    match keys {
+        Keys::One(key) => vec![("key", key.clone())],
+        _ if *keys == Keys::all() => vec![("prefix", Bytes::default())],
+        _ if *keys == Keys::with_prefix(keys.first()) => vec![("prefix", keys.first().clone())],
+        Keys::Range(from, end) => vec![("from", from.clone()), ("end", end.clone())],
+        Keys::From(from) => vec![("from", from.clone())],
+    }
+}
+
+fn permission_json(permission: &Permission) -> Value {
+    let field = |(name, value): (&str, Bytes)| match std::str::from_utf8(&value) {
+        Ok(text) => (name.to_owned(), text.into()),
+        Err(_) => (format!("{name}Base64"), STANDARD.encode(&value).into()),
+    };
+    let keys = describe_keys(&permission.keys).into_iter().map(field);
+    keys.chain([("access".to_owned(), json!(permission.access))]).collect::<Map<_, _>>().into()
+}
+
+/// Parses a permission in the format of [`Overview::to_json`]. The access may be missing.
+///
+/// # Errors
+/// Returns a message if the JSON is invalid, or does not select keys in exactly one way.
+pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), String> {
+    const EXPECTED: &str = r#"expected {"access":"read","prefix":"a/"}; the access is read, write or readwrite, and the keys are a `key`, a `prefix`, or `from` with an optional `end`"#;
+    let mut fields: BTreeMap<String, String> = serde_json::from_slice(json).map_err(|_| EXPECTED)?;
+    let access = fields.remove("access").map(|access| serde_json::from_value(access.to_lowercase().into()));
+    let access = access.transpose().map_err(|_| EXPECTED)?;
+    let mut take = |name: &str| match (fields.remove(name), fields.remove(&format!("{name}Base64"))) {
+        (None, None) => Ok(None),
+        (text, base64) => bytes(name, text, base64).map(Some),
+    };
+    let keys = match (take("key")?, take("prefix")?, take("from")?, take("end")?) {
+        (Some(key), None, None, None) => Keys::One(key),
+        (None, Some(prefix), None, None) => keys_with_prefix(&prefix),
+        (None, None, Some(from), Some(end)) => Keys::Range(from, end),
+        (None, None, Some(from), None) => Keys::From(from),
+        _ => return Err(EXPECTED.to_owned()),
+    };
+    if fields.is_empty() { Ok((access, keys)) } else { Err(EXPECTED.to_owned()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::{RngExt, SeedableRng};
+
+    #[test]
+    fn printed_permissions_parse_to_themselves() {
+        let mut random = rand_pcg::Pcg32::seed_from_u64(1);
+        for round in 0..2_000 {
+            let mut key = || -> Bytes {
+                let letters =
+                    (0..random.random_range(1..3)).map(|_| b"\0ab\"\xff"[random.random_range(0..5)]);
+                letters.collect::<Vec<u8>>().into()
+            };
+            let all =
+                [Keys::One(key()), Keys::From(key()), Keys::Range(key(), key()), keys_with_prefix(&key())];
+            let access = [Access::Read, Access::Write, Access::ReadWrite][round % 3];
+            for keys in all {
+                let printed = permission_json(&Permission { access, keys: keys.clone() }).to_string();
+                assert_eq!(parse_permission(printed.as_bytes()), Ok((Some(access), keys)), "{printed}");
+            }
+        }
+        for wrong in [r#"{"key":"a","prefix":"a"}"#, r#"{"end":"a"}"#, r#"{"key":"a","acces":"read"}"#, "[]"]
+        {
+            assert!(parse_permission(wrong.as_bytes()).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn authorization_headers_are_parsed() {
+        let password = Credentials::Password("ann".to_owned(), Secret("a:b".to_owned()));
+        let token = Credentials::Token(Secret("t.1".to_owned()));
+        for (header, expected) in
+            [("basic  YW5uOmE6Yg==", &password), ("Bearer t.1", &token), ("t.1", &token)]
+        {
+            assert_eq!(Credentials::from_header(header.as_bytes()), *expected);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Join tokens: how a new machine gets its identity from a running cluster.
+//!
+//! A token contains a secret and the public key of the cluster's certificate authority. The machine verifies the
+//! server with the key, and only then sends the secret. It receives the authority's private key, so it can issue and renew
+//! its own certificate, and admit further servers.
+//!
+//! Decision: every server holds the authority's key. Reason: any server can already read and change all data, and no
+//! single machine becomes indispensable. Clusters that keep the key elsewhere issue their certificates by hand.
+
+use crate::handshake::{Hello, Purpose, exchange};
+use crate::tls::{Anchor, explain_tls_error};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kv_store::auth::Secret;
+use labrpc::schema::Node;
+use labrpc::{decode, encode};
+use raftlab_types::Server;
+use serde::{Deserialize, Serialize};
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::str::FromStr;
+use tokio::net::TcpStream;
+
+const PREFIX: &str = "kvjoin1-";
+
+/// Allows one machine to join a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinToken {
+    /// Proves to the cluster that the machine may join.
+    pub secret: Secret<[u8; 16]>,
+    /// Proves to the machine that it has reached the right cluster.
+    pub authority: Anchor,
+}
+
+/// What a new machine sends.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnrollmentRequest {
+    /// The token's secret.
+    pub secret: Secret<[u8; 16]>,
+    /// A random number. After a lost response, only a request with the same number may use the token again.
+    pub attempt: Secret<[u8; 16]>,
+}
+
+/// What a new machine receives.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Enrollment {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The new server's ID.
+    pub server: Server,
+    /// The certificate of the authority, in PEM format.
+    pub authority: String,
+    /// Its private key, in PEM format.
+    pub authority_key: Secret<String>,
+}
+
+impl JoinToken {
+    /// Returns the token as one word that needs no quotes.
+    pub fn to_text(&self) -> String {
+        let bytes = encode(self);
+        let checksum = crc32fast::hash(&bytes).to_be_bytes();
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&checksum[..], &bytes].concat()))
+    }
+
+    /// Presents the token to a server. Also returns this machine's address on the route to that server.
+    ///
+    /// # Errors
+    /// Returns an error of kind `PermissionDenied` if retrying is pointless.
+    pub async fn enroll(&self, address: &str, attempt: [u8; 16]) -> io::Result<(Enrollment, IpAddr)> {
+        let socket = TcpStream::connect(address).await?;
+        let own = socket.local_addr()?.ip();
+        let mut stream = self.authority.connect(socket).await?;
+        let hello =
+            Hello { cluster: None, from: Node::Client(0), to: None, purpose: Purpose::Enroll, card: None };
+        let request = EnrollmentRequest { secret: self.secret.clone(), attempt: Secret(attempt) };
+        let reply = exchange(&mut stream, &hello, &encode(&request)).await.map_err(explain_tls_error)?;
+        if let Err(why) = reply.answer {
+            // The extension says whether the refusal is final.
+            let kind = if decode(&reply.extension) == Ok(true) {
+                ErrorKind::PermissionDenied
+            } else {
+                ErrorKind::Other
+            };
+            return Err(io::Error::new(kind, why));
+        }
+        Ok((decode(&reply.extension).map_err(io::Error::other)?, own))
+    }
+}
+
+impl FromStr for JoinToken {
+    type Err = &'static str;
+
+    /// Ignores white space, which terminals and mail programs insert into long words.
+    fn from_str(text: &str) -> Result<JoinToken, Self::Err> {
+        let text: String = text.split_whitespace().collect();
+        let bytes = text.strip_prefix(PREFIX).and_then(|rest| URL_SAFE_NO_PAD.decode(rest).ok());
+        let checked = bytes.as_ref().and_then(|bytes| bytes.split_first_chunk());
+        let checked = checked.filter(|(checksum, rest)| crc32fast::hash(rest).to_be_bytes() == **checksum);
+        checked
+            .and_then(|(_, rest)| decode(rest).ok())
+            .ok_or("the join token is incomplete or mistyped. Copy the whole output of `kv cluster token`")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::{RngExt, SeedableRng};
+
+    #[test]
+    fn only_an_intact_token_is_accepted() {
+        let mut random = rand_pcg::Pcg32::seed_from_u64(1);
+        for _ in 0..500 {
+            let mut bytes = || (0..random.random_range(0..100)).map(|_| random.random()).collect();
+            let authority = Anchor { subject: bytes(), public_key: bytes() };
+            let token = JoinToken { secret: Secret(random.random()), authority };
+            let text = token.to_text();
+            let (start, end) = text.split_at(random.random_range(0..text.len()));
+            assert_eq!(format!(" {start}\r\n{end}\n").parse(), Ok(token));
+            let other = if end.starts_with('A') { 'B' } else { 'A' };
+            for damaged in [start.to_owned(), format!("{start}{other}{}", &end[1..])] {
+                assert!(damaged.parse::<JoinToken>().is_err(), "{damaged}");
+            }
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Connects to a server knowing nothing but the public key of its certificate authority.
+
+use crate::tls::ANY_SERVER;
+use crate::tls::endpoint::provider;
+use rustls::pki_types::{ServerName, TrustAnchor};
+use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
+use serde::{Deserialize, Serialize};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsConnector, client};
+
+/// The parts of an authority's certificate that are needed to verify other certificates, in DER format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Anchor {
+    pub(crate) subject: Vec<u8>,
+    pub(crate) public_key: Vec<u8>,
+}
+
+impl Anchor {
+    /// Starts TLS without a client certificate.
+    pub(crate) async fn connect(&self, socket: TcpStream) -> io::Result<client::TlsStream<TcpStream>> {
+        let anchor = TrustAnchor {
+            subject: self.subject.clone().into(),
+            subject_public_key_info: self.public_key.clone().into(),
+            name_constraints: None,
+        };
+        let config = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_root_certificates(RootCertStore { roots: vec![anchor] })
+            .with_no_client_auth();
+        let name = ServerName::try_from(ANY_SERVER).map_err(io::Error::other)?;
+        TlsConnector::from(Arc::new(config)).connect(name, socket).await.map_err(|why| {
+            match why.get_ref().and_then(|why| why.downcast_ref()) {
+                Some(Error::InvalidCertificate(
+                    CertificateError::UnknownIssuer | CertificateError::BadSignature,
+                )) => {
+                    let why =
+                        "the token is from a different cluster. Check the address, or create a new token";
+                    io::Error::new(ErrorKind::PermissionDenied, why)
+                }
+                _ => why,
+            }
+        })
+    }
+}

@@ -1,0 +1,120 @@
+//! How `kv` proves who it is: with a certificate, a password or a token.
+
+use crate::Failure;
+use crate::requester::Requester;
+use console::Term;
+use futures::StreamExt;
+use kv_cluster::auth::{AuthRequest, Credentials};
+use kv_cluster::protocol::NodeError;
+use kv_cluster::{Files, NodeClient, Tls};
+use kv_store::auth::Secret;
+use labrpc::context;
+use labrpc::tcp::Unreachable;
+use std::env;
+use std::io::{self, ErrorKind, IsTerminal};
+use std::path::{Path, PathBuf};
+use tarpc::client::RpcError;
+
+/// The certificates that are used if no user is named, in order of preference.
+const DEFAULT_CERTIFICATES: [&str; 2] = ["kv", "root"];
+
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns the TLS configuration and the credentials. A user whose certificate is in `folder` needs no password.
+pub(crate) fn identity(
+    folder: Option<&Path>,
+    user: Option<String>,
+) -> Result<(Option<Tls>, Option<Credentials>), Failure> {
+    let has_certificate =
+        |name: &str| folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists());
+    let token = variable("KV_TOKEN").filter(|_| user.is_none());
+    let user = user.or_else(|| variable("KV_USER"));
+    let password = |name: &str, password| Some(Credentials::Password(name.to_owned(), Secret(password)));
+    let mut certificate = DEFAULT_CERTIFICATES.into_iter().find(|name| has_certificate(name));
+    let credentials = match (token, user.as_deref()) {
+        (Some(token), _) => Some(Credentials::Token(Secret(token.trim().to_owned()))),
+        (None, None) => None,
+        (None, Some(user)) => match (user.split_once(':'), variable("KV_PASSWORD")) {
+            (Some((name, given)), _) => password(name, given.to_owned()),
+            (None, Some(given)) => password(user, given),
+            (None, None) if has_certificate(user) => {
+                certificate = Some(user);
+                None
+            }
+            (None, None) => password(user, prompt(&format!("Password for {user}: "))?),
+        },
+    };
+    let open = |folder: &Path| {
+        let file =
+            |end: &str| certificate.map_or_else(PathBuf::new, |name| folder.join(format!("{name}{end}.pem")));
+        Tls::open(Files { authority: folder.join("ca.pem"), certificate: file(""), key: file("-key") })
+    };
+    if let Some(folder) = folder
+        .filter(|folder| certificate.is_none() && credentials.is_none() && folder.join("ca.pem").exists())
+    {
+        return Err(Failure::Usage(format!(
+            "cannot connect: {} has no kv.pem with its key. Log in with --user, or create a certificate with `kv tls init`",
+            folder.display()
+        )));
+    }
+    let tls = folder.map(open).transpose().map_err(|why| Failure::Usage(why.to_string()))?;
+    Ok((tls, credentials))
+}
+
+fn prompt(text: &str) -> Result<String, Failure> {
+    let terminal = Term::stderr();
+    if !terminal.is_term() {
+        return Err(Failure::Usage(
+            "cannot ask for a password: there is no terminal. Set KV_PASSWORD".to_owned(),
+        ));
+    }
+    let typed = terminal.write_str(text).and_then(|()| terminal.read_secure_line());
+    typed.map_err(|why| Failure::Usage(format!("cannot read the password: {why}. Set KV_PASSWORD")))
+}
+
+/// Asks for a new password twice, or reads it from the first line of standard input if that is not a terminal.
+pub(crate) fn new_password(user: &str) -> Result<Secret<String>, Failure> {
+    let mut password = String::new();
+    if io::stdin().is_terminal() {
+        password = prompt(&format!("New password for {user}: "))?;
+        if prompt("Repeat the password: ")? != password {
+            return Err(Failure::Usage("the passwords differ; nothing was changed".to_owned()));
+        }
+    } else {
+        io::stdin()
+            .read_line(&mut password)
+            .map_err(|why| Failure::Usage(format!("cannot read the password: {why}")))?;
+    }
+    match password.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
+        "" => Err(Failure::Usage("the password is empty. Type one, or pass it on standard input".to_owned())),
+        password => Ok(Secret(password.to_owned())),
+    }
+}
+
+impl Requester {
+    /// Fails if a server rejects this client's login, so that a wrong password is not retried until the timeout.
+    pub(crate) async fn check_login(&self) -> Result<(), Failure> {
+        let who = async |node: &NodeClient| node.auth(context(), AuthRequest::WhoAmI).await;
+        let mut answers = self.cluster.answers(&who);
+        while let Some((_, answer)) = answers.next().await {
+            match answer {
+                Ok(Ok(_)) => break,
+                Ok(Err(NodeError::Auth(why))) => return Err(Failure::Usage(why.to_string())),
+                // A client without a certificate is refused during the handshake.
+                Err(RpcError::Send(why)) if self.options.credentials.is_some() => {
+                    let refusal = why.downcast_ref::<Unreachable>().map(|gone| &gone.why);
+                    let refusal = refusal
+                        .filter(|why| why.kind() == ErrorKind::PermissionDenied)
+                        .map(ToString::to_string);
+                    if let Some(why) = refusal.filter(|why| *why != NodeError::NoLeader.to_string()) {
+                        return Err(Failure::Usage(why));
+                    }
+                }
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+}

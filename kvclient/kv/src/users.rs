@@ -1,0 +1,283 @@
+//! `kv user`, `kv role` and `kv auth`.
+
+use crate::Failure;
+use crate::bytes::{bytes_parser, quoted};
+use crate::login::new_password;
+use crate::requester::Requester;
+use crate::show::{escape_line, json, print, table};
+use clap::{Args, Subcommand, ValueEnum};
+use kv_cluster::NodeClient;
+use kv_cluster::auth::{AuthRequest, AuthResponse, Overview, describe_keys, keys_with_prefix};
+use kv_store::auth::{Access, AuthChange, AuthError, Permission, ROOT};
+use kv_store::{Bytes, Keys};
+use labrpc::context;
+
+#[derive(Subcommand)]
+pub(crate) enum UserCommand {
+    /// Add a user. Asks for the password, or reads it from standard input.
+    Add {
+        /// The user's name.
+        user: String,
+        /// Grant this role. Can be repeated.
+        #[arg(long = "role", value_name = "ROLE")]
+        roles: Vec<String>,
+        /// Allow only logins with a certificate whose common name is the user's name (`kv tls client`).
+        #[arg(long)]
+        no_password: bool,
+    },
+    /// Delete a user.
+    Delete {
+        /// The user's name.
+        user: String,
+    },
+    /// Change a user's password, which ends the logins that used the old one.
+    #[command(alias = "password")]
+    Passwd {
+        /// The user's name.
+        user: String,
+    },
+    /// Give a role to a user. The role `root` may do everything.
+    #[command(alias = "grant-role")]
+    Grant {
+        /// The user's name.
+        user: String,
+        /// The role.
+        role: String,
+    },
+    /// Take a role from a user.
+    #[command(alias = "revoke-role")]
+    Revoke {
+        /// The user's name.
+        user: String,
+        /// The role.
+        role: String,
+    },
+    /// List the users and their roles.
+    List {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum RoleCommand {
+    /// Add a role without permissions.
+    Add {
+        /// The role's name.
+        role: String,
+    },
+    /// Delete a role, and take it from all users.
+    Delete {
+        /// The role's name.
+        role: String,
+    },
+    /// Allow a role to access a key, a prefix or a range.
+    ///
+    /// For example: kv role grant web readwrite web/ --prefix
+    #[command(alias = "grant-permission")]
+    Grant {
+        /// The role's name.
+        role: String,
+        /// What to allow.
+        #[arg(ignore_case = true)]
+        access: AccessArgument,
+        #[command(flatten)]
+        keys: KeyRange,
+    },
+    /// Remove the permission that was granted for exactly these keys.
+    #[command(alias = "revoke-permission")]
+    Revoke {
+        /// The role's name.
+        role: String,
+        #[command(flatten)]
+        keys: KeyRange,
+    },
+    /// List the roles and their permissions.
+    List {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum AuthCommand {
+    /// Require clients to log in, and enforce their permissions. Needs the user `root` with the role `root`.
+    Enable,
+    /// Let every client do everything again. Users and roles are kept.
+    Disable,
+    /// Show whether authentication is enabled, and who you are.
+    Status,
+    /// Log in with --user, and print a token for KV_TOKEN or for an HTTP `Authorization: Bearer` header.
+    #[command(alias = "login")]
+    Token,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(crate) enum AccessArgument {
+    Read,
+    Write,
+    Readwrite,
+}
+
+#[derive(Args)]
+pub(crate) struct KeyRange {
+    /// The key, the prefix, or the first key of the range.
+    #[arg(value_parser = bytes_parser())]
+    key: Bytes,
+    /// The first key after the range.
+    #[arg(value_parser = bytes_parser(), conflicts_with_all = ["prefix", "from_key"])]
+    end: Option<Bytes>,
+    /// Select all keys that start with KEY.
+    #[arg(long)]
+    prefix: bool,
+    /// Select KEY and all keys after it.
+    #[arg(long, conflicts_with = "prefix")]
+    from_key: bool,
+}
+
+impl From<KeyRange> for Keys {
+    fn from(KeyRange { key, end, prefix, from_key }: KeyRange) -> Keys {
+        match end {
+            Some(end) => Keys::Range(key, end),
+            None if prefix || (from_key && key.is_empty()) => keys_with_prefix(&key),
+            None if from_key => Keys::From(key),
+            None => Keys::One(key),
+        }
+    }
+}
+
+async fn query(asking: &Requester, request: AuthRequest) -> Result<AuthResponse, Failure> {
+    let answer = asking.ask_if_supported(async |node| node.auth(context(), request.clone()).await).await?;
+    let too_old = "cannot manage users: the servers run an earlier version. Upgrade all of them";
+    answer.ok_or_else(|| Failure::Cluster(too_old.to_owned()))
+}
+
+async fn overview(asking: &Requester) -> Result<Overview, Failure> {
+    match query(asking, AuthRequest::Overview).await? {
+        AuthResponse::Overview(overview) => Ok(overview),
+        _ => Err(Failure::Cluster("unexpected response from the server".to_owned())),
+    }
+}
+
+/// Makes a change at most once.
+async fn send(asking: &Requester, request: AuthRequest) -> Result<(), Failure> {
+    asking.send_once(async |node: &NodeClient| node.auth(context(), request.clone()).await).await.map(drop)
+}
+
+pub(crate) async fn user(asking: &Requester, command: UserCommand) -> Result<(), Failure> {
+    let known = overview(asking).await?;
+    let change = match command {
+        UserCommand::Add { user, roles, no_password } => {
+            // Otherwise the user would be created with only some of the roles.
+            if let Some(role) = roles.iter().find(|role| *role != ROOT && !known.roles.contains_key(*role)) {
+                return Err(Failure::Usage(format!(
+                    "{}: {}",
+                    quoted(role.as_bytes()),
+                    AuthError::RoleNotFound
+                )));
+            }
+            let password = (!no_password).then(|| new_password(&user)).transpose()?;
+            send(asking, AuthRequest::AddUser(user.clone(), password)).await?;
+            for role in roles {
+                send(asking, AuthRequest::Change(AuthChange::GrantRole { user: user.clone(), role })).await?;
+            }
+            return Ok(());
+        }
+        UserCommand::Passwd { user } if known.users.get(&user).is_some_and(|user| !user.password) => {
+            let why = "cannot set a password: this user logs in only with a certificate. Delete the user and add it again";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        UserCommand::Passwd { user } => {
+            return send(asking, AuthRequest::SetPassword(user.clone(), new_password(&user)?)).await;
+        }
+        UserCommand::Delete { user } => AuthChange::DeleteUser { user },
+        UserCommand::Grant { user, role } => AuthChange::GrantRole { user, role },
+        UserCommand::Revoke { user, role } => AuthChange::RevokeRole { user, role },
+        UserCommand::List { json: true } => return json(&known.to_json()["users"]),
+        UserCommand::List { json: false } => {
+            let mut rows = vec![["USER", "PASSWORD", "ROLES"].map(str::to_owned).to_vec()];
+            for (name, user) in known.users {
+                let roles: Vec<String> = user.roles.iter().map(escape_line).collect();
+                rows.push(vec![
+                    escape_line(name),
+                    if user.password { "yes" } else { "no" }.to_owned(),
+                    roles.join(", "),
+                ]);
+            }
+            return print(&table(&rows));
+        }
+    };
+    send(asking, AuthRequest::Change(change)).await
+}
+
+pub(crate) async fn role(asking: &Requester, command: RoleCommand) -> Result<(), Failure> {
+    let known = overview(asking).await?;
+    let change = match command {
+        RoleCommand::Add { role } => AuthChange::AddRole { role },
+        RoleCommand::Delete { role } => AuthChange::DeleteRole { role },
+        RoleCommand::Grant { role, access, keys } => {
+            let access = match access {
+                AccessArgument::Read => Access::Read,
+                AccessArgument::Write => Access::Write,
+                AccessArgument::Readwrite => Access::ReadWrite,
+            };
+            AuthChange::GrantPermission { role, permission: Permission { access, keys: keys.into() } }
+        }
+        RoleCommand::Revoke { role, keys } => AuthChange::RevokePermission { role, keys: keys.into() },
+        RoleCommand::List { json: true } => return json(&known.to_json()["roles"]),
+        RoleCommand::List { json: false } => {
+            let mut rows = vec![["ROLE", "ACCESS", "KEYS"].map(str::to_owned).to_vec()];
+            for (name, granted) in &known.roles {
+                let row =
+                    |access: &str, keys: &str| vec![escape_line(name), access.to_owned(), keys.to_owned()];
+                if name == ROOT {
+                    rows.push(row("all", "all"));
+                } else if granted.is_empty() {
+                    rows.push(row("none", ""));
+                }
+                for Permission { access, keys } in granted {
+                    let parts =
+                        describe_keys(keys).into_iter().map(|(name, key)| format!("{name} {}", quoted(&key)));
+                    rows.push(row(
+                        &format!("{access:?}").to_lowercase(),
+                        &parts.collect::<Vec<_>>().join(" "),
+                    ));
+                }
+            }
+            return print(&table(&rows));
+        }
+    };
+    send(asking, AuthRequest::Change(change)).await
+}
+
+pub(crate) async fn auth(asking: &Requester, command: AuthCommand) -> Result<(), Failure> {
+    let is_enabled = overview(asking).await?.enabled;
+    match command {
+        AuthCommand::Enable => {
+            send(asking, AuthRequest::Enable).await?;
+            if asking.options.tls.is_none() {
+                eprintln!(
+                    "warning: without TLS, anyone on the network can read passwords and pose as a server. Use \
+                     certificates unless you trust the network"
+                );
+            }
+            print("authentication is enabled\n")
+        }
+        AuthCommand::Disable => {
+            send(asking, AuthRequest::Change(AuthChange::Disable)).await?;
+            print("authentication is disabled\n")
+        }
+        AuthCommand::Status => match query(asking, AuthRequest::WhoAmI).await? {
+            AuthResponse::Caller(Some(user)) => {
+                print(&format!("enabled; logged in as {}\n", escape_line(user)))
+            }
+            _ => print(if is_enabled { "enabled; using a server's certificate\n" } else { "disabled\n" }),
+        },
+        AuthCommand::Token => match query(asking, AuthRequest::Login).await? {
+            AuthResponse::Token(token) => print(&format!("{}\n", token.0)),
+            _ => Err(Failure::Cluster("unexpected response from the server".to_owned())),
+        },
+    }
+}

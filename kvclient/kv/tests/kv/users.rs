@@ -1,0 +1,52 @@
+//! `kv user`, `kv role` and `kv auth`.
+
+use crate::TestCluster;
+use kv_node::replication::load;
+
+#[test]
+fn users_get_what_their_roles_allow() {
+    let mut three = TestCluster::start();
+    let kv = |three: &TestCluster, line: &str, input| three.kv(&line.split(' ').collect::<Vec<_>>(), input);
+    for (line, input) in [
+        ("user add root --role root", "secret\n"),
+        ("role add web", ""),
+        ("role grant web READ web/ --prefix", ""),
+        ("role grant web write a c", ""),
+        ("user add ann --role web", "\u{feff}pw\r\n"),
+        ("put web/a 1", ""),
+        ("auth enable", ""),
+    ] {
+        assert_eq!(kv(&three, line, input).0, 0, "{line}");
+    }
+    for (line, code, expected) in [
+        ("get web/a", 2, "authentication required"),
+        ("put b 1", 2, "authentication required"),
+        ("--user ann:wrong put b 1", 2, "login failed"),
+        ("--user ann:pw get web/a", 0, "1"),
+        ("--user ann:pw put b 1", 0, ""),
+        ("--user ann:pw get b", 2, "permission denied"),
+        ("--user ann:pw cas b 1 2", 2, "permission denied"),
+        ("--user ann:pw put c 1", 2, "permission denied"),
+        ("--user ann:pw role list", 0, r#"from "a" end "c""#),
+        ("--user ann:pw user delete root", 2, "permission denied"),
+        ("--user root:secret user add bob --role none", 2, "no such role"),
+        ("--user root:secret backup backup", 0, ""),
+    ] {
+        let (actual, out, error) = kv(&three, line, "");
+        assert!(
+            actual == code && (out.contains(expected) || error.contains(expected)),
+            "{line}: {actual} {out}{error}"
+        );
+    }
+    let file = std::fs::File::open(three.folder.path().join("below/backup")).expect("the backup exists");
+    let backup =
+        load(kv_cluster::backup::open(file).expect("the backup is valid")).expect("the backup is valid");
+    let auth = backup.machine.store.auth();
+    assert!(auth.enabled && auth.users.len() == 2 && auth.token_key.0.is_empty());
+
+    // A user can be locked out while a server is down, even by servers that have never heard from it.
+    (0..3).for_each(|at| three.stop(at));
+    (0..2).for_each(|at| three.restart(at, "test"));
+    assert_eq!(kv(&three, "--user root:secret user revoke ann web", "").0, 0);
+    assert_eq!(kv(&three, "--user ann:pw get web/a", "").0, 2);
+}

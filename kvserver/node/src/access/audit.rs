@@ -1,0 +1,154 @@
+//! The audit log: who changed what, and from where. The server that receives a request records it.
+//!
+//! Invariant: keys appear, but values, passwords, hashes and tokens never do.
+
+use kv_cluster::auth::{Client, describe_keys};
+use kv_cluster::protocol::{NodeError, StoreResult};
+use kv_store::auth::{Access, AuthChange, AuthError, Caller, Requirement};
+use kv_store::{Answer, Command, Done, Keys, Operation};
+use kvclient::protocol::{KvCall, KvOutcome};
+
+fn write(client: &Client, user: &str, action: &str, result: &str) {
+    let from = client.address.map_or_else(|| "local".to_owned(), |address| address.to_string());
+    tracing::info!(target: "audit", user, from, action, result, "audit");
+}
+
+fn name(caller: &Caller) -> &str {
+    caller.name().unwrap_or(if *caller == Caller::Server { "(server)" } else { "(anonymous)" })
+}
+
+/// Returns an error's message without its advice.
+fn reason(why: &impl ToString) -> String {
+    why.to_string().split(". ").next().unwrap_or_default().to_owned()
+}
+
+pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: &Result<T, NodeError>) {
+    match result {
+        Ok(_) => write(client, name(caller), action, "ok"),
+        // The client repeats the request until it is complete.
+        Err(NodeError::UnderWay) => {}
+        Err(why) => write(client, name(caller), action, &reason(why)),
+    }
+}
+
+pub(super) fn failed_login(client: &Client, user: &str, why: AuthError) {
+    write(client, user, "log in", &reason(&why));
+}
+
+pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<'_>, why: AuthError) {
+    let action = match requirement {
+        Requirement::Keys(Access::Read, keys) => format!("read {}", describe(keys)),
+        Requirement::Keys(_, keys) => format!("write {}", describe(keys)),
+        Requirement::Operation(operation) => describe_operation(operation, None),
+        Requirement::Command(command) => describe_command(command, None),
+        Requirement::Leases(..) | Requirement::AllLeases => "access leases".to_owned(),
+        Requirement::Login => "send a request".to_owned(),
+        Requirement::Root | Requirement::RootOrUser(_) | Requirement::RootOrRole(_) => {
+            "administer".to_owned()
+        }
+    };
+    write(client, name(caller), &action, &reason(&why));
+}
+
+pub(super) fn record_outcome(
+    client: &Client,
+    caller: &Caller,
+    action: &str,
+    outcome: Result<&KvOutcome, &NodeError>,
+) {
+    let result = match outcome {
+        Ok(KvOutcome::Swapped { swapped: false }) => return,
+        Ok(KvOutcome::Failed {}) => reason(&AuthError::PermissionDenied),
+        Ok(KvOutcome::Unknown {}) => reason(&NodeError::Unknown),
+        Ok(_) => "ok".to_owned(),
+        Err(why) => reason(why),
+    };
+    write(client, name(caller), action, &result);
+}
+
+pub(super) fn record_command(
+    client: &Client,
+    caller: &Caller,
+    command: &Command,
+    result: &StoreResult<Answer>,
+) {
+    let (done, result) = match result {
+        Ok(Ok(answer)) => (Some(&answer.done), format!("ok at revision {}", answer.revision)),
+        Ok(Err(why)) => (None, reason(why)),
+        Err(why) => (None, reason(why)),
+    };
+    let action = describe_command(command, done);
+    if !action.is_empty() {
+        write(client, name(caller), &action, &result);
+    }
+}
+
+fn describe(keys: &Keys) -> String {
+    let parts = describe_keys(keys).into_iter().map(|(name, key)| format!("{name} '{}'", key.escape_ascii()));
+    parts.collect::<Vec<_>>().join(" ")
+}
+
+/// Describes a write.
+pub(super) fn describe_call(call: &KvCall) -> Option<String> {
+    let verb = match call {
+        KvCall::Get { .. } => return None,
+        KvCall::Put { .. } | KvCall::Cas { .. } => "put",
+        KvCall::Append { .. } => "append to",
+        KvCall::Delete { .. } => "delete",
+    };
+    Some(format!("{verb} {}", describe(&Keys::One(call.key().into()))))
+}
+
+/// Describes the writes that were executed, or all operations if there is no result.
+fn describe_operation(operation: &Operation, done: Option<&Done>) -> String {
+    let parts: Vec<String> = match (operation, done) {
+        (Operation::Read(_), Some(_)) => Vec::new(),
+        (Operation::Read(read), None) => vec![format!("read {}", describe(&read.keys))],
+        (Operation::Put(put), _) => vec![format!("put {}", describe(&Keys::One(put.key.clone())))],
+        (Operation::Delete(delete), _) => vec![format!("delete {}", describe(&delete.keys))],
+        (Operation::Txn(txn), Some(Done::Txn(succeeded, answers))) => {
+            let branch = if *succeeded { &txn.success } else { &txn.failure };
+            branch
+                .iter()
+                .zip(answers)
+                .map(|(one, answer)| describe_operation(one, Some(&answer.done)))
+                .collect()
+        }
+        (Operation::Txn(txn), _) => {
+            txn.success.iter().chain(&txn.failure).map(|one| describe_operation(one, None)).collect()
+        }
+    };
+    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
+}
+
+fn describe_command(command: &Command, done: Option<&Done>) -> String {
+    match command {
+        Command::Do(operation) | Command::DoOverlapping(operation) => describe_operation(operation, done),
+        Command::Compact(revision) => format!("compact to revision {revision}"),
+        Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } => {
+            format!("grant lease {lease:x}")
+        }
+        Command::Revoke(lease) => format!("revoke lease {lease:x}"),
+        Command::SetMetadata { name, .. } => format!("update {name}"),
+        Command::Auth(change) => describe_change(change),
+    }
+}
+
+pub(super) fn describe_change(change: &AuthChange) -> String {
+    match change {
+        AuthChange::Enable { .. } => "enable authentication".to_owned(),
+        AuthChange::Disable => "disable authentication".to_owned(),
+        AuthChange::AddUser { user, .. } => format!("add user {user}"),
+        AuthChange::DeleteUser { user } => format!("delete user {user}"),
+        AuthChange::SetPassword { user, .. } => format!("set the password of user {user}"),
+        AuthChange::GrantRole { user, role } => format!("grant role {role} to user {user}"),
+        AuthChange::RevokeRole { user, role } => format!("revoke role {role} from user {user}"),
+        AuthChange::AddRole { role } => format!("add role {role}"),
+        AuthChange::DeleteRole { role } => format!("delete role {role}"),
+        AuthChange::GrantPermission { role, permission } => {
+            let access = format!("{:?}", permission.access).to_lowercase();
+            format!("grant {access} on {} to role {role}", describe(&permission.keys))
+        }
+        AuthChange::RevokePermission { role, keys } => format!("revoke {} from role {role}", describe(keys)),
+    }
+}

@@ -1,0 +1,73 @@
+//! Logins, and requests that read or change users and roles.
+
+use crate::access::session::Session;
+use crate::access::{audit, secrets};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials, Overview, UserInfo};
+use kv_cluster::protocol::NodeError;
+use kv_store::Command;
+use kv_store::auth::{Auth, AuthChange, AuthError, Caller, Requirement};
+
+impl Session {
+    pub(super) async fn manage(&self, request: AuthRequest) -> Result<AuthResponse, NodeError> {
+        let logins = &self.0.node.0.logins;
+        let requirement = match request {
+            AuthRequest::WhoAmI | AuthRequest::Login | AuthRequest::Overview => Requirement::Login,
+            _ => Requirement::Root,
+        };
+        if request != AuthRequest::WhoAmI {
+            self.catch_up().await?;
+        }
+        let caller = self.authorize(requirement).await?;
+        let change = match request {
+            AuthRequest::WhoAmI => {
+                return Ok(AuthResponse::Caller(
+                    caller.name().filter(|_| self.is_enabled()).map(str::to_owned),
+                ));
+            }
+            AuthRequest::Login if !self.is_enabled() => return Err(AuthError::NotEnabled.into()),
+            // A token that could be exchanged for a new one would never expire.
+            AuthRequest::Login if !matches!(self.0.client.credentials, Some(Credentials::Password(..))) => {
+                return Err(NodeError::Invalid(
+                    "cannot create a token: specify a user name and a password".to_owned(),
+                ));
+            }
+            AuthRequest::Login => {
+                let token = self.with_store(|store| logins.issue_token(store.auth(), &caller));
+                return Ok(AuthResponse::Token(token.unwrap_or_default()));
+            }
+            AuthRequest::Overview => {
+                let only = self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
+                let overview = self.with_store(|store| overview(store.auth(), only));
+                return Ok(AuthResponse::Overview(overview.unwrap_or_default()));
+            }
+            AuthRequest::Enable | AuthRequest::Change(AuthChange::Enable { .. }) => {
+                AuthChange::Enable { token_key: secrets::token_key() }
+            }
+            AuthRequest::AddUser(user, None) => AuthChange::AddUser { user, hash: None },
+            AuthRequest::AddUser(user, Some(password)) => {
+                AuthChange::AddUser { user, hash: Some(logins.hash(password).await?) }
+            }
+            AuthRequest::SetPassword(user, password) => {
+                AuthChange::SetPassword { user, hash: logins.hash(password).await? }
+            }
+            AuthRequest::Change(change) => change,
+        };
+        let action = audit::describe_change(&change);
+        let result = self.lift(self.0.node.execute_as(&caller, Command::Auth(change)).await);
+        audit::record(&self.0.client, &caller, &action, &result);
+        result.map(|_| AuthResponse::Done)
+    }
+}
+
+/// Returns all users and roles, or `only` those of one caller.
+fn overview(auth: &Auth, only: Option<&Caller>) -> Overview {
+    let users = auth.users.iter().filter(|(name, _)| only.is_none_or(|caller| caller.name() == Some(name)));
+    let users = users.map(|(name, user)| {
+        (name.clone(), UserInfo { roles: user.roles.clone(), password: user.password.is_some() })
+    });
+    let mut overview = Overview { enabled: auth.enabled, users: users.collect(), roles: auth.roles.clone() };
+    overview
+        .roles
+        .retain(|role, _| only.is_none() || overview.users.values().any(|user| user.roles.contains(role)));
+    overview
+}

@@ -1,0 +1,326 @@
+//! The permissions that each call needs.
+//!
+//! Status and health checks need none, because they are needed most when logins cannot be verified.
+
+use crate::access::audit;
+use crate::access::session::Session;
+use crate::replication::access_for;
+use kv_cluster::auth::{AuthRequest, AuthResponse, keys_with_prefix};
+use kv_cluster::join::JoinToken;
+use kv_cluster::protocol::{
+    BackupPart, Check, Consistency, Events, Lease, NodeError, NodeRpc, NodeStatus, OperationResult, Page,
+    Pairs, ReadValue, StoreResult,
+};
+use kv_store::auth::{Access, AuthError, Requirement};
+use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Refusal, Revision};
+use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
+use kvclient::remote::Handlers;
+use raft::core::{Index, Server};
+use tarpc::context::Context;
+
+fn reading(keys: &Keys) -> Requirement<'_> {
+    Requirement::Keys(Access::Read, keys)
+}
+
+impl Session {
+    /// Runs a request that needs the role `root`, and records it in the audit log.
+    async fn as_root<T>(
+        &self,
+        action: String,
+        request: impl Future<Output = Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        let caller = self.authorize_latest(Requirement::Root).await?;
+        let result = request.await;
+        audit::record(&self.0.client, &caller, &action, &result);
+        result
+    }
+
+    /// Returns a description of a write if the audit log records writes.
+    fn audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
+        self.0.node.0.settings.audit.then(describe).flatten()
+    }
+
+    /// Reports a denial in the same way, whether the server or the store has noticed it.
+    pub(super) fn lift<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
+        if let Ok(Err(Refusal::Auth(why))) = result { Err(self.error(why)) } else { result }
+    }
+}
+
+impl NodeRpc for Session {
+    async fn operate(self, _: Context, call: KvCall) -> Result<OperationResult, NodeError> {
+        let key = Keys::One(call.key().into());
+        let requirement = Requirement::Keys(access_for(&call), &key);
+        let caller = self.authorize(requirement).await?;
+        if call.is_get() {
+            return self.guard_read(requirement, self.0.node.operate_as(&caller, call)).await;
+        }
+        let action = self.audited(|| audit::describe_call(&call));
+        let result = match self.0.node.operate_as(&caller, call).await {
+            Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }) if !key.first().is_empty() => {
+                Err(self
+                    .error(self.permits(&caller, requirement).err().unwrap_or(AuthError::PermissionDenied)))
+            }
+            result => result,
+        };
+        if let Some(action) = action {
+            audit::record_outcome(
+                &self.0.client,
+                &caller,
+                &action,
+                result.as_ref().map(|done| &done.outcome),
+            );
+        }
+        result
+    }
+
+    async fn read(self, context: Context, key: String, how: Consistency) -> Result<ReadValue, NodeError> {
+        self.guard_read(reading(&Keys::One(key.as_str().into())), self.node().read(context, key, how)).await
+    }
+
+    async fn list(
+        self,
+        context: Context,
+        prefix: String,
+        after: Option<String>,
+        most: u32,
+        how: Consistency,
+    ) -> Result<Page, NodeError> {
+        let keys = keys_with_prefix(prefix.as_bytes());
+        self.guard_read(reading(&keys), self.node().list(context, prefix, after, most, how)).await
+    }
+
+    async fn pairs(
+        self,
+        context: Context,
+        prefix: Bytes,
+        after: Option<Bytes>,
+        limit: u32,
+        how: Consistency,
+    ) -> Result<Pairs, NodeError> {
+        let (all, is_get) = (keys_with_prefix(&prefix), limit == 1 && after.is_none() && !prefix.is_empty());
+        let read = self.node().pairs(context, prefix.clone(), after, limit, how);
+        if !is_get {
+            return self.guard_read(reading(&all), read).await;
+        }
+        // Clients read a single key as the first one with that prefix, so the permission for that key is enough.
+        let key = Keys::One(prefix);
+        let mut found = self.guard_read(reading(&key), read).await?;
+        if self.is_enabled() && self.permits(&self.authorize(reading(&key)).await?, reading(&all)).is_err() {
+            found.pairs.retain(|pair| key.contains(&pair.key));
+            found.more = false;
+        }
+        Ok(found)
+    }
+
+    async fn pairs_at(
+        self,
+        context: Context,
+        prefix: Bytes,
+        after: Option<Bytes>,
+        at: Revision,
+    ) -> StoreResult<Pairs> {
+        let keys = keys_with_prefix(&prefix);
+        if self.with_store(|store| store.auth().is_used()) == Some(true) {
+            // The read itself does not need the leader.
+            self.catch_up().await?;
+        }
+        self.guard_read(reading(&keys), self.node().pairs_at(context, prefix, after, at)).await
+    }
+
+    async fn find(self, context: Context, read: Read, how: Consistency) -> StoreResult<Answer> {
+        self.guard_read(reading(&read.keys.clone()), self.node().find(context, read, how)).await
+    }
+
+    async fn execute(self, _: Context, command: Command) -> StoreResult<Answer> {
+        let caller = match (self.authorize(Requirement::Command(&command)).await, &command) {
+            (_, Command::Auth(_)) => {
+                return Err(NodeError::Invalid("use the call `auth` to change users".to_owned()));
+            }
+            // etcd reports an invalid request first.
+            (Err(denied), Command::Do(operation)) => {
+                return operation.check().map_or_else(|why| Ok(Err(why)), |()| Err(denied));
+            }
+            (caller, _) => caller?,
+        };
+        let audited = self.audited(|| Some(command.clone()));
+        let result = self.lift(self.0.node.execute_as(&caller, command).await);
+        if let Some(command) = audited {
+            audit::record_command(&self.0.client, &caller, &command, &result);
+        }
+        result
+    }
+
+    async fn events(
+        self,
+        _: Context,
+        keys: Keys,
+        from: Option<Revision>,
+        within_ms: u64,
+    ) -> StoreResult<Events> {
+        let caller = self.authorize(reading(&keys)).await?;
+        self.lift(self.0.node.events_as(caller, keys, from, within_ms).await)
+    }
+
+    async fn renew(self, context: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
+        if self.is_enabled() {
+            // A renewal is not in the log.
+            self.catch_up().await?;
+        }
+        self.authorize(Requirement::Leases(Access::Write, &leases)).await?;
+        self.node().renew(context, leases).await
+    }
+
+    async fn remaining(self, context: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError> {
+        self.guard_read(Requirement::Login, self.node().remaining(context, lease)).await
+    }
+
+    async fn leases(self, context: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
+        self.authorize(Requirement::Login).await?;
+        let leases = self.node().leases(context).await?;
+        self.authorize(Requirement::AllLeases).await?;
+        Ok(leases)
+    }
+
+    async fn backup(
+        self,
+        context: Context,
+        next: Option<(u64, u64)>,
+    ) -> Result<Option<BackupPart>, NodeError> {
+        let part = self.guard_read(Requirement::Root, self.node().backup(context, next)).await;
+        if next.is_none() {
+            audit::record(
+                &self.0.client,
+                &self.authorize(Requirement::Root).await?,
+                "back up the store",
+                &part,
+            );
+        }
+        part
+    }
+
+    async fn snapshot(self, context: Context) -> Result<Index, NodeError> {
+        self.authorize(Requirement::Root).await?;
+        self.node().snapshot(context).await
+    }
+
+    async fn transfer(self, context: Context, to: Option<Server>) -> Result<Server, NodeError> {
+        self.as_root("transfer leadership".to_owned(), self.node().transfer(context, to)).await
+    }
+
+    async fn join(
+        self,
+        context: Context,
+        server: Server,
+        address: Option<String>,
+        instead_of: Option<Server>,
+    ) -> Result<(), NodeError> {
+        // Without TLS, a new server cannot prove who it is. `etcdctl member add` has authorized this one.
+        let announced = address.as_ref().and_then(|address| self.0.node.announcements().added_at(address));
+        let join = self.node().join(context, server, address, instead_of);
+        match instead_of {
+            None if announced == Some(server) && self.0.node.0.tls.is_none() => join.await,
+            None => self.as_root(format!("add server {server}"), join).await,
+            Some(old) => self.as_root(format!("replace server {old} with {server}"), join).await,
+        }
+    }
+
+    async fn leave(self, context: Context, server: Server) -> Result<(), NodeError> {
+        self.as_root(format!("remove server {server}"), self.node().leave(context, server)).await
+    }
+
+    async fn may_stop(self, context: Context, server: Server) -> Result<Option<String>, NodeError> {
+        self.authorize(Requirement::Root).await?;
+        self.node().may_stop(context, server).await
+    }
+
+    async fn bootstrap(self, context: Context, without: Vec<Server>) -> Result<(), NodeError> {
+        self.authorize(Requirement::Root).await?;
+        self.node().bootstrap(context, without).await
+    }
+
+    async fn finalize_upgrade(self, context: Context) -> Result<bool, NodeError> {
+        self.authorize(Requirement::Root).await?;
+        self.node().finalize_upgrade(context).await
+    }
+
+    async fn join_token(self, context: Context, seconds: u64) -> Result<JoinToken, NodeError> {
+        self.as_root("create a join token".to_owned(), self.node().join_token(context, seconds)).await
+    }
+
+    async fn auth(self, _: Context, request: AuthRequest) -> Result<AuthResponse, NodeError> {
+        self.manage(request).await
+    }
+
+    async fn status(self, context: Context) -> NodeStatus {
+        self.node().status(context).await
+    }
+
+    async fn checks(self, context: Context) -> Vec<Check> {
+        self.node().checks(context).await
+    }
+
+    async fn etcd_address(self, context: Context) -> Option<String> {
+        self.node().etcd_address(context).await
+    }
+
+    async fn known_commands(self, context: Context) -> u32 {
+        self.node().known_commands(context).await
+    }
+
+    async fn lease(self, context: Context) -> Lease {
+        let lease = self.node().lease(context).await;
+        if self.is_enabled() && self.authorize(Requirement::Login).await.is_ok() {
+            self.0.client_ids.borrow_mut().insert(lease.client_id);
+        }
+        lease
+    }
+
+    async fn give_back(self, context: Context, lease: Lease) {
+        // Returning another client's ID would give it two owners.
+        if self.0.client_ids.borrow_mut().remove(&lease.client_id) || !self.is_enabled() {
+            self.node().give_back(context, lease).await;
+        }
+    }
+}
+
+/// This protocol is the labs', and has no error for a denial. The operation fails, and the client can ask why.
+impl Handlers for Session {
+    async fn request(&self, request: Request) -> Response {
+        let (server, key) = (&self.0.node.0.server, Keys::One(request.call.key().into()));
+        // Only the log can tell whether a write is a retry of one that was allowed.
+        let is_get = request.call.is_get();
+        let caller = match self.authorize(if is_get { reading(&key) } else { Requirement::Login }).await {
+            Ok(caller) => caller,
+            Err(NodeError::NoLeader | NodeError::Removed) => {
+                return server.refuse(&request, None, KvRefusal::NoQuorum);
+            }
+            Err(_) => {
+                return Response::Done(if is_get { KvOutcome::Failed {} } else { KvOutcome::Unknown {} });
+            }
+        };
+        let action = self.audited(|| audit::describe_call(&request.call));
+        let response = server.request_as(&caller, request).await;
+        match (&response, action) {
+            (Response::Done(outcome), Some(action)) => {
+                audit::record_outcome(&self.0.client, &caller, &action, Ok(outcome));
+            }
+            (Response::Refused { taken: true, .. }, Some(action)) => {
+                audit::record_outcome(&self.0.client, &caller, &action, Err(&NodeError::Unknown));
+            }
+            _ => {}
+        }
+        response
+    }
+
+    async fn forward(&self, from: Server, request: Request) -> Response {
+        self.0.node.0.server.forward(from, request).await
+    }
+
+    fn server_join(&self, server: Server) {
+        self.0.node.0.server.server_join(server);
+    }
+
+    fn status(&self) -> Status {
+        Handlers::status(&self.0.node.0.server)
+    }
+}

@@ -1,0 +1,167 @@
+//! A client's view of the server: establishes who the client is, and checks its permissions.
+
+use crate::access::audit;
+use crate::requests::engine::Backend;
+use crate::requests::node_service::{CONFIRMATION_TIMEOUT, NodeService};
+use kv_cluster::auth::{Channel, Client, Credentials};
+use kv_cluster::protocol::NodeError;
+use kv_store::Store;
+use kv_store::auth::{Auth, AuthError, Caller, Requirement};
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+/// The server, restricted to what one client may do. Clones share the same session.
+#[derive(Clone)]
+pub(crate) struct Session(pub(crate) Rc<State>);
+
+pub(crate) struct State {
+    pub(crate) node: NodeService,
+    pub(crate) client: Client,
+    /// Whether the client is too old to decode [`NodeError::Auth`].
+    is_legacy: bool,
+    /// The user whose credentials have been verified.
+    login: OnceCell<Caller>,
+    /// The client IDs that were assigned in this session.
+    pub(super) client_ids: RefCell<BTreeSet<u32>>,
+}
+
+impl Session {
+    pub(crate) fn new(node: NodeService, client: Client, is_legacy: bool) -> Session {
+        Session(Rc::new(State {
+            node,
+            client,
+            is_legacy,
+            login: OnceCell::new(),
+            client_ids: RefCell::default(),
+        }))
+    }
+
+    /// Returns the server itself, which checks nothing.
+    pub(super) fn node(&self) -> NodeService {
+        self.0.node.clone()
+    }
+
+    /// Calls `f` with this server's store. Returns `None` for the lab service, which has no users.
+    pub(super) fn with_store<T>(&self, f: impl FnOnce(&Store) -> T) -> Option<T> {
+        let Backend::Store(server) = &self.0.node.0.server.backend else { return None };
+        Some(server.replica.with_machine(|machine| f(&machine.store.store)))
+    }
+
+    fn with_auth<T>(&self, f: impl FnOnce(&Auth) -> T) -> Option<T> {
+        self.with_store(|store| f(store.auth()))
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        self.with_auth(|auth| auth.enabled) == Some(true)
+    }
+
+    /// Waits until this server has executed everything that was committed before this call.
+    pub(crate) async fn catch_up(&self) -> Result<(), NodeError> {
+        let end = self.0.node.0.host.now() + CONFIRMATION_TIMEOUT;
+        self.0.node.store()?.replica.catch_up(end).await.map_err(|_| NodeError::NoLeader)
+    }
+
+    /// Like [`catch_up`](Self::catch_up), but does not wait for an election.
+    async fn refresh(&self) -> Result<(), NodeError> {
+        let server = &self.0.node.0.server;
+        match server.backend {
+            Backend::Lab(_) => Ok(()),
+            Backend::Store(_) if server.raft().state().leader_id.is_none() => Err(NodeError::NoLeader),
+            Backend::Store(_) => self.catch_up().await,
+        }
+    }
+
+    async fn identify(&self) -> Result<Caller, AuthError> {
+        let State { node, client, login, .. } = &*self.0;
+        if client.credentials.is_some()
+            && self.with_auth(|auth| auth.is_used() && !auth.enabled) == Some(true)
+        {
+            // Authentication may have just been enabled through another server.
+            let _ = self.refresh().await;
+        }
+        let is_enabled = self.is_enabled();
+        let Some(credentials) = client.credentials.as_ref().filter(|_| is_enabled) else {
+            return match &client.channel {
+                Channel::Server => Ok(Caller::Server),
+                Channel::Certificate(name) => {
+                    Ok(Caller::User { name: name.clone(), password_revision: None })
+                }
+                Channel::NoCertificate if !is_enabled => Err(AuthError::CertificateRequired),
+                Channel::NoCertificate | Channel::Plain => Ok(Caller::Anonymous),
+            };
+        };
+        if let Some(caller) = login.get() {
+            return Ok(caller.clone());
+        }
+        let logins = &node.0.logins;
+        let caller = match credentials {
+            Credentials::Token(token) => self
+                .with_auth(|auth| logins.verify_token(auth, &token.0))
+                .unwrap_or(Err(AuthError::InvalidToken))?,
+            Credentials::Password(name, password) => {
+                let user = self.with_auth(|auth| auth.users.get(name).cloned()).flatten();
+                // An unknown name may be a password that was typed into the wrong field.
+                let shown = if user.is_some() { name } else { "(unknown)" };
+                let verified =
+                    logins.verify_password(client.address.map(|at| at.ip()), name, user, &password.0).await;
+                verified.inspect_err(|why| audit::failed_login(client, shown, *why))?
+            }
+        };
+        Ok(login.get_or_init(|| caller).clone())
+    }
+
+    pub(super) fn permits(&self, caller: &Caller, requirement: Requirement<'_>) -> Result<(), AuthError> {
+        self.with_store(|store| store.authorize(caller, requirement)).unwrap_or(Ok(()))
+    }
+
+    /// Returns the caller if it meets a requirement. A refusal is always based on the latest state of the cluster.
+    pub(crate) async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+        let version = self.with_auth(Auth::version);
+        let mut caller = match self.identify().await {
+            Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),
+            refused => refused,
+        };
+        self.refresh().await?;
+        if self.with_auth(Auth::version) != version {
+            caller = self.identify().await;
+        }
+        let caller = caller.map_err(|why| self.error(why))?;
+        if let Err(why) = self.permits(&caller, requirement) {
+            if self.0.node.0.settings.audit {
+                audit::denied(&self.0.client, &caller, requirement, why);
+            }
+            return Err(self.error(why));
+        }
+        Ok(caller)
+    }
+
+    /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a success is also based on the
+    /// latest state.
+    pub(crate) async fn authorize_latest(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+        if self.0.client.channel != Channel::Server || self.0.client.credentials.is_some() {
+            self.refresh().await?;
+        }
+        self.authorize(requirement).await
+    }
+
+    /// Runs a read. If users or roles change while it waits for the leader, it is authorized again.
+    pub(super) async fn guard_read<T>(
+        &self,
+        requirement: Requirement<'_>,
+        read: impl Future<Output = Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        self.authorize(requirement).await?;
+        let version = self.with_auth(Auth::version);
+        let result = read.await;
+        if self.with_auth(Auth::version) != version {
+            self.authorize(requirement).await?;
+        }
+        result
+    }
+
+    /// Returns an error that this client can decode.
+    pub(super) fn error(&self, why: AuthError) -> NodeError {
+        if self.0.is_legacy { NodeError::Invalid(why.to_string()) } else { why.into() }
+    }
+}

@@ -1,0 +1,101 @@
+//! Login tokens. They are signed with a replicated key, so every server accepts them, and a login is not a write.
+//!
+//! A token is valid for an hour. After that, a server keeps accepting it as long as it is in use there, because some etcd
+//! clients rely on that and never log in again.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hmac_sha256::HMAC;
+use kv_store::auth::{Auth, AuthError, Caller, Secret};
+use labrpc::{decode, encode};
+use std::collections::HashMap;
+use std::time::Duration;
+
+const LIFETIME: Duration = Duration::from_secs(3_600);
+/// How long a token remains valid after its last use. etcd has the same default.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The tokens that are in use on this server. Times are measured from the Unix epoch.
+#[derive(Default)]
+pub(super) struct Tokens {
+    /// The key with which they were verified.
+    key: Secret<kv_store::Bytes>,
+    /// The caller and the last use of each token.
+    in_use: HashMap<String, (Caller, Duration)>,
+    last_cleanup: Duration,
+}
+
+pub(super) fn issue(auth: &Auth, caller: &Caller, now: Duration) -> Secret<String> {
+    let claims = encode(&(caller, (now + LIFETIME).as_secs()));
+    Secret(URL_SAFE_NO_PAD.encode([&HMAC::mac(&claims, &auth.token_key.0)[..], &claims].concat()))
+}
+
+impl Tokens {
+    /// Returns the caller to whom a token was issued. The store checks whether that login is still valid.
+    pub(super) fn verify(&mut self, auth: &Auth, token: &str, now: Duration) -> Result<Caller, AuthError> {
+        let is_recent = |last_use: Duration| now.saturating_sub(last_use) < IDLE_TIMEOUT;
+        if self.key != auth.token_key {
+            *self = Tokens { key: auth.token_key.clone(), ..Tokens::default() };
+        }
+        if !is_recent(self.last_cleanup) {
+            self.in_use.retain(|_, (_, last_use)| is_recent(*last_use));
+            self.last_cleanup = now;
+        }
+        if let Some((caller, last_use)) =
+            self.in_use.get_mut(token).filter(|(_, last_use)| is_recent(*last_use))
+        {
+            *last_use = now;
+            return Ok(caller.clone());
+        }
+        let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
+        let signed = bytes.split_first_chunk();
+        let signed =
+            signed.filter(|(mac, claims)| !self.key.0.is_empty() && HMAC::verify(claims, &self.key.0, mac));
+        let claims: Option<(Caller, u64)> = signed.and_then(|(_, claims)| decode(claims).ok());
+        let (caller, _) =
+            claims.filter(|(_, expiry)| now.as_secs() < *expiry).ok_or(AuthError::InvalidToken)?;
+        self.in_use.insert(token.to_owned(), (caller.clone(), now));
+        Ok(caller)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_key(key: &str) -> Auth {
+        Auth { token_key: Secret(key.into()), ..Auth::default() }
+    }
+
+    fn ann() -> Caller {
+        Caller::User { name: "ann".to_owned(), password_revision: Some(2) }
+    }
+
+    #[test]
+    fn a_token_outlives_its_hour_only_while_it_is_used() {
+        let (auth, minutes) = (with_key("key"), |count: u64| Duration::from_secs(60 * count));
+        let (Secret(token), mut tokens) = (issue(&auth, &ann(), minutes(0)), Tokens::default());
+        for now in [59, 63, 67] {
+            assert_eq!(tokens.verify(&auth, &token, minutes(now)), Ok(ann()));
+        }
+        assert!(Tokens::default().verify(&auth, &token, minutes(67)).is_err());
+        assert!(tokens.verify(&auth, &token, minutes(73)).is_err());
+    }
+
+    #[test]
+    fn only_unchanged_tokens_signed_with_the_current_key_are_valid() {
+        let (auth, now, mut tokens) = (with_key("key"), Duration::ZERO, Tokens::default());
+        let Secret(token) = issue(&auth, &ann(), now);
+        for place in 0..token.len() {
+            let other = if &token[place..=place] == "A" { "B" } else { "A" };
+            for changed in [token[..place].to_owned(), [&token[..place], other, &token[place + 1..]].concat()]
+            {
+                assert!(tokens.verify(&auth, &changed, now).is_err(), "{changed}");
+            }
+        }
+        assert!(tokens.verify(&auth, &token, now).is_ok());
+        assert!(tokens.verify(&with_key("next"), &token, now).is_err());
+        // A backup has an empty key, which everybody knows.
+        assert!(tokens.verify(&with_key(""), &issue(&with_key(""), &ann(), now).0, now).is_err());
+    }
+}

@@ -1,0 +1,146 @@
+//! etcd's Auth service.
+
+use crate::etcd::convert::{keys, permission, permission_message};
+use crate::etcd::exchange::{RequestStream, ResponseStream, unary};
+use crate::etcd::messages::{
+    AuthNameRequest, AuthResponse as Header, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
+    AuthRoleRequest, AuthRoleRevokePermissionRequest, AuthRolesResponse, AuthStatusResponse,
+    AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserGrantRoleRequest, AuthUserRevokeRoleRequest,
+    AuthUsersResponse, AuthenticateRequest, AuthenticateResponse,
+};
+use crate::etcd::node::{Node, ServerContext};
+use crate::etcd::status::{Code, Status};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
+use kv_store::auth::{Auth, AuthChange, AuthError, Requirement, Secret};
+use labrpc::context;
+
+impl<N: Node> ServerContext<N> {
+    /// Handles a method of the Auth service.
+    pub(crate) async fn auth(
+        &self,
+        method: &str,
+        mut requests: impl RequestStream,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
+        let header = || self.current_header();
+        match method {
+            "Authenticate" => unary(requests, responses, async |login| self.authenticate(login).await).await,
+            "AuthStatus" => {
+                let (revision, enabled) = self.read_auth(Requirement::Root, Auth::version).await?;
+                responses.send(AuthStatusResponse { header: header(), enabled, authRevision: revision }).await
+            }
+            "UserList" => {
+                let users =
+                    self.read_auth(Requirement::Root, |auth| auth.users.keys().cloned().collect()).await?;
+                responses.send(AuthUsersResponse { header: header(), users }).await
+            }
+            "RoleList" => {
+                let roles =
+                    self.read_auth(Requirement::Root, |auth| auth.roles.keys().cloned().collect()).await?;
+                responses.send(AuthRolesResponse { header: header(), roles }).await
+            }
+            "UserGet" => {
+                let AuthNameRequest { name } = requests.next().await?.unwrap_or_default();
+                let user = self
+                    .read_auth(Requirement::RootOrUser(&name), |auth| auth.users.get(&name).cloned())
+                    .await?;
+                let roles = user.ok_or(AuthError::UserNotFound)?.roles.into_iter().collect();
+                responses.send(AuthRolesResponse { header: header(), roles }).await
+            }
+            "RoleGet" => {
+                let AuthRoleRequest { role } = requests.next().await?.unwrap_or_default();
+                let found = self
+                    .read_auth(Requirement::RootOrRole(&role), |auth| auth.roles.get(&role).cloned())
+                    .await?;
+                let perm = found.ok_or(AuthError::RoleNotFound)?.iter().map(permission_message).collect();
+                responses.send(AuthRoleGetResponse { header: header(), perm }).await
+            }
+            _ => {
+                self.authorize(Requirement::Root).await?;
+                self.node.clone().auth(context(), change(method, requests).await?).await?;
+                responses.send(Header { header: header() }).await
+            }
+        }
+    }
+
+    async fn read_auth<T>(
+        &self,
+        requirement: Requirement<'_>,
+        read: impl FnOnce(&Auth) -> T,
+    ) -> Result<T, Status> {
+        self.catch_up().await?;
+        self.authorize(requirement).await?;
+        self.with_store(|store| read(store.auth()))
+    }
+
+    async fn authenticate(&self, login: AuthenticateRequest) -> Result<AuthenticateResponse, Status> {
+        let node = self.node.with_credentials(Credentials::Password(login.name, Secret(login.password)));
+        let AuthResponse::Token(Secret(token)) = node.auth(context(), AuthRequest::Login).await? else {
+            return Err(AuthError::LoginFailed.into());
+        };
+        Ok(AuthenticateResponse { header: self.current_header(), token })
+    }
+}
+
+/// Reads the request of a method that changes users or roles.
+async fn change(method: &str, mut requests: impl RequestStream) -> Result<AuthRequest, Status> {
+    macro_rules! request {
+        () => {
+            requests.next().await?.unwrap_or_default()
+        };
+    }
+    Ok(AuthRequest::Change(match method {
+        "AuthEnable" => return Ok(AuthRequest::Enable),
+        "AuthDisable" => AuthChange::Disable,
+        "UserAdd" => {
+            let AuthUserAddRequest { name, password, options } = request!();
+            let has_password = options.is_none_or(|options| !options.no_password);
+            return Ok(AuthRequest::AddUser(name, has_password.then_some(Secret(password))));
+        }
+        "UserChangePassword" => match request!() {
+            AuthUserChangePasswordRequest { name, password, .. } if !password.is_empty() => {
+                return Ok(AuthRequest::SetPassword(name, Secret(password)));
+            }
+            AuthUserChangePasswordRequest { name, hashedPassword: hash, .. } => {
+                let hash = STANDARD.decode(hash).map_err(|_| AuthError::NoPassword)?;
+                AuthChange::SetPassword { user: name, hash: Secret(hash.into()) }
+            }
+        },
+        "UserDelete" => {
+            let AuthNameRequest { name } = request!();
+            AuthChange::DeleteUser { user: name }
+        }
+        "UserGrantRole" => {
+            let AuthUserGrantRoleRequest { user, role } = request!();
+            AuthChange::GrantRole { user, role }
+        }
+        "UserRevokeRole" => {
+            let AuthUserRevokeRoleRequest { name, role } = request!();
+            AuthChange::RevokeRole { user: name, role }
+        }
+        "RoleAdd" => {
+            let AuthNameRequest { name } = request!();
+            AuthChange::AddRole { role: name }
+        }
+        "RoleDelete" => {
+            let AuthRoleRequest { role } = request!();
+            AuthChange::DeleteRole { role }
+        }
+        "RoleGrantPermission" => {
+            let AuthRoleGrantPermissionRequest { name, perm } = request!();
+            let given = perm.as_ref().and_then(permission);
+            let permission = given.ok_or(Status::invalid("etcdserver: permission not given"))?;
+            AuthChange::GrantPermission { role: name, permission }
+        }
+        "RoleRevokePermission" => {
+            let AuthRoleRevokePermissionRequest { role, key, range_end } = request!();
+            AuthChange::RevokePermission { role, keys: keys(&key, &range_end) }
+        }
+        _ => {
+            let why = format!("unknown method {method} for service etcdserverpb.Auth");
+            return Err(Status::new(Code::Unimplemented, why));
+        }
+    }))
+}

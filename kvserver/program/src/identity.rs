@@ -1,0 +1,200 @@
+//! The identity of a server that manages its own certificates: it founds a cluster, or joins one with a token.
+//!
+//! Invariant: the directory with the identity appears complete or not at all, and a token is used only without it.
+
+use crate::Failure;
+use crate::settings::{IDENTITY_FILE, Settings, values};
+use kv_cluster::certificates::{self, Holder, current_year, write_new};
+use kv_cluster::join::{Enrollment, JoinToken};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The port for servers and `kv` if no address is set.
+const DEFAULT_PORT: u16 = 7001;
+/// How long to try the servers of the cluster. One may still be starting.
+const ENROLLMENT_TIMEOUT: Duration = Duration::from_secs(30);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(86_400);
+
+/// Creates this server's identity. `settings` must have been checked.
+pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
+    let folder = settings.identity_folder();
+    let failed = |why: io::Error| {
+        Failure::failed(format!("cannot store the certificates in {}: {why}", folder.display()))
+    };
+    let part = folder.with_extension("part");
+    // This comes first, so that an unusable directory does not use up the token.
+    create_private_folder(&part).map_err(failed)?;
+    let (mut id, mut name) = (settings.text("id").to_owned(), settings.text("cluster.name").to_owned());
+    let mut address = settings.text("cluster.address").to_owned();
+    if let Ok(token) = settings.text("cluster.token").parse() {
+        let enrolled = enroll(&token, &values::split_list(settings.text("cluster.join")));
+        let (enrollment, own) = enrolled.inspect_err(|_| drop(fs::remove_dir(&part)))?;
+        write_new(&part.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(failed)?;
+        write_new(&part.join("ca.pem"), &enrollment.authority, false).map_err(failed)?;
+        (id, name) = (enrollment.server.to_string(), enrollment.cluster);
+        if address.is_empty() {
+            address = SocketAddr::new(own, DEFAULT_PORT).to_string();
+        }
+    } else {
+        certificates::make(&part, &[], current_year()).map_err(failed)?;
+    }
+    let id = values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
+    // JSON strings are valid YAML. Without `join`, a restart before the first contact would found a new cluster.
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let cluster = [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
+    let cluster = cluster.iter().filter(|(_, value)| !value.is_empty());
+    let cluster: String = cluster.map(|(name, value)| format!("  {name}: {}\n", quoted(value))).collect();
+    write_new(&part.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false).map_err(failed)?;
+    let sync = |folder: &Path| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
+    let data = folder.parent().unwrap_or(&folder);
+    sync(&part).and_then(|()| fs::rename(&part, &folder)).and_then(|()| sync(data)).map_err(failed)
+}
+
+fn create_private_folder(folder: &Path) -> io::Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
+    }
+    folder.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.create(folder)
+}
+
+/// Presents the token to each server in turn until one accepts it.
+fn enroll(token: &JoinToken, servers: &[String]) -> Result<(Enrollment, IpAddr), Failure> {
+    let mut attempt = [0; 16];
+    getrandom::fill(&mut attempt)
+        .map_err(|why| Failure::failed(format!("cannot generate random numbers: {why}")))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|why| Failure::failed(format!("cannot start the runtime: {why}")))?.block_on(async {
+        let end = Instant::now() + ENROLLMENT_TIMEOUT;
+        loop {
+            let (mut reasons, mut is_final) = (Vec::new(), true);
+            for server in servers {
+                let enrolled = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt)).await;
+                match enrolled.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+                    Ok(enrolled) => return Ok(enrolled),
+                    Err(why) => {
+                        is_final &= why.kind() == ErrorKind::PermissionDenied;
+                        reasons.push(format!("cannot join through {server}: {why}"));
+                    }
+                }
+            }
+            if is_final {
+                return Err(Failure::usage(reasons));
+            }
+            if Instant::now() >= end {
+                return Err(Failure(1, reasons));
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    })
+}
+
+/// The certificates that a server issues to itself.
+pub(crate) struct Certificates {
+    folder: PathBuf,
+    /// The server, and the administrator who runs `kv` on its machine.
+    holders: [Holder; 2],
+}
+
+impl Certificates {
+    pub(crate) fn new(settings: &Settings) -> Certificates {
+        let names = ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"];
+        let hosts = names
+            .iter()
+            .filter_map(|name| Some(settings.text(name).rsplit_once(':')?.0.trim_matches(['[', ']'])));
+        let hosts = hosts.filter(|host| !["0.0.0.0", "::"].contains(host)).chain(["localhost", "127.0.0.1"]);
+        let mut hosts: Vec<String> =
+            hosts.map(str::to_owned).chain(values::split_list(settings.text("api.hosts"))).collect();
+        hosts.sort();
+        hosts.dedup();
+        let server = Holder { name: settings.text("id").to_owned(), server: true, hosts };
+        let root = Holder { name: "root".to_owned(), server: false, hosts: Vec::new() };
+        Certificates { folder: settings.identity_folder(), holders: [server, root] }
+    }
+
+    /// Issues the certificates that are missing, have other host names, or are from an earlier year.
+    pub(crate) fn update(&self, year: i32) -> io::Result<()> {
+        let Certificates { folder, holders } = self;
+        if certificates::is_due(&folder.join("ca.pem"), year)? {
+            certificates::renew_authority(folder, year)?;
+        }
+        for holder in holders {
+            let (file, one) = (folder.join(format!("{}.pem", holder.name)), std::slice::from_ref(holder));
+            if !folder.join(format!("{}-key.pem", holder.name)).exists() {
+                certificates::make(folder, one, year)?;
+            } else if !file.exists()
+                || certificates::is_due(&file, year)?
+                || !certificates::holders(folder)?.contains(holder)
+            {
+                certificates::renew(folder, one, year)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Updates the certificates now, and then every day. New connections use them without a restart.
+    pub(crate) fn keep_current(self) -> Result<(), Failure> {
+        let failed = |why| Failure::failed(format!("cannot issue this server's certificates: {why}"));
+        self.update(current_year()).map_err(failed)?;
+        let renew = move || {
+            loop {
+                thread::sleep(RENEWAL_INTERVAL);
+                if let Err(why) = self.update(current_year()) {
+                    tracing::warn!("cannot renew the certificates: {why}. Retrying tomorrow");
+                }
+            }
+        };
+        thread::Builder::new().name("certificates".to_owned()).spawn(renew).map(drop).map_err(failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kv_cluster::{Files, Tls};
+
+    #[test]
+    fn certificates_are_renewed_every_year_and_for_new_names() {
+        let (folder, year) = (tempfile::tempdir().expect("a directory"), current_year());
+        let file = |name: &str| folder.path().join(name);
+        let holder = |name: &str, host: &str| Holder {
+            name: name.to_owned(),
+            server: true,
+            hosts: vec![host.to_owned()],
+        };
+        let update = |host, year| {
+            let own = Certificates {
+                folder: folder.path().to_owned(),
+                holders: [holder("s1", host), holder("s2", "b")],
+            };
+            own.update(year).expect("the files are usable");
+            fs::read(file("s1.pem")).expect("the certificate exists")
+        };
+        let open = |authority| {
+            Tls::open(Files {
+                authority: file(authority),
+                certificate: file("s1.pem"),
+                key: file("s1-key.pem"),
+            })
+        };
+        certificates::make(folder.path(), &[], year - 1).expect("the directory is writable");
+        fs::copy(file("ca.pem"), file("old-ca")).expect("the authority exists");
+        let (first, before) = (update("a", year - 1), open("ca.pem").expect("valid files").expiry());
+        assert_eq!(update("a", year - 1), first);
+        let (renewed, after) = (update("a", year), open("ca.pem").expect("valid files").expiry());
+        assert!(after.certificate > before.certificate && after.authority > before.authority);
+        // Other servers renew their copy of the authority on another day.
+        open("old-ca").expect("valid files").check_server("s1").expect("the old copy is enough");
+        assert_ne!(update("10.0.0.1", year), renewed);
+    }
+}

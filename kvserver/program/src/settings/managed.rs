@@ -1,0 +1,106 @@
+//! The settings of a server that manages its own certificates. Its [identity](crate::identity) provides defaults.
+
+use super::{Origin, Settings, file};
+use kv_cluster::join::JoinToken;
+use std::path::{Path, PathBuf};
+
+/// The settings that were fixed when the identity was created.
+pub(crate) const IDENTITY_FILE: &str = "identity.yaml";
+
+/// The settings that such a server derives itself.
+const DERIVED: [&str; 5] =
+    ["cluster.nodes", "security.authority", "security.authority-key", "security.certificate", "security.key"];
+
+impl Settings {
+    /// Returns the directory with the server's identity and certificates.
+    pub(crate) fn identity_folder(&self) -> PathBuf {
+        Path::new(self.text("storage.data")).join("tls")
+    }
+
+    fn is_set(&self, name: &str) -> bool {
+        *self.origin(name) != Origin::Default
+    }
+
+    pub(crate) fn has_identity(&self) -> bool {
+        self.has_identity
+    }
+
+    /// Whether the server must create its identity when it starts.
+    pub(crate) fn needs_identity(&self) -> bool {
+        !self.has_identity() && (self.is_set("cluster.token") || self.is_on("security.auto"))
+    }
+
+    /// Fills in what follows from the identity and from `cluster.address`.
+    pub(super) fn complete(&mut self) -> Result<(), Vec<String>> {
+        let (folder, explicit) = (self.identity_folder(), DERIVED.into_iter().find(|name| self.is_set(name)));
+        let path = folder.join(IDENTITY_FILE);
+        if explicit.is_none() && path.exists() {
+            for (setting, line, text) in file::load(&path)? {
+                if !self.is_set(setting.name) {
+                    self.values.insert(setting.name, (text, Origin::File(path.clone(), line)));
+                } else if setting.name == "id" {
+                    let is_same =
+                        kv_cluster::parse_server_id(self.text("id")) == kv_cluster::parse_server_id(&text);
+                    if !is_same {
+                        let (origin, path) = (self.origin("id"), path.display());
+                        return Err(vec![format!(
+                            "{origin}: this server is {text}, as {path} records. Remove the ID"
+                        )]);
+                    }
+                    self.values.insert("id", (text, Origin::File(path.clone(), line)));
+                }
+            }
+            let id = self.text("id");
+            let files =
+                ["ca.pem".to_owned(), "ca-key.pem".to_owned(), format!("{id}.pem"), format!("{id}-key.pem")];
+            for (name, file) in DERIVED[1..].iter().zip(files) {
+                let text = folder.join(file).to_string_lossy().into_owned();
+                self.values.insert(name, (text, Origin::File(path.clone(), 1)));
+            }
+            self.has_identity = true;
+        }
+        if let Some(why) = self.conflict(explicit) {
+            return Err(vec![why]);
+        }
+        if !self.is_set("cluster.nodes")
+            && (self.is_set("cluster.address") || self.has_identity() || self.needs_identity())
+        {
+            let node =
+                format!("{}={}", self.text_or("id", "s1"), self.text_or("cluster.address", "127.0.0.1:7001"));
+            self.values.insert("cluster.nodes", (node, self.origin("cluster.address").clone()));
+        }
+        Ok(())
+    }
+
+    /// Returns why the settings contradict each other. `explicit` is a derived setting that has been set.
+    fn conflict(&self, explicit: Option<&str>) -> Option<String> {
+        if self.is_set("cluster.address") && self.is_set("cluster.nodes") {
+            return Some("cluster.address and cluster.nodes are both set. Remove one of them".to_owned());
+        }
+        if !self.needs_identity() {
+            return None;
+        }
+        let (has_token, joins) = (self.is_set("cluster.token"), self.is_set("cluster.join"));
+        Some(match (explicit, self.text("cluster.token").parse::<JoinToken>()) {
+            (Some(name), _) => format!(
+                "{}: {name} cannot be combined with security.auto or cluster.token. Remove it; cluster.address sets this \
+                 server's address",
+                self.origin(name)
+            ),
+            (_, Err(why)) if has_token => format!("{}: {why}", self.origin("cluster.token")),
+            _ if has_token && !joins => {
+                "cluster.join is missing. Set it to the address of a running server".to_owned()
+            }
+            _ if has_token && self.is_set("id") => {
+                format!(
+                    "{}: the cluster assigns the ID of a server that joins with a token. Remove it",
+                    self.origin("id")
+                )
+            }
+            _ if joins && !has_token => {
+                "cluster.token is missing. Create a token with `kv cluster token`".to_owned()
+            }
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,332 @@
+//! Walks through every route and call without a login, with too few rights, and with enough.
+//!
+//! `KEY` stands for a key, `KEY64` for the same in base64. A refusal must be the same whether or not that key exists.
+
+use crate::cluster::Program;
+use crate::{kvserver, wait_for};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kv_cluster::auth::{AuthRequest, Credentials};
+use kv_cluster::protocol::{Consistency::Strong, Lease};
+use kv_cluster::{Cluster, Options};
+use kv_store::auth::Secret;
+use kv_store::{Command, Delete, Keys, Operation, Read as ReadKeys};
+use kvclient::Patience;
+use labrpc::context;
+use labrpc::process::free_addresses;
+use raftlab_types::{KvCall, Server};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+/// The least that a request needs.
+#[derive(Clone, Copy, PartialEq)]
+enum Needs {
+    Nothing,
+    Login,
+    /// Access to the keys.
+    Key,
+    Root,
+}
+use Needs::{Key, Login, Nothing, Root};
+
+/// Lease 7 holds the key `web/a`. Requests that change the users come last.
+#[rustfmt::skip]
+const HTTP: &[(Needs, &str, &str)] = &[
+    (Nothing, "GET /", ""), (Nothing, "GET /openapi.json", ""), (Nothing, "GET /metrics", ""), (Nothing, "GET /health", ""),
+    (Nothing, "GET /livez", ""), (Nothing, "GET /readyz", ""), (Nothing, "GET /cluster/status", ""),
+    (Nothing, "GET /admin/status", ""), (Nothing, "GET /cluster/leader", ""), (Nothing, "GET /cluster/peers", ""),
+    (Key, "GET /kv/KEY", ""), (Key, "GET /kv/KEY?consistency=stale", ""), (Key, "GET /kv?prefix=KEY", ""),
+    (Key, "GET /kv/?prefix=KEY&limit=1", ""), (Key, "GET /pairs?key=KEY&revision=2", ""), (Key, "GET /watch?key=KEY&revision=1", ""),
+    (Key, "GET /export?prefix=KEY", ""), (Key, "POST /import", r#"{"KEY":"1"}"#), (Key, "POST /import", r#"{"KEY":""}"#),
+    (Key, "PUT /kv/KEY", "1"), (Key, "PUT /kv/KEY", r#"{"value":""}"#), (Key, "POST /kv/KEY", r#"{"append":"1"}"#),
+    (Key, "PUT /kv/KEY", r#"{"value":"1","if":null}"#), (Key, "PUT /kv/KEY", r#"{"value":"1","if":"1"}"#), (Key, "DELETE /kv/KEY", ""),
+    (Key, "POST /txn", r#"{"if":[{"key":"KEY","exists":true}]}"#), (Key, "POST /txn", r#"{"else":[{"txn":{"then":[{"get":{"key":"KEY"}}]}}]}"#),
+    (Key, "POST /txn", r#"{"then":[{"put":{"key":"own","value":"1","lease":"7"}}]}"#),
+    (Login, "POST /leases", r#"{"seconds":60}"#), (Key, "GET /leases", ""), (Login, "GET /leases/7", ""), (Key, "POST /leases/7", ""),
+    (Key, "PUT /services/web/a:1", r#"{"seconds":60}"#), (Key, "POST /services/web/a:1", ""), (Key, "GET /services", ""),
+    (Key, "GET /services/web", ""), (Key, "GET /services/web/a:1", ""), (Key, "DELETE /services/web/a:1", ""), (Key, "DELETE /leases/7", ""),
+    (Root, "POST /cluster/snapshot", ""), (Root, "POST /cluster/transfer", ""), (Root, "POST /cluster/token", ""),
+    (Root, "POST /cluster/join", r#"{"node_id":"s1","address":"a:1"}"#), (Root, "POST /admin/nodes", r#"{"node_id":"s1","address":"a:1"}"#),
+    (Root, "DELETE /cluster/leave/s1", ""), (Login, "GET /auth", ""), (Login, "POST /auth/token", ""), (Root, "POST /auth/enable", ""),
+    (Root, "PUT /auth/users/new", r#"{"password":null}"#), (Root, "POST /auth/users/new", r#"{"password":"a"}"#), (Root, "PUT /auth/roles/new", ""),
+    (Root, "PUT /auth/users/new/roles/new", ""), (Root, "DELETE /auth/users/new/roles/new", ""),
+    (Root, "POST /auth/roles/new/permissions", r#"{"access":"read","key":"a"}"#), (Root, "DELETE /auth/roles/new/permissions", r#"{"key":"a"}"#),
+    (Root, "DELETE /auth/roles/new", ""), (Root, "DELETE /auth/users/new", ""), (Root, "POST /auth/disable", ""),
+];
+
+#[rustfmt::skip]
+const ETCD: &[(Needs, &str, &str)] = &[
+    (Key, "kv/range", r#"{"key":"KEY64"}"#), (Key, "kv/range", r#"{"key":"KEY64","serializable":true,"count_only":true}"#),
+    (Key, "kv/put", r#"{"key":"KEY64","ignore_value":true}"#), (Key, "kv/deleterange", r#"{"key":"KEY64"}"#),
+    (Key, "kv/txn", r#"{"compare":[{"key":"KEY64"}]}"#), (Key, "kv/txn", r#"{"failure":[{"request_put":{"key":"KEY64"}}]}"#),
+    (Key, "watch", r#"{"create_request":{"key":"KEY64"}}"#), (Root, "kv/compaction", r#"{"revision":1}"#),
+    (Login, "lease/grant", r#"{"TTL":60}"#), (Key, "lease/keepalive", r#"{"ID":7}"#), (Login, "lease/timetolive", r#"{"ID":7}"#),
+    (Key, "kv/lease/timetolive", r#"{"ID":7,"keys":true}"#), (Key, "lease/leases", "{}"), (Key, "kv/lease/leases", "{}"),
+    (Key, "lease/revoke", r#"{"ID":7}"#), (Key, "kv/lease/revoke", r#"{"ID":7}"#),
+    (Key, "lock/lock", r#"{"name":"KEY64","lease":7}"#), (Key, "lock/unlock", r#"{"key":"KEY64"}"#),
+    (Key, "election/campaign", r#"{"name":"KEY64","lease":7}"#), (Key, "election/leader", r#"{"name":"KEY64"}"#),
+    (Key, "election/observe", r#"{"name":"KEY64"}"#), (Key, "election/proclaim", r#"{"leader":{"key":"KEY64","rev":1}}"#),
+    (Key, "election/resign", r#"{"leader":{"key":"KEY64","rev":1}}"#),
+    (Login, "cluster/member/list", "{}"), (Root, "cluster/member/add", "{}"), (Root, "cluster/member/remove", "{}"),
+    (Root, "cluster/member/update", "{}"), (Root, "cluster/member/promote", "{}"),
+    (Login, "maintenance/alarm", "{}"), (Root, "maintenance/alarm", r#"{"action":2}"#), (Root, "maintenance/status", "{}"),
+    (Root, "maintenance/defragment", "{}"), (Root, "maintenance/hash", "{}"), (Root, "maintenance/hashkv", "{}"),
+    (Root, "maintenance/snapshot", "{}"), (Root, "maintenance/transfer-leadership", "{}"), (Root, "maintenance/downgrade", "{}"),
+    (Nothing, "auth/authenticate", r#"{"name":"eve","password":"eve-secret"}"#), (Root, "auth/status", "{}"), (Root, "auth/enable", "{}"),
+    (Root, "auth/user/list", "{}"), (Key, "auth/user/get", r#"{"name":"ann"}"#), (Root, "auth/user/add", r#"{"options":{"no_password":true}}"#),
+    (Root, "auth/user/delete", "{}"), (Root, "auth/user/changepw", "{}"), (Root, "auth/user/grant", "{}"), (Root, "auth/user/revoke", "{}"),
+    (Root, "auth/role/list", "{}"), (Key, "auth/role/get", r#"{"role":"ann"}"#), (Root, "auth/role/add", "{}"), (Root, "auth/role/delete", "{}"),
+    (Root, "auth/role/grant", "{}"), (Root, "auth/role/revoke", "{}"), (Root, "auth/disable", "{}"),
+];
+
+#[rustfmt::skip]
+const NATIVE: &[(Needs, &str)] = &[
+    (Nothing, "status"), (Nothing, "checks"), (Nothing, "etcd_address"), (Nothing, "known_commands"), (Nothing, "lease"), (Nothing, "give_back"),
+    (Key, "operate"), (Key, "read"), (Key, "list"), (Key, "pairs"), (Key, "pairs_at"), (Key, "find"), (Key, "execute"), (Key, "events"),
+    (Key, "renew"), (Key, "leases"), (Login, "remaining"), (Key, "client get"), (Key, "client cas"), (Root, "auth"), (Root, "backup"),
+    (Root, "snapshot"), (Root, "transfer"), (Root, "join"), (Root, "leave"), (Root, "may_stop"), (Root, "bootstrap"),
+    (Root, "finalize_upgrade"), (Root, "join_token"),
+];
+
+/// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
+fn send(address: SocketAddr, user: &str, request: &str, body: &str) -> String {
+    let login = format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{user}-secret")));
+    let login = if user.is_empty() { "" } else { &login };
+    let mut stream = TcpStream::connect(address).expect("the server is listening");
+    stream.set_read_timeout(Some(crate::TIMEOUT)).expect("the timeout is valid");
+    write!(stream, "{request} HTTP/1.0\r\n{login}Content-Length: {}\r\n\r\n{body}", body.len())
+        .expect("the server reads");
+    let (mut response, mut piece) = (String::new(), [0; 4096]);
+    while let Ok(count @ 1..) = stream.read(&mut piece) {
+        response += &String::from_utf8_lossy(&piece[..count]);
+        if response.split_once("\r\n\r\n").is_some_and(|(_, body)| body.contains('\n')) {
+            break;
+        }
+    }
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("{request}: no response"));
+    format!("{} {body}", &head[9..12])
+}
+
+async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String {
+    let credentials =
+        (!user.is_empty()).then(|| Credentials::Password(user.to_owned(), Secret(format!("{user}-secret"))));
+    let cluster = Cluster::new(vec![address.to_string()], Options { credentials, ..Options::default() });
+    let (node, one, text, c) = (&cluster.nodes()[0].1, Keys::One(key.into()), key.to_owned(), context());
+    let client = async || cluster.client(Patience::default()).await.expect("the server responds");
+    macro_rules! calls {
+        ($($name:literal => $call:expr,)*) => { match name { $($name => format!("{:?}", $call.await),)* _ => panic!("{name}") } };
+    }
+    calls! {
+        "status" => node.status(c),
+        "checks" => node.checks(c),
+        "etcd_address" => node.etcd_address(c),
+        "known_commands" => node.known_commands(c),
+        "lease" => node.lease(c),
+        "give_back" => node.give_back(c, Lease { client_id: 1, last_op: 1 }),
+        "operate" => node.operate(c, KvCall::Get { key: text }),
+        "read" => node.read(c, text, Strong),
+        "list" => node.list(c, text, None, 1, Strong),
+        "pairs" => node.pairs(c, key.into(), None, 1, Strong),
+        "pairs_at" => node.pairs_at(c, key.into(), None, 2),
+        "find" => node.find(c, ReadKeys::of(one), Strong),
+        "execute" => node.execute(c, Command::Do(Operation::Delete(Delete { keys: one, previous: false }))),
+        "events" => node.events(c, one, Some(1), 0),
+        "renew" => node.renew(c, vec![7]),
+        "leases" => node.leases(c),
+        "remaining" => node.remaining(c, 7),
+        "client get" => async { client().await.get(key).await.map_err(|why| why.to_string().replace(key, "KEY")) },
+        "client cas" => async { client().await.cas(key, "1", "2").await.map_err(|why| why.to_string().replace(key, "KEY")) },
+        "auth" => node.auth(c, AuthRequest::Enable),
+        "backup" => node.backup(c, None),
+        "snapshot" => node.snapshot(c),
+        "transfer" => node.transfer(c, None),
+        "join" => node.join(c, Server(1), None, None),
+        "leave" => node.leave(c, Server(1)),
+        "may_stop" => node.may_stop(c, Server(1)),
+        "bootstrap" => node.bootstrap(c, Vec::new()),
+        "finalize_upgrade" => node.finalize_upgrade(c),
+        "join_token" => node.join_token(c, 1),
+    }
+}
+
+/// A server on which ann may use `web/` and the services, and eve only the key `own`.
+struct Guarded {
+    program: Program,
+    native: SocketAddr,
+    http: SocketAddr,
+    etcd: SocketAddr,
+    _folder: tempfile::TempDir,
+}
+
+impl Guarded {
+    fn start() -> Guarded {
+        let (folder, free) =
+            (tempfile::tempdir().expect("a directory"), free_addresses(3).expect("three ports"));
+        let (native, http, etcd) = (free[0], free[1], free[2]);
+        let mut command = kvserver(&["run", "--log-audit", "--storage-fsync=false"]);
+        command.args([
+            format!("--cluster-address={native}"),
+            format!("--api-listen={http}"),
+            format!("--etcd-listen={etcd}"),
+        ]);
+        let program = Program::start(command.current_dir(&folder));
+        program.wait_for_line("is listening on");
+        wait_for("a leader", || send(http, "", "GET /readyz", "").starts_with("200").then_some(()));
+        let server = Guarded { program, native, http, etcd, _folder: folder };
+        for user in ["root", "ann", "eve"] {
+            server.as_root(&format!("PUT /auth/users/{user}"), &format!(r#"{{"password":"{user}-secret"}}"#));
+            server.as_root(&format!("PUT /auth/roles/{user}"), "");
+            server.as_root(&format!("PUT /auth/users/{user}/roles/{user}"), "");
+        }
+        for (role, prefix) in [("ann", "web/"), ("ann", "services/"), ("ann", "own"), ("eve", "own")] {
+            server.as_root(
+                &format!("POST /auth/roles/{role}/permissions"),
+                &format!(r#"{{"access":"readwrite","prefix":"{prefix}"}}"#),
+            );
+        }
+        server.reset();
+        server
+    }
+
+    fn as_root(&self, request: &str, body: &str) {
+        let response = send(self.http, "root", request, body);
+        assert!(response.starts_with("200"), "{request}: {response}");
+    }
+
+    fn reset(&self) {
+        self.as_root("POST /auth/enable", "");
+        send(self.etcd, "root", "POST /v3/lease/grant", r#"{"ID":7,"TTL":600}"#);
+        self.as_root("POST /txn", r#"{"then":[{"put":{"key":"web/a","value":"private","lease":"7"}}]}"#);
+    }
+
+    /// Sends one request as each kind of caller.
+    fn check(&self, needs: Needs, name: &str, send: impl Fn(&str, &str) -> String) {
+        const REFUSALS: [&str; 6] = [
+            "permission denied",
+            "authentication required",
+            "PermissionDenied",
+            "LoginRequired",
+            "user name is empty",
+            "protocol error",
+        ];
+        let is_refusal = |response: &str| REFUSALS.iter().any(|text| response.contains(text));
+        for (user, has) in [("", Nothing), ("eve", Login), ("ann", Key), ("root", Root)] {
+            let response = send(user, "web/a");
+            if has as u8 >= needs as u8 {
+                // For root, an empty name is just an invalid argument.
+                assert!(!is_refusal(&response) || name == "auth/user/add", "{name} as {user:?}: {response}");
+                break;
+            }
+            assert!(is_refusal(&response), "{name} as {user:?}: {response}");
+            assert_eq!(response, send(user, "web/missing"), "{name} as {user:?}");
+        }
+        self.reset();
+    }
+}
+
+fn fill(text: &str, key: &str) -> String {
+    text.replace("KEY64", &STANDARD.encode(key)).replace("KEY", key)
+}
+
+#[test]
+fn every_request_needs_its_permission() {
+    let server = Guarded::start();
+    for (needs, request, body) in HTTP {
+        server.check(*needs, request, |user, key| {
+            send(server.http, user, &fill(request, key), &fill(body, key))
+        });
+    }
+    for (needs, path, body) in ETCD {
+        server.check(*needs, path, |user, key| {
+            send(server.etcd, user, &format!("POST /v3/{path}"), &fill(body, key))
+        });
+    }
+    for (needs, name) in NATIVE {
+        server.check(*needs, name, |user, key| {
+            labrpc::real::run(call(server.native, user, name, key)).expect("a runtime")
+        });
+    }
+    server.program.wait_for_line(r#"user="ann" from="127.0.0.1:"#);
+    let public =
+        [server.program.output_lines().concat(), send(server.http, "root", "GET /auth", "")].concat();
+    assert!(public.contains(r#"action="put key 'web/a'" result="ok"#));
+    assert!(!["-secret", "$2a$", "private"].iter().any(|secret| public.contains(secret)));
+}
+
+#[test]
+fn the_walk_leaves_out_no_route_or_call() {
+    let after = |source: &'static str, mark, end| {
+        source.split(mark).skip(1).filter_map(move |rest: &str| Some(rest.split_once(end)?.0))
+    };
+    for route in after(include_str!("../../../http/src/lib.rs"), ".route(\"", "\n") {
+        let (path, handlers) = route.split_once('"').expect("a path");
+        let fixed = path.split('{').next().unwrap_or_default();
+        for method in
+            ["get", "put", "post", "delete"].into_iter().filter(|one| handlers.contains(&format!("{one}(")))
+        {
+            let start = format!("{} {fixed}", method.to_uppercase());
+            let last = path.rsplit('/').next().filter(|last| !last.starts_with('{')).unwrap_or_default();
+            assert!(
+                HTTP.iter().any(|(_, request, _)| request.starts_with(&start) && request.contains(last)),
+                "{method} {path}"
+            );
+        }
+    }
+    let (_, routes) =
+        include_str!("../../../node/src/etcd/methods.rs").split_once("const ROUTES").expect("the routes");
+    assert!(after(routes, "    (\"", "\"").all(|path| ETCD.iter().any(|(_, known, _)| *known == path)));
+    let calls: Vec<_> =
+        after(include_str!("../../../../kvclient/cluster/src/protocol.rs"), "async fn ", "(").collect();
+    assert!(
+        calls.len() > 20 && calls.iter().all(|call| NATIVE.iter().any(|(_, known)| known == call)),
+        "{calls:?}"
+    );
+}
+
+#[test]
+fn an_open_watch_ends_with_its_permission_or_its_password() {
+    for (request, body) in
+        [("DELETE /auth/users/ann/roles/ann", ""), ("POST /auth/users/ann", r#"{"password":"new"}"#)]
+    {
+        let server = Guarded::start();
+        let login = format!("Authorization: Basic {}", STANDARD.encode("ann:ann-secret"));
+        let create = fill(r#"{"create_request":{"key":"KEY64"}}"#, "web/a");
+        let requests = [(server.http, "GET /watch?key=web/a", ""), (server.etcd, "POST /v3/watch", &create)];
+        let watches = requests.map(|(address, request, body)| {
+            let mut stream = TcpStream::connect(address).expect("the server is listening");
+            write!(stream, "{request} HTTP/1.0\r\n{login}\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+                .expect("the server reads");
+            stream.set_read_timeout(Some(crate::TIMEOUT)).expect("the timeout is valid");
+            stream.read_exact(&mut [0; 12]).expect("the watch starts");
+            stream
+        });
+        server.as_root(request, body);
+        server.as_root("PUT /kv/web/a", "afterwards");
+        for mut watch in watches {
+            let (mut seen, mut piece) = (String::new(), [0; 4096]);
+            while !seen.contains(r#""canceled":true"#)
+                && let count @ 1.. = watch.read(&mut piece).expect("the watch ends")
+            {
+                seen += &String::from_utf8_lossy(&piece[..count]);
+                assert!(!seen.contains("afterwards") && !seen.contains("events"), "{seen}");
+            }
+        }
+    }
+}
+
+#[test]
+fn guessing_is_slowed_down_for_one_user_only() {
+    let server = Guarded::start();
+    let began = std::time::Instant::now();
+    for _ in 0..6 {
+        let response =
+            send(server.etcd, "", "POST /v3/auth/authenticate", r#"{"name":"ann","password":"guess"}"#);
+        assert!(response.contains("authentication failed"), "{response}");
+    }
+    assert!(began.elapsed() >= Duration::from_millis(1_750));
+    for user in ["eve", "ann"] {
+        assert!(send(server.http, user, "GET /auth", "").starts_with("200"));
+    }
+    assert!(server.program.wait_for_line(r#"action="log in""#).contains(r#"user="ann""#));
+}

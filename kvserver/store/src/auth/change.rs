@@ -1,0 +1,125 @@
+//! Changes to users and roles.
+
+use super::{Auth, AuthError, Permission, ROOT, Secret, User};
+use crate::{Bytes, Keys};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A change to users and roles.
+///
+/// Invariant: the encoding never changes, because logs contain it. New variants are added at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the fields are named after what they hold")]
+pub enum AuthChange {
+    /// Enforces permissions from now on. The key is random, so earlier tokens become invalid.
+    Enable { token_key: Secret<Bytes> },
+    /// Lets every client do everything.
+    Disable,
+    /// Adds a user without roles.
+    AddUser { user: String, hash: Option<Secret<Bytes>> },
+    /// Deletes a user.
+    DeleteUser { user: String },
+    /// Replaces a user's password, which ends the user's logins. A user without a password does not get one.
+    SetPassword { user: String, hash: Secret<Bytes> },
+    /// Gives a role to a user.
+    GrantRole { user: String, role: String },
+    /// Takes a role from a user.
+    RevokeRole { user: String, role: String },
+    /// Adds a role without permissions.
+    AddRole { role: String },
+    /// Deletes a role, and takes it from all users.
+    DeleteRole { role: String },
+    /// Adds a permission to a role, or replaces the one for the same keys.
+    GrantPermission { role: String, permission: Permission },
+    /// Removes the permission for exactly these keys.
+    RevokePermission { role: String, keys: Keys },
+}
+
+fn require(condition: bool, otherwise: AuthError) -> Result<(), AuthError> {
+    if condition { Ok(()) } else { Err(otherwise) }
+}
+
+impl Auth {
+    fn user(&mut self, name: &str) -> Result<&mut User, AuthError> {
+        self.users.get_mut(name).ok_or(AuthError::UserNotFound)
+    }
+
+    fn role(&mut self, name: &str) -> Result<&mut Vec<Permission>, AuthError> {
+        self.roles.get_mut(name).ok_or(AuthError::RoleNotFound)
+    }
+
+    /// Makes a change, or nothing at all.
+    pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), AuthError> {
+        let revision = self.revision + 1;
+        match change {
+            AuthChange::Enable { .. } if self.enabled => return Ok(()),
+            AuthChange::Enable { token_key } => {
+                let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
+                require(root.roles.contains(ROOT), AuthError::NoRootRole)?;
+                (self.enabled, self.token_key) = (true, token_key.clone());
+                return Ok(());
+            }
+            AuthChange::Disable if !self.enabled => return Ok(()),
+            AuthChange::Disable => self.enabled = false,
+            AuthChange::AddUser { user, hash } => {
+                require(!user.is_empty(), AuthError::EmptyUser)?;
+                require(!self.users.contains_key(user), AuthError::UserExists)?;
+                let new =
+                    User { password: hash.clone(), password_revision: revision, roles: BTreeSet::new() };
+                self.users.insert(user.clone(), new);
+            }
+            AuthChange::DeleteUser { user } => {
+                require(!self.enabled || user != ROOT, AuthError::RootRequired)?;
+                self.users.remove(user).ok_or(AuthError::UserNotFound)?;
+            }
+            AuthChange::SetPassword { user, hash } => {
+                let user = self.user(user)?;
+                user.password = user.password.as_ref().map(|_| hash.clone());
+                user.password_revision = revision;
+            }
+            AuthChange::GrantRole { user, role } => {
+                let exists = role == ROOT || self.roles.contains_key(role);
+                let user = self.user(user)?;
+                require(exists, AuthError::RoleNotFound)?;
+                if !user.roles.insert(role.clone()) {
+                    return Ok(());
+                }
+            }
+            AuthChange::RevokeRole { user, role } => {
+                require(!self.enabled || user != ROOT || role != ROOT, AuthError::RootRequired)?;
+                require(self.user(user)?.roles.remove(role), AuthError::RoleNotGranted)?;
+            }
+            AuthChange::AddRole { role } => {
+                require(!role.is_empty(), AuthError::EmptyRole)?;
+                require(!self.roles.contains_key(role), AuthError::RoleExists)?;
+                self.roles.insert(role.clone(), Vec::new());
+            }
+            AuthChange::DeleteRole { role } => {
+                require(!self.enabled || role != ROOT, AuthError::RootRequired)?;
+                self.roles.remove(role).ok_or(AuthError::RoleNotFound)?;
+                for user in self.users.values_mut() {
+                    user.roles.remove(role);
+                }
+            }
+            AuthChange::GrantPermission { role, permission } => {
+                let first = permission.keys.first();
+                require(!first.is_empty() && permission.keys.contains(first), AuthError::EmptyRange)?;
+                let granted = self.role(role)?;
+                match granted.iter_mut().find(|old| old.keys == permission.keys) {
+                    Some(old) => old.access = permission.access,
+                    None => {
+                        let place = granted.partition_point(|old| old.keys.first() <= first);
+                        granted.insert(place, permission.clone());
+                    }
+                }
+            }
+            AuthChange::RevokePermission { role, keys } => {
+                let granted = self.role(role)?;
+                require(granted.iter().any(|old| old.keys == *keys), AuthError::PermissionNotGranted)?;
+                granted.retain(|old| old.keys != *keys);
+            }
+        }
+        self.revision = revision;
+        Ok(())
+    }
+}
