@@ -1,10 +1,12 @@
 # Moves data from etcd to this project and back with snapshots. Every key, revision, event, lease, user and role must be the same, byte for byte.
 
-c() { etcdctl --user root:secret --endpoints "$servers" "$@"; }
+# etcd's other members may not know a new token yet, so each command talks to a single one.
+c() { etcdctl --user "${login-root:secret}" --endpoints "${endpoint:-${servers%%,*}}" "$@"; }
+hashes() { for endpoint in ${servers//,/ }; do c endpoint hashkv "$@"; done | cut -d , -f 2 | uniq; }
 
 # Writes several versions of many keys, with binary and large values, leases, deletions and a compaction.
 fill() {
-    local round n lease
+    local round n lease login=
     lease=$(granted 5000)
     granted 6000 >/dev/null
     for round in $(seq 40); do
@@ -30,10 +32,10 @@ contents() {
         c get '' --prefix --rev $revision -w json 2>&1 | grep -v '^{"level' || true
     done
     # At the revision of a compaction, etcd responds with the hash that it computed during the compaction.
-    for revision in 0 51 120; do c endpoint hashkv --rev $revision | cut -d , -f 2 | uniq; done
+    for revision in 0 51 120; do hashes --rev $revision; done
     c auth status; c user list; c user get ann --detail
     for key in key/1/ last; do c get $key --prefix --user ann:pässword 2>&1 | grep -v '^{"level' || true; done
-    timeout 2 etcdctl --user root:secret --endpoints "$servers" watch '' --prefix --rev 51 --prev-kv || true
+    timeout 2 etcdctl --user root:secret --endpoints "${servers%%,*}" watch '' --prefix --rev 51 --prev-kv || true
     for lease in $(c lease list | tail -n +2 | sort); do c lease timetolive "$lease" --keys | sed -E 's/remaining\([0-9]+s\)//' | tr ' []' '\n' | sort; done
 }
 
@@ -44,7 +46,7 @@ save_and_stop() {
     etcdutl snapshot status "$work/$1.db" || return 1
     # The cluster must accept writes that split and merge the pages of its database.
     c del key/1 --prefix >/dev/null && c compaction "$(c put last 2 -w fields | awk '/"Revision"/ { print $3 }')" --physical >/dev/null || return 1
-    c endpoint hashkv | cut -d , -f 2 | uniq >>"$work/$1.contents"
+    hashes >>"$work/$1.contents"
     stop_servers
 }
 

@@ -2,6 +2,9 @@
 
 use crate::TestCluster;
 use kv_node::replication::load;
+use kv_node::{Node, Settings};
+use labrpc::process::free_addresses;
+use raftlab_types::Server;
 
 #[test]
 fn users_get_what_their_roles_allow() {
@@ -43,6 +46,20 @@ fn users_get_what_their_roles_allow() {
         load(kv_cluster::backup::open(file).expect("the backup is valid")).expect("the backup is valid");
     let auth = backup.machine.store.auth();
     assert!(auth.enabled && auth.users.len() == 2 && auth.token_key.0.is_empty());
+
+    // Without TLS, a new server has to be admitted.
+    let address = free_addresses(1).expect("a port")[0].to_string();
+    let mut settings =
+        Settings::new("test", Server(4), [(Server(4), address.clone())].into(), three.data_dir(3));
+    settings.join = vec![three.members[&Server(1)].clone()];
+    let fourth = Node::start(settings).expect("the server starts");
+    let join = format!("cluster join s4 {address}");
+    assert_eq!(kv(&three, &join, "").0, 2);
+    assert!(!three.ok(&["cluster", "peers"]).contains("s4"));
+    for line in [&join, "cluster leave s4"] {
+        assert_eq!(kv(&three, &format!("--user root:secret {line}"), "").0, 0, "{line}");
+    }
+    drop(fourth);
 
     // A user can be locked out while a server is down, even by servers that have never heard from it.
     (0..3).for_each(|at| three.stop(at));

@@ -6,7 +6,7 @@
 
 use crate::proto;
 use h2::client::SendRequest;
-use http::{HeaderMap, Method, Request};
+use http::{HeaderMap, HeaderValue, Method, Request};
 use kv_load::{Client, OperationError, Store};
 use raftlab_types::{KvCall, KvOutcome};
 use std::io::{self, Cursor, ErrorKind};
@@ -40,6 +40,8 @@ pub(crate) struct Etcd {
     pub(crate) share: usize,
     /// Timeout for a request.
     pub(crate) timeout: Duration,
+    /// The login token, if authentication is enabled.
+    pub(crate) token: Option<HeaderValue>,
 }
 
 /// A connection to one server, opened on first use.
@@ -54,6 +56,7 @@ pub(crate) struct EtcdClient {
     at: usize,
     form: RequestStyle,
     timeout: Duration,
+    token: Option<HeaderValue>,
 }
 
 impl Store for Etcd {
@@ -70,7 +73,7 @@ impl Store for Etcd {
             let shared = all.last().filter(|_| !all.len().is_multiple_of(self.share * self.servers.len()));
             let lines = shared.map_or_else(lines, |client| client.lines.clone());
             let (at, form, timeout) = (number % self.servers.len(), self.form, self.timeout);
-            let client = EtcdClient { lines, at, form, timeout };
+            let client = EtcdClient { lines, at, form, timeout, token: self.token.clone() };
             client.sender().await.map_err(|why| format!("cannot connect to a server: {why}"))?;
             all.push(client);
         }
@@ -114,7 +117,7 @@ impl EtcdClient {
             }
         };
         let within = self.timeout;
-        let answer = timeout(within, exchange(sender, method, message)).await;
+        let answer = timeout(within, exchange(sender, self.request(method), message)).await;
         let answer = answer.unwrap_or_else(|_| Err(OperationError::unknown("request timed out")));
         if answer.is_err() {
             *self.lines[self.at % self.lines.len()].sender.lock().await = None;
@@ -122,26 +125,25 @@ impl EtcdClient {
         }
         answer
     }
+
+    /// Builds the request headers for a call.
+    pub(crate) fn request(&self, method: &str) -> Request<()> {
+        let request = Request::builder().method(Method::POST).uri(format!("http://etcd/{method}"));
+        let mut request = request.header("content-type", "application/grpc").header("te", "trailers");
+        if let Some(token) = &self.token {
+            request = request.header("token", token);
+        }
+        request.body(()).expect("the method name is a valid path")
+    }
 }
 
-/// Builds the request headers for a call.
-pub(crate) fn request(method: &str) -> Request<()> {
-    Request::builder()
-        .method(Method::POST)
-        .uri(format!("http://etcd/{method}"))
-        .header("content-type", "application/grpc")
-        .header("te", "trailers")
-        .body(())
-        .expect("the method name is a valid path")
-}
-
-async fn exchange(sender: Sender, method: &str, message: Vec<u8>) -> CallResult {
+async fn exchange(sender: Sender, request: Request<()>, message: Vec<u8>) -> CallResult {
     let broken = |why: h2::Error| {
         let kind = why.get_io().map_or(ErrorKind::Other, io::Error::kind);
         OperationError::unknown(format!("no response: {kind}"))
     };
     let mut sender = sender.ready().await.map_err(broken)?;
-    let (response, mut body) = sender.send_request(request(method), false).map_err(broken)?;
+    let (response, mut body) = sender.send_request(request, false).map_err(broken)?;
     body.send_data(Cursor::new(message), true).map_err(broken)?;
     let response = response.await.map_err(broken)?;
     // If an error response has no body, its status is in the headers.

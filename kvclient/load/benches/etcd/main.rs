@@ -21,6 +21,7 @@ mod watchers;
 
 use clap::Parser;
 use idle_clients::{IdleClientCost, measure_idle_clients};
+use kv_load::Workload;
 use measurements::{
     Failover, LargeStoreCost, ReplacementLatency, failover, measure_large_store, measure_replacement,
 };
@@ -50,6 +51,12 @@ struct Options {
     /// Measure only this project's servers.
     #[arg(long)]
     alone: bool,
+    /// Measure only the rows whose name contains this text, for example `gets, 64`. Can be repeated.
+    #[arg(long, value_name = "TEXT")]
+    only: Vec<String>,
+    /// Enable authentication on this project's servers, and let their clients log in as an ordinary user.
+    #[arg(long, requires = "alone")]
+    auth: bool,
     /// Write the results as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -59,6 +66,13 @@ struct Options {
     /// Passed by cargo to benchmarks.
     #[arg(long, hide = true)]
     bench: bool,
+}
+
+impl Options {
+    /// Whether to run the measurements other than throughput.
+    fn measures_failures(&self) -> bool {
+        self.only.is_empty() && !self.auth
+    }
 }
 
 /// The client protocol.
@@ -133,20 +147,26 @@ fn compare(options: &Options) -> Result<(), String> {
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
         measure::<RaftlabCluster>(&ours, options, &mut us)?;
-        us.replaced.push(with_temp_dir(options, |folder| {
-            measure_replacement(&mut RaftlabCluster::start(&ours, folder)?, &ours, folder)
-        })?);
+        if options.measures_failures() {
+            us.replaced.push(with_temp_dir(options, |folder| {
+                measure_replacement(&mut RaftlabCluster::start(&ours, folder)?, &ours, folder)
+            })?);
+        }
         if let Some(theirs) = &theirs {
             measure::<EtcdCluster>(theirs, options, &mut them)?;
         }
     }
-    if options.crowd || !options.quick {
+    if options.crowd || (!options.quick && options.measures_failures()) {
         eprintln!("watchers and services");
         us.crowd = Some(with_temp_dir(options, |folder| {
             measure_idle_clients(&mut RaftlabCluster::start(&ours, folder)?)
         })?);
     }
-    let keys = options.keys.unwrap_or(if options.quick || options.crowd { 0 } else { 1_000_000 });
+    let keys = options.keys.unwrap_or(if options.quick || options.crowd || !options.measures_failures() {
+        0
+    } else {
+        1_000_000
+    });
     if keys > 0 {
         eprintln!("{keys} keys");
         us.many = Some(with_temp_dir(options, |folder| {
@@ -181,20 +201,31 @@ fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) ->
     let numbers: &[usize] = if options.quick { &[1, 64] } else { &[1, 16, 64, 256] };
     with_temp_dir(options, |folder| {
         let mut side = S::start(program, folder)?;
-        // Puts come first, because they write the keys that the gets read.
+        if options.auth {
+            side.require_login()?;
+        }
+        // The gets read these keys.
+        let Workload { prefix, keys, .. } = Workload::default();
+        throughput::write_each(&side.store(), &prefix, keys)?;
+        let mut cases = Vec::new();
         for task in [Task::Put, Task::Get] {
-            for (&clients, &protocol) in
-                numbers.iter().flat_map(|clients| S::PROTOCOLS.iter().map(move |one| (clients, one)))
-            {
-                let cell = BenchCase { protocol, task, clients };
-                results.speeds.entry(cell).or_default().push(side.speed(cell, time)?);
+            for &clients in numbers {
+                cases.extend(S::PROTOCOLS.iter().map(|&protocol| BenchCase { protocol, task, clients }));
             }
         }
-        for (task, clients) in [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)] {
-            let cell = BenchCase { protocol: Protocol::Etcd, task, clients };
-            results.speeds.entry(cell).or_default().push(side.speed(cell, time)?);
+        let others = [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)];
+        cases.extend(others.map(|(task, clients)| BenchCase { protocol: Protocol::Etcd, task, clients }));
+        cases.retain(|case| {
+            options.only.is_empty() || options.only.iter().any(|text| table::name(case).contains(text))
+        });
+        // The load generator cannot log in over HTTP.
+        cases.retain(|case| !options.auth || case.protocol != Protocol::Http);
+        for case in cases {
+            results.speeds.entry(case).or_default().push(side.speed(case, time)?);
         }
-        results.failovers.push(failover(&mut side, folder)?);
+        if options.measures_failures() {
+            results.failovers.push(failover(&mut side, folder)?);
+        }
         Ok(())
     })
 }

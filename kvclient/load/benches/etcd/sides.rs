@@ -9,9 +9,12 @@ use crate::processes::{SERVER_COUNT, Servers};
 use crate::speed::Speed;
 use crate::throughput::{etcd_speed, speed};
 use crate::{BenchCase, Protocol, proto};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, NodeClient, Options};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
+use kv_store::Keys;
+use kv_store::auth::{Access, AuthChange, Permission, ROOT, Secret};
 use labrpc::context;
 use labrpc::process::free_addresses;
 use std::env;
@@ -43,6 +46,10 @@ pub(crate) trait Side {
     fn start(program: &Path, folder: &Path) -> Result<Self, String>
     where
         Self: Sized;
+    /// Enables authentication, and makes all later clients log in.
+    fn require_login(&mut self) -> Result<(), String> {
+        Err(format!("cannot measure {} with authentication", Self::NAME))
+    }
     /// Returns a store for the load generator.
     fn store(&self) -> Self::Store;
     /// Measures one operation.
@@ -90,6 +97,7 @@ fn etcd(servers: &[String]) -> Etcd {
         form: RequestStyle::Single,
         share: CLIENTS_PER_CONNECTION,
         timeout: TIMEOUT,
+        token: None,
     }
 }
 
@@ -107,6 +115,7 @@ pub(crate) struct RaftlabCluster {
     peers: Vec<String>,
     http: Vec<String>,
     etcd: Vec<String>,
+    token: Option<Secret<String>>,
 }
 
 impl RaftlabCluster {
@@ -192,15 +201,50 @@ impl Side for RaftlabCluster {
             (program.to_owned(), arguments(&["run", "--config", &file, "--id", &id, "--etcd-listen", etcd]))
         };
         let servers = started(Servers::start((1..=SERVER_COUNT).map(start).collect(), folder))?;
-        let mut ours = RaftlabCluster { servers, peers, http, etcd };
+        let mut ours = RaftlabCluster { servers, peers, http, etcd, token: None };
         first_write(&mut ours)?;
         Ok(ours)
+    }
+
+    fn require_login(&mut self) -> Result<(), String> {
+        let (name, password) = (|| "bench".to_owned(), || Secret("secret".to_owned()));
+        let mut requests = vec![AuthRequest::Change(AuthChange::AddRole { role: name() })];
+        // The workload's keys match the last of several permissions.
+        for keys in
+            ["a", "b", "c", "d"].map(|key| Keys::One(key.into())).into_iter().chain([Keys::From("e".into())])
+        {
+            let permission = Permission { access: Access::ReadWrite, keys };
+            requests.push(AuthRequest::Change(AuthChange::GrantPermission { role: name(), permission }));
+        }
+        for user in [ROOT.to_owned(), name()] {
+            requests.push(AuthRequest::AddUser(user.clone(), Some(password())));
+            requests.push(AuthRequest::Change(AuthChange::GrantRole { user: user.clone(), role: user }));
+        }
+        let options =
+            Options { credentials: Some(Credentials::Password(name(), password())), ..Options::default() };
+        let configure = async {
+            let cluster = Cluster::new(self.peers.clone(), options);
+            for request in requests.into_iter().chain([AuthRequest::Enable, AuthRequest::Login]) {
+                let response =
+                    cluster.request(async |node| node.auth(context(), request.clone()).await).await;
+                if let AuthResponse::Token(token) =
+                    response.map_err(|why| why.to_string())?.map_err(|why| why.to_string())?
+                {
+                    self.token = Some(token);
+                }
+            }
+            Ok(())
+        };
+        labrpc::real::run(configure).map_err(|why| why.to_string())?
     }
 
     fn store(&self) -> Native {
         Native {
             servers: self.peers.clone(),
-            options: Options::default(),
+            options: Options {
+                credentials: self.token.clone().map(Credentials::Token),
+                ..Options::default()
+            },
             share: CLIENTS_PER_CONNECTION,
             timeout: TIMEOUT,
         }
@@ -208,7 +252,10 @@ impl Side for RaftlabCluster {
 
     fn speed(&mut self, cell: BenchCase, time: Duration) -> Result<Speed, String> {
         match cell.protocol {
-            Protocol::Etcd => etcd_speed(etcd(&self.etcd), &self.servers, cell, time),
+            Protocol::Etcd => {
+                let token = self.token.as_ref().map(|token| token.0.parse().expect("a token is ASCII text"));
+                etcd_speed(Etcd { token, ..etcd(&self.etcd) }, &self.servers, cell, time)
+            }
             Protocol::Own => speed(&self.store(), &self.servers, cell, time),
             Protocol::Http => {
                 let http = Http { servers: self.http.clone(), timeout: TIMEOUT };

@@ -31,7 +31,7 @@ fn median<T>(rounds: &[T], number: impl Fn(&T) -> f64) -> f64 {
 /// Returns a table with one row per measurement, with a column for etcd if it was measured.
 pub(crate) fn text(us: &Results, them: Option<&Results>) -> String {
     let mut text = String::new();
-    let mut line = |cells: [&str; 8]| {
+    let mut line = |cells: [&str; 11]| {
         let [name, cells @ ..] = cells;
         let mut row = format!("{name:<34}");
         for cell in cells {
@@ -42,7 +42,7 @@ pub(crate) fn text(us: &Results, them: Option<&Results>) -> String {
     };
     let (etcd, ratio) = if them.is_some() { ("etcd", "ratio") } else { ("", "") };
     if !us.speeds.is_empty() {
-        line(["", "per second", etcd, ratio, "p99 in ms", etcd, ratio, "failed"]);
+        line(["", "per second", etcd, ratio, "CPU in µs", etcd, ratio, "p99 in ms", etcd, ratio, "failed"]);
     }
     for (cell, ours) in &us.speeds {
         // etcd is always measured with its own protocol.
@@ -52,12 +52,21 @@ pub(crate) fn text(us: &Results, them: Option<&Results>) -> String {
         let show = |number: Option<f64>, digits: usize| {
             number.map_or_else(String::new, |number| format!("{number:.digits$}"))
         };
+        let cpu = |rounds: &Vec<Speed>| {
+            Some(median(rounds, |one| one.servers_us.unwrap_or(f64::NAN))).filter(|us| !us.is_nan())
+        };
+        let (our_cpu, their_cpu) = (cpu(ours), theirs.and_then(cpu));
         let failed: u64 = ours.iter().map(|one| one.failed).sum();
         line([
             &name(cell),
             &format!("{rate:.0}"),
             &show(other.map(|other| other.0), 0),
             &show(other.map(|other| rate / other.0), 1),
+            &show(our_cpu, 1),
+            &show(their_cpu, 1),
+            &their_cpu
+                .zip(our_cpu)
+                .map_or_else(String::new, |(theirs, ours)| format!("1/{:.1}", theirs / ours)),
             &format!("{late:.2}"),
             &show(other.map(|other| other.1), 2),
             &show(other.map(|other| late / other.1), 2),
@@ -120,7 +129,7 @@ fn memory(of: Option<(f64, f64)>) -> String {
     of.map_or("unknown".to_owned(), |(all, own)| format!("{all:.0} MB ({own:.0} without file-backed pages)"))
 }
 
-fn name(cell: &BenchCase) -> String {
+pub(crate) fn name(cell: &BenchCase) -> String {
     let BenchCase { protocol, task, clients } = cell;
     let protocol = match protocol {
         Protocol::Etcd => "",
@@ -147,6 +156,7 @@ pub(crate) fn json(us: &Results, them: Option<&Results>) -> String {
                 "task": cell.task,
                 "clients": cell.clients,
                 "per_second": median(rounds, |one| one.per_second),
+                "cpu_us": median(rounds, |one| one.servers_us.unwrap_or(f64::NAN)),
                 "p99_ms": median(rounds, |one| one.p99_ms),
                 "rounds": rounds,
             })

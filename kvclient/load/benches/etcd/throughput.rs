@@ -22,7 +22,7 @@ pub(crate) fn etcd_speed(
 ) -> Result<Speed, String> {
     let form = match cell.task {
         Task::Watch => {
-            let measured = labrpc::real::run(watchers(store, cell.clients, time));
+            let measured = labrpc::real::run(watchers(store, servers, cell.clients, time));
             return measured.map_err(|why| why.to_string())?;
         }
         Task::Transaction => RequestStyle::Transaction,

@@ -1,6 +1,7 @@
 //! Watchers on a single key, set up the way etcd's client does it: many per stream, and several streams per server.
 
-use crate::grpc::{Etcd, Sender, encode_embedded, message, request};
+use crate::grpc::{Etcd, Sender, encode_embedded, message};
+use crate::processes::Servers;
 use crate::proto;
 use crate::speed::Speed;
 use kv_load::{Client, Store};
@@ -26,9 +27,12 @@ struct ReceivedEvents {
 }
 
 /// Creates several watchers on one stream and runs them until the future is dropped.
-async fn watch(sender: Sender, heard: Rc<ReceivedEvents>) -> Result<(), h2::Error> {
-    let (response, mut requests) =
-        sender.ready().await?.send_request(request("etcdserverpb.Watch/Watch"), false)?;
+async fn watch(
+    sender: Sender,
+    request: http::Request<()>,
+    heard: Rc<ReceivedEvents>,
+) -> Result<(), h2::Error> {
+    let (response, mut requests) = sender.ready().await?.send_request(request, false)?;
     let create = message(&[(1, &encode_embedded(&[(1, KEY.as_bytes())]))]);
     for _ in 0..WATCHERS_PER_STREAM {
         requests.send_data(Cursor::new(create.clone()), false)?;
@@ -52,13 +56,18 @@ async fn watch(sender: Sender, heard: Rc<ReceivedEvents>) -> Result<(), h2::Erro
 
 /// Puts the key repeatedly, waiting each time until all watchers have received the event. Counts the events, and
 /// measures the time from each put until the last watcher is notified.
-pub(crate) async fn watchers(store: Etcd, watchers: usize, time: Duration) -> Result<Speed, String> {
+pub(crate) async fn watchers(
+    store: Etcd,
+    servers: &Servers,
+    watchers: usize,
+    time: Duration,
+) -> Result<Speed, String> {
     let (heard, mut streams) = (Rc::new(ReceivedEvents::default()), JoinSet::new());
     // Each of these clients has its own connection.
     let store = Etcd { share: 1, ..store };
     for client in store.connect(0..watchers / WATCHERS_PER_STREAM).await? {
         let sender = client.sender().await.map_err(|why| why.to_string())?;
-        streams.spawn_local(watch(sender, heard.clone()));
+        streams.spawn_local(watch(sender, client.request("etcdserverpb.Watch/Watch"), heard.clone()));
     }
     let all = |count: &Cell<usize>, wanted| count.get() >= wanted;
     let patience = Duration::from_secs(20);
@@ -69,6 +78,7 @@ pub(crate) async fn watchers(store: Etcd, watchers: usize, time: Duration) -> Re
     };
     timeout(patience, created).await.map_err(|_| "some watchers were not created")?;
     let mut writer = store.connect(0..1).await?.pop().ok_or("no client")?;
+    let cpu_before = servers.cpu_seconds();
     let (begin, before, mut took) = (Instant::now(), heard.events.get(), Vec::new());
     while begin.elapsed() < time {
         let (began, wanted) = (Instant::now(), before + (took.len() + 1) * watchers);
@@ -84,7 +94,9 @@ pub(crate) async fn watchers(store: Etcd, watchers: usize, time: Duration) -> Re
         took.push(began.elapsed().as_secs_f64() * 1e3);
     }
     let per_second = (took.len() * watchers) as f64 / begin.elapsed().as_secs_f64();
+    let used = servers.cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
+    let servers_us = used.map(|used| used * 1e6 / (took.len() * watchers) as f64);
     took.sort_by(f64::total_cmp);
     let at = |share: usize| took[(took.len() - 1) * share / 100];
-    Ok(Speed { per_second, p50_ms: at(50), p99_ms: at(99), failed: 0, servers_us: None })
+    Ok(Speed { per_second, p50_ms: at(50), p99_ms: at(99), failed: 0, servers_us })
 }

@@ -35,6 +35,15 @@ impl Session {
         result
     }
 
+    /// Whether an administrator has asked for a server that cannot prove who it is, because the cluster does not use TLS:
+    /// with `etcdctl member add`, or by listing it in the settings of a cluster that is being restored.
+    fn is_expected(&self, server: Server, address: &str) -> bool {
+        let node = &self.0.node;
+        let is_listed = node.0.settings.members.get(&server).is_some_and(|listed| listed == address);
+        let is_restored = is_listed && !node.0.book.initial_members.contains(&server);
+        node.0.tls.is_none() && (is_restored || node.announcements().added_at(address) == Some(server))
+    }
+
     /// Returns a description of a write if the audit log records writes.
     fn audited<T>(&self, describe: impl FnOnce() -> Option<T>) -> Option<T> {
         self.0.node.0.settings.audit.then(describe).flatten()
@@ -214,11 +223,10 @@ impl NodeRpc for Session {
         address: Option<String>,
         instead_of: Option<Server>,
     ) -> Result<(), NodeError> {
-        // Without TLS, a new server cannot prove who it is. `etcdctl member add` has authorized this one.
-        let announced = address.as_ref().and_then(|address| self.0.node.announcements().added_at(address));
+        let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
         let join = self.node().join(context, server, address, instead_of);
         match instead_of {
-            None if announced == Some(server) && self.0.node.0.tls.is_none() => join.await,
+            None if is_expected => join.await,
             None => self.as_root(format!("add server {server}"), join).await,
             Some(old) => self.as_root(format!("replace server {old} with {server}"), join).await,
         }

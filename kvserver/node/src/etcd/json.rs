@@ -127,7 +127,8 @@ impl<W: ValueNames> NamedList<W> {
 }
 
 /// Fields whose protobuf names contain capital letters.
-const MIXED_CASE_FIELDS: [&str; 5] = ["peerURLs", "isLearner", "memberID", "targetID", "grantedTTL"];
+const MIXED_CASE_FIELDS: &[&str] =
+    &["permType", "hashedPassword", "peerURLs", "isLearner", "memberID", "targetID", "grantedTTL"];
 
 /// Decodes a message. Field names may be in either style (`range_end` or `rangeEnd`), and null is treated as a missing
 /// field.

@@ -98,6 +98,7 @@ fn requirement(service: &str, method: &str, lacks_certificate: bool) -> Option<R
         ("etcdserverpb.Cluster", "MemberList") | ("etcdserverpb.Maintenance", "Alarm") => {
             Some(Requirement::Login)
         }
+        (_, "LeaseGrant") => Some(Requirement::Login),
         ("etcdserverpb.Cluster" | "etcdserverpb.Maintenance", _) | (_, "Compact") => Some(Requirement::Root),
         ("grpc.health.v1.Health", _) if lacks_certificate => Some(Requirement::Login),
         _ => None,

@@ -117,6 +117,12 @@ pub(crate) async fn join(settings: &Settings, tls: &Option<Tls>, server: &Engine
             Ok(Err(NodeError::UnderWay)) => {
                 "catching up on the cluster's data; this server will then be promoted to voter".to_owned()
             }
+            Ok(Err(NodeError::Auth(_))) => format!(
+                "waiting for an administrator, because the cluster requires authentication. Run `kv --user root cluster \
+                 join {} {}`",
+                settings.me,
+                address.map_or("ADDRESS", String::as_str)
+            ),
             Ok(Err(why)) => why.to_string(),
             Err(why) => why.to_string(),
         };

@@ -1,8 +1,11 @@
 //! Tests that restore backups on the servers of a new cluster.
 
 use crate::three::{Three, local};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::Consistency;
+use kv_cluster::{Cluster, Options};
 use kv_node::{Node, restore};
+use kv_store::auth::{AuthChange, AuthError, Secret};
 use kvclient::protocol::Server;
 use labrpc::context;
 use std::fs;
@@ -101,4 +104,38 @@ fn an_interrupted_restore_does_not_start_with_empty_data() {
 fn servers_without_the_backup_join_one_that_has_it() {
     let three = restore_on(&[2]);
     assert_eq!(three.read(1, "old", Consistency::Strong).as_deref(), Ok("x"));
+}
+
+#[test]
+fn a_restored_cluster_keeps_its_users_but_not_their_tokens() {
+    let mut three = Three::start();
+    let (root, password) = (|| "root".to_owned(), || Secret("secret".to_owned()));
+    let ask = |three: &Three, credentials, request: AuthRequest| {
+        let cluster = || {
+            Cluster::new(
+                three.members.values().cloned().collect(),
+                Options { credentials, ..Options::default() },
+            )
+        };
+        local(async { cluster().request(async |node| node.auth(context(), request.clone()).await).await })
+            .expect("a response")
+    };
+    let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
+    for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
+        ask(&three, None, request).expect("the request is valid");
+    }
+    let log_in =
+        |three: &Three| match ask(three, Some(Credentials::Password(root(), password())), AuthRequest::Login)
+        {
+            Ok(AuthResponse::Token(token)) => Some(Credentials::Token(token)),
+            other => panic!("{other:?}"),
+        };
+    let (old, backup) = (log_in(&three), three.backup());
+    (1..=3).for_each(|server| three.stop(server));
+    three.wipe(&[1, 2, 3]);
+    restore(&three.settings(2), &*backup).expect("the data directory is empty");
+    (1..=3).for_each(|server| three.restart(server, |_| {}));
+    (1..=3).for_each(|server| three.wait_until_all_are_voters(server));
+    assert_eq!(ask(&three, old, AuthRequest::WhoAmI), Err(AuthError::InvalidToken.into()));
+    assert_eq!(ask(&three, log_in(&three), AuthRequest::WhoAmI), Ok(AuthResponse::Caller(Some(root()))));
 }

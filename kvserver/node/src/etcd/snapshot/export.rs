@@ -48,16 +48,18 @@ impl History {
     /// that are still current at that revision, unless no key exists then.
     pub(crate) fn hash(&self, revision: Revision) -> u32 {
         let count = |versions: &[Version]| versions.partition_point(|version| version.modified <= revision);
+        // etcd overlooks a key that this very revision has deleted and put again.
         let exists = |key: &KeyHistory| {
-            key.versions[..count(&key.versions)].last().is_some_and(|last| last.value.is_some())
+            let versions = &key.versions[..count(&key.versions)];
+            versions.last().is_some_and(|last| last.value.is_some())
+                && !versions.iter().any(|one| one.modified == revision && one.value.is_none())
         };
         let (compacted, is_empty) = (self.head.compacted, !self.keys.iter().any(exists));
         let changes = self.changes(|versions| {
-            let count = count(versions);
-            let is_covered = |(place, version): &(usize, &Version)| {
-                version.modified > compacted || version.value.is_some() && (place + 1 == count || is_empty)
-            };
-            versions[..count].iter().enumerate().filter(is_covered).map(|(_, version)| version).collect()
+            let versions = &versions[..count(versions)];
+            let (old, new) = versions.split_at(versions.partition_point(|one| one.modified <= compacted));
+            let kept = old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
+            kept.into_iter().chain(new).collect()
         });
         changes.into_iter().fold(crc32c::crc32c(b"key"), |hash, (mut bytes, value)| {
             value.append_to(&mut bytes);

@@ -56,6 +56,8 @@ struct ServerPair {
     addresses: [SocketAddr; 2],
     clients: [Client; 2],
     compared: usize,
+    /// The revision that was current at the last compaction.
+    last_compaction: i64,
     /// The token for each server, if the current caller has logged in.
     tokens: Option<[String; 2]>,
     last_error: Option<CallError>,
@@ -130,7 +132,11 @@ impl ServerPair {
                 }
             }};
         }
-        match chance.u8(..100) {
+        let choice = chance.u8(..100);
+        if choice == 0 && compacts {
+            self.last_compaction = last;
+        }
+        match choice {
             0 if compacts => ask!(
                 "KV/Compact",
                 "kv/compaction",
@@ -153,7 +159,7 @@ impl ServerPair {
                 LeaseRevokeRequest { ID: if chance.u8(..8) == 0 { 0 } else { random::lease(chance) } }
             ),
             // Right after a compaction, etcd responds with the hash from before it.
-            9 if !compacts => {
+            9 if last > self.last_compaction => {
                 ask!(
                     "Maintenance/HashKV",
                     "maintenance/hashkv",
@@ -300,8 +306,18 @@ fn responses_match_etcd() {
     let addresses = [server.address, etcd.address];
     let compare = async {
         let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
-        let (mut both, mut last, mut kept) =
-            (ServerPair { addresses, clients, compared: 0, tokens: None, last_error: None }, 1, 0);
+        let (mut both, mut last, mut kept) = (
+            ServerPair {
+                addresses,
+                clients,
+                compared: 0,
+                last_compaction: 0,
+                tokens: None,
+                last_error: None,
+            },
+            1,
+            0,
+        );
         for step in 0..REQUESTS {
             if step % 10_000 == 0 {
                 println!("{step} requests, revision {last}");
@@ -328,7 +344,14 @@ fn permissions_match_etcd() {
     let addresses = [server.address, etcd.address];
     let compare = async {
         let clients = [Client::connect(addresses[0]).await, Client::connect(addresses[1]).await];
-        let mut both = ServerPair { addresses, clients, compared: 0, tokens: None, last_error: None };
+        let mut both = ServerPair {
+            addresses,
+            clients,
+            compared: 0,
+            last_compaction: 0,
+            tokens: None,
+            last_error: None,
+        };
         let (mut tokens, mut last, mut denied, mut allowed) = (USERS.map(|_| None), 1, 0, 0);
         for _ in 0..REQUESTS {
             let (manages, as_json) = (chance.u8(..5) == 0, chance.u8(..4) == 0);
