@@ -3,7 +3,7 @@
 //! Invariant: a server that is down or does not respond never blocks a request for long; the next server is tried.
 
 use crate::auth::Credentials;
-use crate::handshake::{ClientExtension, Handshake, Hello, Purpose};
+use crate::handshake::{Handshake, Hello, Purpose};
 use crate::protocol::{Lease, NodeClient, NodeError, NodeRpcClient, NodeStatus};
 use crate::rotation::{Rotation, STATUS_TIMEOUT};
 use crate::tls::Tls;
@@ -14,7 +14,7 @@ use kvclient::{KvClient, Patience};
 use labrpc::real::{HostOptions, RealHost};
 use labrpc::schema::Node;
 use labrpc::tcp::{self, Connection, Unreachable};
-use labrpc::{End, Host, context, encode};
+use labrpc::{End, Host, context};
 use raftlab_types::Op;
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -323,8 +323,7 @@ fn connection<Req, Resp>(
     options: &Options,
 ) -> Connection<Req, Resp> {
     let hello = Hello { cluster: options.cluster.clone(), from, to: None, purpose, card: None };
-    let extension = encode(&ClientExtension { credentials: options.credentials.clone() });
-    let handshake = Handshake { extension, ..Handshake::new(hello, options.tls.clone()) };
+    let handshake = Handshake::new(hello, options.tls.clone()).for_client(options.credentials.clone());
     let options = tcp::Options {
         connect_timeout: options.timeout,
         call_timeout: options.timeout,

@@ -121,6 +121,11 @@ impl Handshake {
     pub fn new(hello: Hello, tls: Option<Tls>) -> Handshake {
         Handshake { hello, check: Rc::new(|_| Ok(())), tls, extension: Vec::new() }
     }
+
+    /// Identifies the caller as a client, which may log in with these credentials.
+    pub fn for_client(self, credentials: Option<Credentials>) -> Handshake {
+        Handshake { extension: encode(&ClientExtension { credentials }), ..self }
+    }
 }
 
 impl Connector for Handshake {

@@ -45,7 +45,9 @@ impl Native {
         let cluster = Some(cluster.to_owned());
         let hello = Hello { cluster, from, to: None, purpose: Purpose::Kv, card: None };
         let connection = |address: &String| {
-            Connection::through(address, options.clone(), Rc::new(Handshake::new(hello.clone(), tls.clone())))
+            let handshake =
+                Handshake::new(hello.clone(), tls.clone()).for_client(self.options.credentials.clone());
+            Connection::through(address, options.clone(), Rc::new(handshake))
         };
         members.iter().map(|(server, address)| (*server, connection(address))).collect()
     }

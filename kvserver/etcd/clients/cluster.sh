@@ -51,7 +51,7 @@ start_servers() {
         fi
     done
     for n in 1 2 3; do start_server $n; done
-    within 30 etcdctl --endpoints "$servers" endpoint health || { tail -n 5 "$work/$side"/s?.log; exit 1; }
+    within 30 etcdctl ${1:+--user root:secret} --endpoints "$servers" endpoint health || { tail -n 5 "$work/$side"/s?.log; exit 1; }
 }
 
 # Kills server n.

@@ -182,10 +182,7 @@ impl Store {
     fn perform(&mut self, planned: &Planned<'_>, writing: &mut PendingRevision) -> Answer {
         let done = match planned {
             Planned::Read(read) => Done::Read(self.execute_read(read)),
-            Planned::Put(put) => {
-                let previous = self.put(put, writing);
-                Done::Put(previous.filter(|_| put.previous))
-            }
+            Planned::Put(put) => Done::Put(self.put(put, writing)),
             Planned::Delete(delete) => {
                 let exists = |(key, versions): (&Bytes, &Versions)| {
                     versions.last().value.is_some().then(|| key.clone())
@@ -207,63 +204,57 @@ impl Store {
         self.keys.get(key).map(Versions::last).filter(|last| last.value.is_some())
     }
 
-    /// Writes a key and returns the previous pair.
+    /// Writes a key. Returns the previous pair if it was requested.
     fn put(&mut self, put: &Put, writing: &mut PendingRevision) -> Option<Pair> {
-        let old = self.current(&put.key).cloned();
-        let before = |of: fn(&Version) -> i64| old.as_ref().map_or(0, of);
-        let lease = put.lease.unwrap_or(before(|old| old.lease));
-        let value = put.value.clone().or(old.as_ref().and_then(|old| old.value.clone()));
+        // Finding the key is most of the cost, so it is done once.
+        let versions = self.keys.get_mut(&put.key);
+        let old = versions.as_deref().map(Versions::last).filter(|last| last.value.is_some());
+        let (old_lease, is_new) = (old.map_or(0, |old| old.lease), old.is_none());
+        let previous = old.filter(|_| put.previous).and_then(|old| old.pair(&put.key));
         let new = Version {
             modified: writing.revision,
             order: writing.changes,
-            value,
-            created: old.as_ref().map_or(writing.revision, |old| old.created),
-            version: before(|old| old.version) + 1,
-            lease,
+            value: put.value.clone().or_else(|| old?.value.clone()),
+            created: old.map_or(writing.revision, |old| old.created),
+            version: old.map_or(0, |old| old.version) + 1,
+            lease: put.lease.unwrap_or(old_lease),
         };
-        if before(|old| old.lease) != lease {
-            self.detach(&put.key, before(|old| old.lease));
+        let lease = new.lease;
+        writing.changes += 1;
+        self.count += u64::from(is_new);
+        self.bytes += new.bytes(&put.key);
+        self.changes.push((new.modified, new.order), &put.key, new.value.as_deref().map_or(0, <[u8]>::len));
+        match versions {
+            Some(versions) => versions.push(new),
+            None => drop(self.keys.insert(put.key.clone(), Versions::new(new))),
+        }
+        if old_lease != lease {
+            self.detach(&put.key, old_lease);
             if let Some(lease) = self.leases.get_mut(&lease) {
                 lease.keys.insert(put.key.clone());
             }
         }
-        self.record_change(&put.key, new, writing);
-        old.and_then(|old| old.pair(&put.key))
+        previous
     }
 
     /// Deletes a key and returns the previous pair, or `None` if the key did not exist.
     fn delete_key(&mut self, key: &Bytes, writing: &mut PendingRevision) -> Option<Pair> {
-        let old = self.current(key)?.clone();
+        let versions = self.keys.get_mut(key)?;
+        let old = versions.last().pair(key)?;
+        let (modified, order) = (writing.revision, writing.changes);
+        let gone = Version { modified, order, value: None, created: 0, version: 0, lease: 0 };
+        writing.changes += 1;
+        self.count -= 1;
+        self.bytes += gone.bytes(key);
+        self.changes.push((modified, order), key, 0);
+        versions.push(gone);
         self.detach(key, old.lease);
-        let gone = Version {
-            modified: writing.revision,
-            order: writing.changes,
-            value: None,
-            created: 0,
-            version: 0,
-            lease: 0,
-        };
-        self.record_change(key, gone, writing);
-        old.pair(key)
+        Some(old)
     }
 
     fn detach(&mut self, key: &Bytes, lease: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&lease) {
             lease.keys.remove(key);
-        }
-    }
-
-    fn record_change(&mut self, key: &Bytes, new: Version, writing: &mut PendingRevision) {
-        writing.changes += 1;
-        let before = self.keys.get(key).is_some_and(|versions| versions.last().value.is_some());
-        self.count = self.count + u64::from(new.value.is_some()) - u64::from(before);
-        self.bytes += new.bytes(key);
-        self.changes.push((new.modified, new.order), key, new.value.as_deref().map_or(0, <[u8]>::len));
-        match self.keys.get_mut(key) {
-            Some(versions) => versions.push(new),
-            None => {
-                self.keys.insert(key.clone(), Versions::new(new));
-            }
         }
     }
 }

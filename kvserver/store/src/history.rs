@@ -41,6 +41,11 @@ impl Changes {
 
     /// Returns the position of the first change at or after this revision.
     pub(crate) fn position_of(&self, revision: Revision) -> usize {
+        // Watchers usually ask for the last few changes.
+        let recent = self.all.iter().rev().take(8).position(|change| change.revision < revision);
+        if let Some(later) = recent {
+            return self.all.len() - later;
+        }
         self.all.partition_point(|change| change.revision < revision)
     }
 }

@@ -1,6 +1,6 @@
 //! Reads and transaction conditions.
 
-use crate::versions::Versions;
+use crate::versions::{Version, Versions};
 use crate::{
     Answer, Bytes, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult, Refusal, Relation, Revision,
     Store,
@@ -63,17 +63,16 @@ impl Store {
     }
 
     pub(crate) fn in_range(&self, keys: &Keys) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
-        let from = Bound::Included(keys.first().clone());
-        let bounds = match keys {
-            Keys::One(key) => (from, Bound::Included(key.clone())),
+        let from = Bound::Included(&**keys.first());
+        let (one, range) = match keys {
+            // A range searches the tree twice.
+            Keys::One(key) => (self.keys.get_key_value(key), None),
             // An inverted range is empty, and `BTreeMap::range` would panic.
-            Keys::Range(first, end) if first >= end => (from, Bound::Included(Bytes::default())),
-            Keys::Range(_, end) => (from, Bound::Excluded(end.clone())),
-            Keys::From(_) => (from, Bound::Unbounded),
+            Keys::Range(first, end) if first >= end => (None, None),
+            Keys::Range(_, end) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end))))),
+            Keys::From(_) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Unbounded)))),
         };
-        let is_empty =
-            matches!((&bounds.0, &bounds.1), (Bound::Included(from), Bound::Included(to)) if from > to);
-        (!is_empty).then(|| self.keys.range(bounds)).into_iter().flatten()
+        one.into_iter().chain(range.into_iter().flatten())
     }
 
     /// Executes a read. During a command, this includes the command's own writes.
@@ -122,21 +121,24 @@ impl Store {
 
     /// Whether a condition holds.
     pub(crate) fn holds(&self, compare: &Compare) -> bool {
-        let pairs = self.execute_read(&Read::of(compare.keys.clone())).pairs;
-        if pairs.is_empty() {
-            return !matches!(compare.to, Operand::Value(_)) && satisfies(compare, &Pair::default());
+        let versions = self.in_range(&compare.keys).map(|(_, versions)| versions.last());
+        let mut existing = versions.filter(|last| last.value.is_some()).peekable();
+        if existing.peek().is_none() {
+            let missing = Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
+            return satisfies(compare, &missing);
         }
-        pairs.iter().all(|pair| satisfies(compare, pair))
+        existing.all(|version| satisfies(compare, version))
     }
 }
 
-fn satisfies(compare: &Compare, pair: &Pair) -> bool {
-    let order = match &compare.to {
-        Operand::Version(version) => pair.version.cmp(version),
-        Operand::Created(revision) => pair.created.cmp(revision),
-        Operand::Modified(revision) => pair.modified.cmp(revision),
-        Operand::Value(value) => pair.value.cmp(value),
-        Operand::Lease(lease) => pair.lease.cmp(lease),
+fn satisfies(compare: &Compare, key: &Version) -> bool {
+    let order = match (&compare.to, &key.value) {
+        (Operand::Version(version), _) => key.version.cmp(version),
+        (Operand::Created(revision), _) => key.created.cmp(revision),
+        (Operand::Modified(revision), _) => key.modified.cmp(revision),
+        (Operand::Value(expected), Some(value)) => value.cmp(expected),
+        (Operand::Value(_), None) => return false,
+        (Operand::Lease(lease), _) => key.lease.cmp(lease),
     };
     match compare.is {
         Relation::Equal => order.is_eq(),

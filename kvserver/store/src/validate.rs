@@ -14,8 +14,15 @@ impl Operation {
     /// Returns an error if the operation is invalid.
     pub fn check(&self) -> Result<(), Refusal> {
         check(self, MAX_OPERATIONS)?;
-        // A single put or delete cannot change a key twice.
-        if let Operation::Txn(_) = self { changes(std::slice::from_ref(self)).map(drop) } else { Ok(()) }
+        if self.has_one_step() { Ok(()) } else { changes(std::slice::from_ref(self)).map(drop) }
+    }
+
+    /// Whether at most one operation is executed, which cannot change a key twice.
+    fn has_one_step(&self) -> bool {
+        let Operation::Txn(txn) = self else { return true };
+        [&txn.success, &txn.failure]
+            .into_iter()
+            .all(|branch| branch.len() <= 1 && branch.iter().all(Operation::has_one_step))
     }
 
     /// Like [`check`](Self::check), but with the two gaps in etcd's search for keys that are changed twice: it ignores

@@ -17,6 +17,7 @@ pub struct Entry {
     /// The term of the leader that appended it.
     pub term: Term,
     /// The service's command, opaque to Raft; `None` in the no-op entry that a new leader appends.
+    #[serde(with = "serde_bytes")]
     pub command: Option<Vec<u8>>,
 }
 

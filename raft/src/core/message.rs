@@ -157,6 +157,7 @@ pub struct Snap {
     /// The term of the entry at that index.
     pub term: Term,
     /// The service's state, opaque to Raft.
+    #[serde(with = "serde_bytes")]
     pub data: Vec<u8>,
 }
 
@@ -347,6 +348,7 @@ pub struct InstallArgs {
     /// The byte offset of this chunk in the snapshot.
     pub offset: u64,
     /// The bytes of the chunk.
+    #[serde(with = "serde_bytes")]
     pub data: Vec<u8>,
     /// Whether this is the last chunk.
     pub done: bool,

@@ -15,7 +15,7 @@
 use rand::TryRng;
 use rand::rngs::SysRng;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 /// A directory that contains only files.
@@ -129,10 +129,16 @@ impl Blob for File {
         Ok(bytes)
     }
 
+    #[cfg(unix)]
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        std::os::unix::fs::FileExt::write_all_at(self, bytes, offset)
+    }
+
+    #[cfg(not(unix))]
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut file = self;
         file.seek(SeekFrom::Start(offset))?;
-        file.write_all(bytes)
+        io::Write::write_all(&mut file, bytes)
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -1,6 +1,8 @@
 //! The permissions that each call needs.
 //!
 //! Status and health checks need none, because they are needed most when logins cannot be verified.
+//!
+//! Large futures are boxed, because every call takes the space of the largest one, and is copied several times.
 
 use crate::access::audit;
 use crate::access::session::Session;
@@ -61,10 +63,10 @@ impl NodeRpc for Session {
         let requirement = Requirement::Keys(access_for(&call), &key);
         let caller = self.authorize(requirement).await?;
         if call.is_get() {
-            return self.guard_read(requirement, self.0.node.operate_as(&caller, call)).await;
+            return self.guard_read(requirement, Box::pin(self.0.node.operate_as(&caller, call))).await;
         }
         let action = self.audited(|| audit::describe_call(&call));
-        let result = match self.0.node.operate_as(&caller, call).await {
+        let result = match Box::pin(self.0.node.operate_as(&caller, call)).await {
             Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }) if !key.first().is_empty() => {
                 Err(self
                     .error(self.permits(&caller, requirement).err().unwrap_or(AuthError::PermissionDenied)))
@@ -83,7 +85,11 @@ impl NodeRpc for Session {
     }
 
     async fn read(self, context: Context, key: String, how: Consistency) -> Result<ReadValue, NodeError> {
-        self.guard_read(reading(&Keys::One(key.as_str().into())), self.node().read(context, key, how)).await
+        self.guard_read(
+            reading(&Keys::One(key.as_str().into())),
+            Box::pin(self.node().read(context, key, how)),
+        )
+        .await
     }
 
     async fn list(
@@ -95,7 +101,7 @@ impl NodeRpc for Session {
         how: Consistency,
     ) -> Result<Page, NodeError> {
         let keys = keys_with_prefix(prefix.as_bytes());
-        self.guard_read(reading(&keys), self.node().list(context, prefix, after, most, how)).await
+        self.guard_read(reading(&keys), Box::pin(self.node().list(context, prefix, after, most, how))).await
     }
 
     async fn pairs(
@@ -133,7 +139,7 @@ impl NodeRpc for Session {
             // The read itself does not need the leader.
             self.catch_up().await?;
         }
-        self.guard_read(reading(&keys), self.node().pairs_at(context, prefix, after, at)).await
+        self.guard_read(reading(&keys), Box::pin(self.node().pairs_at(context, prefix, after, at))).await
     }
 
     async fn find(self, context: Context, read: Read, how: Consistency) -> StoreResult<Answer> {
@@ -152,7 +158,7 @@ impl NodeRpc for Session {
             (caller, _) => caller?,
         };
         let audited = self.audited(|| Some(command.clone()));
-        let result = self.lift(self.0.node.execute_as(&caller, command).await);
+        let result = self.lift(Box::pin(self.0.node.execute_as(&caller, command)).await);
         if let Some(command) = audited {
             audit::record_command(&self.0.client, &caller, &command, &result);
         }
@@ -167,7 +173,7 @@ impl NodeRpc for Session {
         within_ms: u64,
     ) -> StoreResult<Events> {
         let caller = self.authorize(reading(&keys)).await?;
-        self.lift(self.0.node.events_as(caller, keys, from, within_ms).await)
+        self.lift(Box::pin(self.0.node.events_as(caller, keys, from, within_ms)).await)
     }
 
     async fn renew(self, context: Context, leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError> {
@@ -176,11 +182,11 @@ impl NodeRpc for Session {
             self.catch_up().await?;
         }
         self.authorize(Requirement::Leases(Access::Write, &leases)).await?;
-        self.node().renew(context, leases).await
+        Box::pin(self.node().renew(context, leases)).await
     }
 
     async fn remaining(self, context: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError> {
-        self.guard_read(Requirement::Login, self.node().remaining(context, lease)).await
+        self.guard_read(Requirement::Login, Box::pin(self.node().remaining(context, lease))).await
     }
 
     async fn leases(self, context: Context) -> Result<Vec<(LeaseId, i64)>, NodeError> {
@@ -195,7 +201,7 @@ impl NodeRpc for Session {
         context: Context,
         next: Option<(u64, u64)>,
     ) -> Result<Option<BackupPart>, NodeError> {
-        let part = self.guard_read(Requirement::Root, self.node().backup(context, next)).await;
+        let part = self.guard_read(Requirement::Root, Box::pin(self.node().backup(context, next))).await;
         if next.is_none() {
             audit::record(
                 &self.0.client,
@@ -209,11 +215,11 @@ impl NodeRpc for Session {
 
     async fn snapshot(self, context: Context) -> Result<Index, NodeError> {
         self.authorize(Requirement::Root).await?;
-        self.node().snapshot(context).await
+        Box::pin(self.node().snapshot(context)).await
     }
 
     async fn transfer(self, context: Context, to: Option<Server>) -> Result<Server, NodeError> {
-        self.as_root("transfer leadership".to_owned(), self.node().transfer(context, to)).await
+        self.as_root("transfer leadership".to_owned(), Box::pin(self.node().transfer(context, to))).await
     }
 
     async fn join(
@@ -224,7 +230,7 @@ impl NodeRpc for Session {
         instead_of: Option<Server>,
     ) -> Result<(), NodeError> {
         let is_expected = address.as_ref().is_some_and(|address| self.is_expected(server, address));
-        let join = self.node().join(context, server, address, instead_of);
+        let join = Box::pin(self.node().join(context, server, address, instead_of));
         match instead_of {
             None if is_expected => join.await,
             None => self.as_root(format!("add server {server}"), join).await,
@@ -233,30 +239,31 @@ impl NodeRpc for Session {
     }
 
     async fn leave(self, context: Context, server: Server) -> Result<(), NodeError> {
-        self.as_root(format!("remove server {server}"), self.node().leave(context, server)).await
+        self.as_root(format!("remove server {server}"), Box::pin(self.node().leave(context, server))).await
     }
 
     async fn may_stop(self, context: Context, server: Server) -> Result<Option<String>, NodeError> {
         self.authorize(Requirement::Root).await?;
-        self.node().may_stop(context, server).await
+        Box::pin(self.node().may_stop(context, server)).await
     }
 
     async fn bootstrap(self, context: Context, without: Vec<Server>) -> Result<(), NodeError> {
         self.authorize(Requirement::Root).await?;
-        self.node().bootstrap(context, without).await
+        Box::pin(self.node().bootstrap(context, without)).await
     }
 
     async fn finalize_upgrade(self, context: Context) -> Result<bool, NodeError> {
         self.authorize(Requirement::Root).await?;
-        self.node().finalize_upgrade(context).await
+        Box::pin(self.node().finalize_upgrade(context)).await
     }
 
     async fn join_token(self, context: Context, seconds: u64) -> Result<JoinToken, NodeError> {
-        self.as_root("create a join token".to_owned(), self.node().join_token(context, seconds)).await
+        self.as_root("create a join token".to_owned(), Box::pin(self.node().join_token(context, seconds)))
+            .await
     }
 
     async fn auth(self, _: Context, request: AuthRequest) -> Result<AuthResponse, NodeError> {
-        self.manage(request).await
+        Box::pin(self.manage(request)).await
     }
 
     async fn status(self, context: Context) -> NodeStatus {

@@ -88,7 +88,8 @@ impl Session {
                     Ok(Caller::User { name: name.clone(), password_revision: None })
                 }
                 Channel::NoCertificate if !is_enabled => Err(AuthError::CertificateRequired),
-                Channel::NoCertificate | Channel::Plain => Ok(Caller::Anonymous),
+                Channel::NoCertificate => Err(AuthError::LoginRequired),
+                Channel::Plain => Ok(Caller::Anonymous),
             };
         };
         if let Some(caller) = login.get() {
@@ -117,6 +118,30 @@ impl Session {
 
     /// Returns the caller if it meets a requirement. A refusal is always based on the latest state of the cluster.
     pub(crate) async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+        match self.known_caller() {
+            Some(caller) if self.permits(&caller, requirement).is_ok() => Ok(caller),
+            // Boxed, because every request would otherwise carry its state.
+            _ => Box::pin(self.verify(requirement)).await,
+        }
+    }
+
+    /// Returns the caller if that takes no waiting.
+    fn known_caller(&self) -> Option<Caller> {
+        let State { node, client, login, .. } = &*self.0;
+        self.with_auth(|auth| match (&client.credentials, &client.channel) {
+            (None, Channel::Plain) => Some(Caller::Anonymous),
+            (None, Channel::Certificate(name)) => {
+                Some(Caller::User { name: name.clone(), password_revision: None })
+            }
+            (Some(Credentials::Token(token)), _) if auth.enabled && login.get().is_none() => {
+                let caller = node.0.logins.verify_token(auth, &token.0).ok()?;
+                Some(login.get_or_init(|| caller).clone())
+            }
+            _ => login.get().filter(|_| auth.enabled).cloned(),
+        })?
+    }
+
+    async fn verify(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
         let version = self.with_auth(Auth::version);
         let mut caller = match self.identify().await {
             Ok(caller) if self.permits(&caller, requirement).is_ok() => return Ok(caller),

@@ -1,10 +1,10 @@
-//! Events in their wire format. An event that is sent to several watches is encoded only once.
+//! Events and ranges in their wire format. An event that is sent to several watches is encoded only once.
 
 use crate::etcd::convert;
-use crate::etcd::messages::{Event, WatchResponse};
+use crate::etcd::messages::{Event, RangeResponse, WatchResponse};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use kv_store::Revision;
-use prost::encoding::{DecodeContext, WireType, message};
+use kv_store::{Pair, Revision};
+use prost::encoding::{DecodeContext, WireType, encoded_len_varint, message};
 use prost::{DecodeError, Message};
 use serde::{Serialize, Serializer};
 use std::cell::RefCell;
@@ -14,6 +14,8 @@ use std::sync::Arc;
 
 /// The field number of `events` in a [`WatchResponse`].
 const EVENTS_FIELD: u32 = 11;
+/// The field number of `kvs` in a [`RangeResponse`].
+const PAIRS_FIELD: u8 = 2;
 /// The maximum number of cached events.
 const MAX_CACHED_EVENTS: usize = 256;
 /// The maximum size of a cached event in bytes.
@@ -99,5 +101,109 @@ impl Serialize for EncodedResponse {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let events = self.events.iter().map(|event| event.event.clone()).collect();
         WatchResponse { events, ..self.head.clone() }.serialize(to)
+    }
+}
+
+/// A [`RangeResponse`] whose pairs are encoded straight from the store's.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RangeOfPairs {
+    /// The response without its pairs.
+    pub(crate) head: RangeResponse,
+    pub(crate) pairs: Vec<Pair>,
+}
+
+/// Returns the length of a pair as a `KeyValue`. All of its field numbers fit into one byte.
+fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) -> usize {
+    let number = |number: &i64| if *number == 0 { 0 } else { 1 + encoded_len_varint(*number as u64) };
+    let bytes = |bytes: &[u8]| if bytes.is_empty() { 0 } else { number(&(bytes.len() as i64)) + bytes.len() };
+    bytes(key) + number(created) + number(modified) + number(version) + bytes(value) + number(lease)
+}
+
+fn encode_pair(pair: &Pair, to: &mut Vec<u8>) {
+    fn varint(mut number: u64, to: &mut Vec<u8>) {
+        while number >= 0x80 {
+            to.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        to.push(number as u8);
+    }
+    let field = |to: &mut Vec<u8>, field: u8, kind: WireType, number: u64, bytes: &[u8]| {
+        if number != 0 {
+            to.push(field << 3 | kind as u8);
+            varint(number, to);
+            to.extend_from_slice(bytes);
+        }
+    };
+    // The key is never empty, so neither is the pair.
+    field(to, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
+    field(to, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);
+    field(to, 2, WireType::Varint, pair.created as u64, &[]);
+    field(to, 3, WireType::Varint, pair.modified as u64, &[]);
+    field(to, 4, WireType::Varint, pair.version as u64, &[]);
+    field(to, 5, WireType::LengthDelimited, pair.value.len() as u64, &pair.value);
+    field(to, 6, WireType::Varint, pair.lease as u64, &[]);
+}
+
+impl Message for RangeOfPairs {
+    fn encode_raw(&self, to: &mut impl BufMut) {
+        self.head.encode_raw(to);
+        let mut encoded = Vec::with_capacity(self.pairs.first().map_or(0, |first| pair_length(first) + 32));
+        for pair in &self.pairs {
+            encode_pair(pair, &mut encoded);
+            to.put_slice(&encoded);
+            encoded.clear();
+        }
+    }
+
+    fn encoded_len(&self) -> usize {
+        let lengths =
+            self.pairs.iter().map(pair_length).map(|length| 1 + encoded_len_varint(length as u64) + length);
+        self.head.encoded_len() + lengths.sum::<usize>()
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        wire_type: WireType,
+        from: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        self.head.merge_field(tag, wire_type, from, context)
+    }
+
+    fn clear(&mut self) {
+        *self = RangeOfPairs::default();
+    }
+}
+
+impl Serialize for RangeOfPairs {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        RangeResponse { kvs: self.pairs.iter().cloned().map(convert::pair).collect(), ..self.head.clone() }
+            .serialize(to)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_decodes_to_its_pairs() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for count in 0..200 {
+            let pair = |_| {
+                let [created, modified, version, lease] =
+                    [(); 4].map(|()| random.i64(..) >> random.u32(..64));
+                let [key, value] =
+                    [1, 0].map(|least| vec![7; least + (random.usize(..20_000) >> random.u32(..16))].into());
+                Pair { key, value, created, modified, version, lease }
+            };
+            let head = RangeResponse { count, more: true, ..RangeResponse::default() };
+            let range = RangeOfPairs { head: head.clone(), pairs: (0..count % 7).map(pair).collect() };
+            let (bytes, kvs) =
+                (range.encode_to_vec(), range.pairs.iter().cloned().map(convert::pair).collect());
+            assert_eq!(bytes.len(), range.encoded_len());
+            assert_eq!(RangeResponse::decode(&bytes[..]), Ok(RangeResponse { kvs, ..head }));
+        }
     }
 }

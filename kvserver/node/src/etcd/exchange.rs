@@ -25,6 +25,22 @@ pub(crate) trait ResponseStream {
         answer: impl Message + Serialize + 'static,
     ) -> impl Future<Output = Result<(), Status>>;
 
+    /// Sends several messages, together if the transport can.
+    ///
+    /// # Errors
+    /// Returns an error if the caller has disconnected.
+    fn send_all(
+        &mut self,
+        answers: Vec<impl Message + Serialize + 'static>,
+    ) -> impl Future<Output = Result<(), Status>> {
+        async {
+            for answer in answers {
+                self.send(answer).await?;
+            }
+            Ok(())
+        }
+    }
+
     /// Completes when the caller has disconnected.
     fn disconnected(&mut self) -> impl Future<Output = ()>;
 }

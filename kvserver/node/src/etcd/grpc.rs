@@ -8,7 +8,7 @@ use crate::etcd::gateway;
 use crate::etcd::methods::{self, Call};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use futures::Stream;
 use futures::future::poll_fn;
 use h2::server::SendResponse;
@@ -67,7 +67,9 @@ async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
     if !head.headers.get("content-type").is_some_and(is_grpc) {
         let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
         // Sending fails if the caller has disconnected.
-        let _ = respond_with(responses.respond, gateway::handle(ctx, request).await).await;
+        let _ =
+            Box::pin(async { respond_with(responses.respond, gateway::handle(ctx, request).await).await })
+                .await;
         return;
     }
     let ctx = ctx.for_request(&head.headers);
@@ -219,22 +221,30 @@ fn encode_header_value(text: &str) -> HeaderValue {
     HeaderValue::from_str(&escaped).unwrap_or(HeaderValue::from_static(""))
 }
 
-/// Encodes a message with its prefix.
-fn framed(answer: &impl Message, length: usize) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + length);
-    bytes.put_u8(0);
-    bytes.put_u32(length as u32);
-    answer.encode(&mut bytes).expect("the buffer grows as needed");
-    bytes.freeze()
+/// Encodes messages, each with its prefix. `length` is their total length.
+fn framed(answers: &[impl Message], length: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(answers.len() * PREFIX_BYTES + length);
+    for answer in answers {
+        let start = bytes.len() + PREFIX_BYTES;
+        bytes.resize(start, 0);
+        // `encode` would compute the length again.
+        answer.encode_raw(&mut bytes);
+        let length = (bytes.len() - start) as u32;
+        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
+    }
+    bytes.into()
 }
 
-impl ResponseStream for Reply {
-    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
-        let length = answer.encoded_len();
+impl Reply {
+    async fn send_messages<M: Message>(
+        &mut self,
+        answers: impl AsRef<[M]> + Send + 'static,
+    ) -> Result<(), Status> {
+        let length = answers.as_ref().iter().map(Message::encoded_len).sum();
         let bytes = if length < LARGE_RESPONSE_BYTES {
-            framed(&answer, length)
+            framed(answers.as_ref(), length)
         } else {
-            let framing = tokio::task::spawn_blocking(move || framed(&answer, length));
+            let framing = tokio::task::spawn_blocking(move || framed(answers.as_ref(), length));
             framing.await.map_err(|why| Status::new(Code::Unknown, why.to_string()))?
         };
         if let Some(stream) = &mut self.stream {
@@ -248,6 +258,16 @@ impl ResponseStream for Reply {
         stream.send_data(bytes, false).map_err(disconnected)?;
         self.stream = Some(stream);
         Ok(())
+    }
+}
+
+impl ResponseStream for Reply {
+    async fn send(&mut self, answer: impl Message + Serialize + 'static) -> Result<(), Status> {
+        self.send_messages([answer]).await
+    }
+
+    async fn send_all(&mut self, answers: Vec<impl Message + Serialize + 'static>) -> Result<(), Status> {
+        self.send_messages(answers).await
     }
 
     async fn disconnected(&mut self) {

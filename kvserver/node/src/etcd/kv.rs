@@ -1,6 +1,7 @@
 //! Reads, writes and transactions.
 
-use crate::etcd::convert::{ToOperation, pair, read, response};
+use crate::etcd::convert::{ToOperation, read, response};
+use crate::etcd::encoded::RangeOfPairs;
 use crate::etcd::messages::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
@@ -8,7 +9,7 @@ use crate::etcd::messages::{
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::Status;
 use kv_store::auth::Requirement;
-use kv_store::{Answer, Command, Read, Refusal, Revision};
+use kv_store::{Answer, Command, Done, Read, ReadResult, Refusal, Revision};
 
 /// The number of pairs read at a time.
 const READ_BATCH: u64 = 5_000;
@@ -30,7 +31,7 @@ impl<N: Node> ServerContext<N> {
     }
 
     /// Reads pairs. Large results are read in batches, so that the server can handle other requests in between.
-    pub(crate) async fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Status> {
+    pub(crate) async fn range(&self, range: &RangeRequest) -> Result<RangeOfPairs, Status> {
         let whole = read(range)?;
         let bounds = [whole.modified, whole.created];
         let in_parts = whole.order.is_none() && bounds == [(None, None); 2] && !whole.only_count;
@@ -38,23 +39,26 @@ impl<N: Node> ServerContext<N> {
         let limit = if in_parts { Some(most.min(READ_BATCH)) } else { whole.limit };
         let answer = self.find(Read { limit, ..whole.clone() }, range.serializable).await?;
         let at = whole.revision.unwrap_or(answer.revision);
-        let mut response = self.response(answer).response_range.unwrap_or_default();
-        let wanted = most.min(response.count as u64) as usize;
-        while in_parts && response.kvs.len() < wanted {
+        let header = self.header(answer.revision);
+        let Done::Read(ReadResult { mut pairs, mut more, count }) = answer.done else {
+            return Ok(RangeOfPairs::default());
+        };
+        let wanted = most.min(count) as usize;
+        while in_parts && pairs.len() < wanted {
             tokio::task::yield_now().await;
-            let Some(last) = response.kvs.last() else { break };
-            let (keys, left) = (whole.keys.after(&last.key), wanted - response.kvs.len());
+            let Some(last) = pairs.last() else { break };
+            let (keys, left) = (whole.keys.after(&last.key), wanted - pairs.len());
             let mut next =
                 self.with_store(|store| store.page(&keys, at, left.min(READ_BATCH as usize)))??;
             if whole.without_values {
                 next.iter_mut().for_each(|pair| pair.value = Default::default());
             }
-            response.kvs.extend(next.into_iter().map(pair));
+            pairs.append(&mut next);
         }
         if in_parts {
-            response.more = response.kvs.len() < response.count as usize;
+            more = pairs.len() < count as usize;
         }
-        Ok(response)
+        Ok(RangeOfPairs { head: RangeResponse { header, kvs: Vec::new(), more, count: count as i64 }, pairs })
     }
 
     pub(crate) async fn put(&self, put: &PutRequest) -> Result<PutResponse, Status> {

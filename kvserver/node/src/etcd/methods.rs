@@ -6,6 +6,7 @@ use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
+use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{EtcdMetrics, MethodMetrics};
 use kv_store::auth::Requirement;
 use std::collections::BTreeMap;
@@ -108,14 +109,10 @@ fn requirement(service: &str, method: &str, lacks_certificate: bool) -> Option<R
 async fn dispatch<N: Node>(
     ctx: &ServerContext<N>,
     method: &str,
-    mut requests: impl RequestStream,
+    requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let (service, method) = method.split_once('/').unwrap_or_default();
-    if let Some(requirement) = requirement(service, method, ctx.node.lacks_certificate()) {
-        ctx.authorize(requirement).await?;
-    }
-    match (service, method) {
+    match method.split_once('/').unwrap_or_default() {
         ("etcdserverpb.KV", "Range") => {
             unary(requests, responses, async |range| ctx.range(&range).await).await
         }
@@ -124,6 +121,28 @@ async fn dispatch<N: Node>(
             unary(requests, responses, async |delete| ctx.delete(&delete).await).await
         }
         ("etcdserverpb.KV", "Txn") => unary(requests, responses, async |txn| ctx.transact(&txn).await).await,
+        // Boxed, because every call would otherwise be as large as the largest one, and is copied several times.
+        _ => Box::pin(dispatch_others(ctx, method, requests, responses)).await,
+    }
+}
+
+async fn dispatch_others<N: Node>(
+    ctx: &ServerContext<N>,
+    method: &str,
+    mut requests: impl RequestStream,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    let (service, method) = method.split_once('/').unwrap_or_default();
+    if let Some(requirement) = requirement(service, method, ctx.node.lacks_certificate()) {
+        ctx.node.authorize(requirement).await.map_err(|why| match why {
+            // For these methods, etcd passes on its internal errors.
+            NodeError::Auth(why) if service == "etcdserverpb.Maintenance" && method != "Alarm" => {
+                Status::new(Code::Unknown, Status::from(why).text.replace("etcdserver: ", "auth: "))
+            }
+            why => why.into(),
+        })?;
+    }
+    match (service, method) {
         ("etcdserverpb.KV", "Compact") => {
             unary(requests, responses, async |compaction| ctx.compact(&compaction).await).await
         }

@@ -78,12 +78,13 @@ pub(crate) async fn watch<N: Node>(
         std::future::pending::<Result<(), Status>>().await
     };
     let running = async {
+        let mut queued = Vec::new();
         loop {
             tokio::select! {
-                Some((answer, in_fragments)) = answered.recv() => {
-                    for part in fragments(answer, in_fragments) {
-                        responses.send(part).await?;
-                    }
+                1.. = answered.recv_many(&mut queued, MAX_QUEUED_RESPONSES) => {
+                    let mut parts = Vec::with_capacity(queued.len());
+                    queued.drain(..).for_each(|response| add_fragments(response, &mut parts));
+                    responses.send_all(parts).await?;
                 }
                 () = responses.disconnected() => return Ok(()),
             }
@@ -151,6 +152,7 @@ impl<N: Node> Stream<'_, N> {
             }
             Err(NodeError::Auth(why)) => Err(denial(why)),
             Err(why) => return Err(why.into()),
+            Ok(_) if create.start_revision < 0 => Err(Status::from(Refusal::Compacted(0)).text.into_owned()),
             Ok(_) if !end.is_empty() && end != [0] && first >= end => {
                 Err("mvcc: watcher range is empty".to_owned())
             }
@@ -222,13 +224,16 @@ impl<N: Node> RunningWatch<N> {
                     if !went_on {
                         return;
                     }
-                    idle_until = Instant::now() + PROGRESS_INTERVAL;
+                    if self.create.progress_notify {
+                        idle_until = Instant::now() + PROGRESS_INTERVAL;
+                    }
                 }
                 Some(requester) = progress.recv() => {
                     // Sending fails if the requester has given up.
                     let _ = requester.send(watcher.next_revision(&replica) - 1);
                 }
-                () = sleep_until(idle_until), if self.create.progress_notify => {
+                // The block keeps the timer from being created when it is not needed.
+                () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
                     let last = self.ctx.with_store(Store::revision).unwrap_or_default();
                     let header = self.ctx.header(last.min(watcher.next_revision(&replica) - 1));
                     self.queue_response(WatchResponse { header, ..WatchResponse::default() }, Vec::new()).await;
@@ -282,14 +287,15 @@ impl<N: Node> RunningWatch<N> {
     }
 }
 
-/// Splits a large response if the caller accepts fragments.
-fn fragments(answer: EncodedResponse, in_fragments: bool) -> Vec<EncodedResponse> {
+/// Adds a response to `parts`. A large one is split if the caller accepts fragments.
+fn add_fragments((answer, in_fragments): QueuedResponse, parts: &mut Vec<EncodedResponse>) {
     if !in_fragments || answer.encoded_len() < MAX_FRAGMENT_BYTES {
-        return vec![answer];
+        return parts.push(answer);
     }
     let EncodedResponse { head, events } = answer;
     let part = EncodedResponse { head: WatchResponse { fragment: true, ..head }, events: Vec::new() };
-    let (mut parts, mut bytes) = (vec![part.clone()], 0);
+    parts.push(part.clone());
+    let mut bytes = 0;
     for event in events {
         if bytes > 0 && bytes + event.length() > MAX_FRAGMENT_BYTES {
             parts.push(part.clone());
@@ -299,5 +305,4 @@ fn fragments(answer: EncodedResponse, in_fragments: bool) -> Vec<EncodedResponse
         parts.last_mut().expect("there is at least one part").events.push(event);
     }
     parts.last_mut().expect("there is at least one part").head.fragment = false;
-    parts
 }

@@ -10,6 +10,8 @@
 //! response does no harm because the entry can be proposed again. Rejected: sessions that store results, which would
 //! hold memory for every client forever.
 
+mod reads;
+
 use crate::replication::entry::{EMPTY_ENTRY, decode_entry, encode_entry};
 use crate::replication::error::RequestError;
 use crate::replication::log::{Execution, Log, LogEntry, Machine};
@@ -17,7 +19,7 @@ use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcCli
 use crate::replication::{ExecutedRequests, RequestId};
 use futures::future::{Either, select};
 use labrpc::{Host, context};
-use portable_tokio::sync::{Notify, oneshot};
+use portable_tokio::sync::{Notify, mpsc, oneshot};
 use raft::core::{Index, Server, Term};
 use raft::{Deliver, Delivery, ProposeError, Raft};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -59,6 +61,7 @@ struct Shared<M: Machine> {
     /// Whether reads are confirmed through log entries. Needed if Raft cannot confirm reads because lab 3A is not
     /// implemented.
     confirms_by_entries: Cell<bool>,
+    reads: reads::Queue,
 }
 
 type SpaceCheck = Box<dyn Fn(&[u8]) -> bool>;
@@ -171,6 +174,7 @@ impl<M: Machine> Replica<M> {
             last_number: 0,
             waiting: BTreeMap::new(),
         };
+        let (reads, arrived) = mpsc::unbounded_channel();
         let replica = Replica(Rc::new(Shared {
             me,
             host,
@@ -180,6 +184,7 @@ impl<M: Machine> Replica<M> {
             executed: Notify::new(),
             has_space: OnceCell::new(),
             confirms_by_entries: Cell::new(false),
+            reads,
         }));
         let deliver_to = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
@@ -188,6 +193,7 @@ impl<M: Machine> Replica<M> {
         }))?;
         // Cannot fail: nothing else sets it.
         let _ = replica.0.raft.set(raft);
+        replica.0.host.spawn(Box::pin(replica.clone().confirm_reads(arrived)));
         Ok(replica)
     }
 
@@ -306,13 +312,11 @@ impl<M: Machine> Replica<M> {
         end: Duration,
     ) -> Result<Outcome<M::Answer>, RequestError> {
         let mut pending = self.register();
-        let mut may_be_applied = false;
+        let (mut may_be_applied, mut deadline) = (false, self.0.host.sleep_until(end));
         loop {
             let proposed = {
                 let proposing = pin!(self.propose(self.entry(pending.number, command)));
-                match select(Pin::new(&mut pending.outcome), select(proposing, self.0.host.sleep_until(end)))
-                    .await
-                {
+                match select(Pin::new(&mut pending.outcome), select(proposing, &mut deadline)).await {
                     Either::Left((outcome, _)) => return outcome.map_err(|_| RequestError::Unknown),
                     Either::Right((Either::Left((proposed, _)), _)) => proposed,
                     Either::Right((Either::Right(_), _)) => return Err(RequestError::Unknown),
@@ -322,7 +326,7 @@ impl<M: Machine> Replica<M> {
             if proposed == Err(NotAccepted::NoSpace) && !may_be_applied {
                 return Err(RequestError::NoSpace);
             }
-            let end = if may_be_applied { end } else { accept_by };
+            let mut earlier = (!may_be_applied).then(|| self.0.host.sleep_until(accept_by));
             let again = async {
                 match proposed {
                     // As long as the term does not change, the entry will be committed.
@@ -336,8 +340,11 @@ impl<M: Machine> Replica<M> {
                     ),
                 }
             };
-            match select(Pin::new(&mut pending.outcome), select(pin!(again), self.0.host.sleep_until(end)))
-                .await
+            match select(
+                Pin::new(&mut pending.outcome),
+                select(pin!(again), earlier.as_mut().unwrap_or(&mut deadline)),
+            )
+            .await
             {
                 Either::Left((outcome, _)) => return outcome.map_err(|_| RequestError::Unknown),
                 Either::Right((Either::Left(_), _)) => {}
@@ -385,32 +392,6 @@ impl<M: Machine> Replica<M> {
                 end.map(|end| Some(ReplicaRpcClient::from(end))).ok_or(NotAccepted::NotLeader)
             }
             None => Err(NotAccepted::NotLeader),
-        }
-    }
-
-    /// Waits until this server has executed everything that was committed before this call. `end` is the deadline on
-    /// the host's clock.
-    ///
-    /// # Errors
-    /// Returns an error if no leader confirmed its position in time.
-    pub async fn catch_up(&self, end: Duration) -> Result<(), RequestError> {
-        let caught_up = async {
-            loop {
-                let confirmed = match self.leader() {
-                    Ok(None) => self.confirm().await.map(|()| 0),
-                    Ok(Some(leader)) => self.with_timeout(leader.read(context())).await,
-                    Err(why) => Err(why),
-                };
-                if let Ok(index) = confirmed {
-                    return self.wait_until_executed(index).await;
-                }
-                let pause = self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY);
-                select(pin!(self.raft().moved()), pause).await;
-            }
-        };
-        match select(pin!(caught_up), self.0.host.sleep_until(end)).await {
-            Either::Left(_) => Ok(()),
-            Either::Right(_) => Err(RequestError::NoLeader),
         }
     }
 

@@ -18,7 +18,7 @@ pub struct Watcher {
     keys: Keys,
     next: Revision,
     caller: Caller,
-    /// Notified when one of the keys changes. Set while there are no events to deliver.
+    /// Notified when one of the keys changes. Set once all earlier events have been returned.
     notification: Option<oneshot::Receiver<Revision>>,
 }
 
@@ -71,7 +71,7 @@ impl Watcher {
                 store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
                 let (events, next) = store.events(&self.keys, self.next, SCAN_BATCH)?;
                 self.next = next;
-                if events.is_empty() && next > store.revision() {
+                if next > store.revision() {
                     let (watcher, changed) = oneshot::channel();
                     watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
                     self.notification = Some(changed);

@@ -24,7 +24,7 @@ impl NodeService {
         }
         let Components { host, server, client_ids, .. } = &*self.0;
         let done = operate(server, host, client_ids, caller, call).await;
-        if done == Err(NodeError::Busy) && self.leader_lacks_space().await {
+        if done == Err(NodeError::Busy) && Box::pin(self.leader_lacks_space()).await {
             Err(NodeError::NoSpace)
         } else {
             done
@@ -32,7 +32,9 @@ impl NodeService {
     }
 
     pub(crate) async fn execute_as(&self, caller: &Caller, command: Command) -> StoreResult<Answer> {
-        self.check_supported(&command).await?;
+        if command.needs() > Command::KINDS_IN_FIRST_VERSION {
+            Box::pin(self.check_supported(&command)).await?;
+        }
         let result = self.store()?.command(caller, command).await;
         if let Err(NodeError::NoLeader | NodeError::Unknown) = result {
             self.0.server.meter.metrics.etcd.proposals_failed.inc();

@@ -119,7 +119,7 @@ pub(crate) async fn operate(
     }
     let executed = write.then(|| lab.executed(op));
     let before = server.applied();
-    let result = request_with_retries(server, host, &request).await;
+    let result = Box::pin(request_with_retries(server, host, &request)).await;
     if result != Err(NodeError::Unknown) {
         client_ids.free.borrow_mut().push((client_id, op.op_id));
     }

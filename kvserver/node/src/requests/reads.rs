@@ -69,7 +69,7 @@ impl NodeService {
                             server.raft().moved().await;
                         }
                     };
-                    let asked = there(self.peer(leader)?);
+                    let asked = Box::pin(there(self.peer(leader)?));
                     let answer = tokio::select! {
                         answer = asked => answer.unwrap_or(Err(NodeError::NoLeader)),
                         () = moved => Err(NodeError::NoLeader),
@@ -98,7 +98,7 @@ impl NodeService {
         if consistency != Consistency::Stale || raft.state().leader_id.is_some() || raft.has_joined() {
             return Ok(None);
         }
-        let known = disk_copy.get(wal).await;
+        let known = Box::pin(disk_copy.get(wal)).await;
         let known = known.map_err(|why| NodeError::Invalid(format!("cannot read the disk: {why}")))?;
         // The caller was authorized by the users in memory, so that is all it may see if the disk has others.
         let has_other_users = match (&known.0, &server.backend) {
@@ -141,7 +141,9 @@ impl NodeService {
                 Ok(how(Some(self.leader_staleness_ms())))
             }
             Some(_) => {
-                match until(&**host, host.now() + CONFIRMATION_TIMEOUT, server.confirm_leadership()).await {
+                match until(&**host, host.now() + CONFIRMATION_TIMEOUT, Box::pin(server.confirm_leadership()))
+                    .await
+                {
                     Some(true) => {
                         self.0.confirmed_term.set(raft.state().term);
                         Ok(how(Some(0)))

@@ -312,7 +312,7 @@ impl StoreServer {
         };
         let end = self.host.now() + LEADER_TIMEOUT;
         if request.call.is_get() {
-            return self.get(caller, request, end).await;
+            return Box::pin(self.get(caller, request, end)).await;
         }
         to_response(self.execute(caller, Entry::Numbered(request.op, request.call), end).await)
     }

@@ -29,6 +29,17 @@ pub enum Requirement<'a> {
     Command(&'a Command),
 }
 
+impl Requirement<'_> {
+    /// Whether the request is a transaction without any key, which etcd accepts from anyone.
+    fn is_empty_transaction(self) -> bool {
+        fn is_empty(operation: &Operation) -> bool {
+            let Operation::Txn(txn) = operation else { return false };
+            txn.compare.is_empty() && txn.success.iter().chain(&txn.failure).all(is_empty)
+        }
+        matches!(self, Requirement::Operation(operation) | Requirement::Command(Command::Do(operation)) if is_empty(operation))
+    }
+}
+
 impl Store {
     /// Checks that a caller meets a requirement. Every caller does while authentication is disabled.
     ///
@@ -38,6 +49,7 @@ impl Store {
         let (name, login) = match caller {
             _ if !self.auth.enabled => return Ok(()),
             Caller::Server => return Ok(()),
+            Caller::Anonymous if requirement.is_empty_transaction() => return Ok(()),
             Caller::Anonymous => return Err(AuthError::LoginRequired),
             Caller::User { name, password_revision } => (name, password_revision),
         };

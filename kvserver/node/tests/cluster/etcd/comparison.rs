@@ -6,6 +6,8 @@
 use super::client::{CallError, Client, json, json_with};
 use super::random;
 use super::server::Server;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use fastrand::Rng;
 use kv_node::etcd::messages::*;
 use labrpc::process::{Process, free_addresses};
@@ -86,6 +88,21 @@ fn may_crash_etcd<'a>(txn: &'a TxnRequest, deleted_from: &mut Vec<&'a [u8]>) -> 
     })
 }
 
+/// Whether a request has a range that ends before it starts. Whether etcd permits such a range, which contains no keys,
+/// depends on the shape of its tree of permissions.
+fn has_inverted_range(request: &Value) -> bool {
+    let bytes =
+        |name| STANDARD.decode(request[name].as_str().unwrap_or_default()).expect("the field is base64");
+    match request {
+        Value::Array(all) => all.iter().any(has_inverted_range),
+        Value::Object(fields) => {
+            let (key, end) = (bytes("key"), bytes("range_end"));
+            (!end.is_empty() && end != [0] && end <= key) || fields.values().any(has_inverted_range)
+        }
+        _ => false,
+    }
+}
+
 impl ServerPair {
     /// Sends a gRPC request to both servers and checks that the responses are equal.
     async fn ask<A>(&mut self, method: &str, question: &(impl Message + Debug)) -> i64
@@ -125,7 +142,10 @@ impl ServerPair {
         macro_rules! ask {
             ($method:literal, $path:literal, $answer:ty, $question:expr) => {{
                 let question = $question;
-                if as_json {
+                if self.tokens.is_some() && has_inverted_range(&serde_json::json!(question)) {
+                    self.last_error = Some(CallError::default());
+                    0
+                } else if as_json {
                     self.ask_json($path, &question)
                 } else {
                     self.ask::<$answer>(concat!("etcdserverpb.", $method), &question).await
@@ -254,8 +274,15 @@ impl ServerPair {
     /// Starts a random watch on both servers, and checks that both accept it or refuse it for the same reason.
     async fn compare_watch(&self, chance: &mut Rng) {
         let RangeRequest { key, range_end, .. } = random::range(chance, 0);
+        // For a watch without an upper bound, etcd checks only the permission for the first key.
+        if *range_end == [0] {
+            return;
+        }
         let create_request = Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
         let (request, mut answers) = (WatchRequest { create_request, ..WatchRequest::default() }, Vec::new());
+        if has_inverted_range(&serde_json::json!(request)) {
+            return;
+        }
         for (side, client) in self.clients.iter().enumerate() {
             let token = self.tokens.as_ref().map(|tokens| ("token", tokens[side].as_str()));
             let mut stream = client.open_with("etcdserverpb.Watch/Watch", token.as_slice()).await;

@@ -1,0 +1,68 @@
+//! Linearizable reads. All reads that are waiting share one request to the leader.
+//!
+//! Invariant: a read is released only by a request that was sent after the read had arrived.
+
+use super::{RETRY_DELAY, Replica};
+use crate::replication::error::RequestError;
+use crate::replication::log::Machine;
+use futures::future::{Either, select};
+use labrpc::context;
+use portable_tokio::sync::{mpsc, oneshot};
+use std::pin::pin;
+use std::time::Duration;
+
+/// A read's deadline, and the channel that releases it. Dropping the channel makes the read fail.
+type Read = (Duration, oneshot::Sender<()>);
+
+/// The reads that have arrived since the last request was sent.
+pub(super) type Queue = mpsc::UnboundedSender<Read>;
+
+impl<M: Machine> Replica<M> {
+    /// Waits until this server has executed everything that was committed before this call. `end` is the deadline on
+    /// the host's clock. A read that waits behind one with a later deadline may fail as late as that one.
+    ///
+    /// # Errors
+    /// Returns an error if no leader confirmed its position in time.
+    pub async fn catch_up(&self, end: Duration) -> Result<(), RequestError> {
+        let (release, released) = oneshot::channel();
+        // Sending fails if the server has stopped.
+        self.0.reads.send((end, release)).map_err(|_| RequestError::NoLeader)?;
+        released.await.map_err(|_| RequestError::NoLeader)
+    }
+
+    /// Releases the waiting reads, one batch after the other.
+    pub(super) async fn confirm_reads(self, mut arrived: mpsc::UnboundedReceiver<Read>) {
+        let mut batch: Vec<Read> = Vec::new();
+        loop {
+            batch.extend(std::iter::from_fn(|| arrived.try_recv().ok()));
+            let Some(end) = batch.iter().map(|(end, _)| *end).min() else {
+                // The channel stays open, because this task holds the replica.
+                batch.extend(arrived.recv().await);
+                continue;
+            };
+            // A leader that has been replaced may never respond.
+            let interrupted = select(Box::pin(self.raft().moved()), self.0.host.sleep_until(end));
+            if let Either::Left((true, _)) = select(pin!(self.confirm_batch()), interrupted).await {
+                // Sending fails if the reader has given up.
+                batch.drain(..).for_each(|(_, release)| _ = release.send(()));
+            } else {
+                let now = self.0.host.now();
+                batch.retain(|(end, release)| *end > now && !release.is_closed());
+            }
+        }
+    }
+
+    /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a failure.
+    async fn confirm_batch(&self) -> bool {
+        let confirmed = match self.leader() {
+            Ok(None) => self.confirm().await.map(|()| 0),
+            Ok(Some(leader)) => self.with_timeout(leader.read(context())).await,
+            Err(why) => Err(why),
+        };
+        match confirmed {
+            Ok(index) => self.wait_until_executed(index).await,
+            Err(_) => self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY).await,
+        }
+        confirmed.is_ok()
+    }
+}
