@@ -3,7 +3,7 @@
 use kv_store::Bytes;
 use kv_store::auth::Secret;
 
-/// Returns bytes that nobody can predict.
+/// Returns cryptographically secure random bytes.
 ///
 /// # Panics
 /// Panics if the operating system has no random numbers. A server does not start without them.
