@@ -19,10 +19,12 @@
 
 mod answer;
 pub mod auth;
+mod authorize;
 mod bytes;
 mod changes;
 mod execute;
 mod history;
+mod keys;
 mod read;
 mod request;
 mod snapshot;
@@ -32,10 +34,12 @@ mod versions;
 mod waiting;
 
 pub use answer::{Answer, Done, Event, Pair, ReadResult, Refusal};
+pub use authorize::Requirement;
 pub use bytes::Bytes;
 pub use history::DEFAULT_HISTORY_BYTES;
+pub use keys::Keys;
 pub use request::{
-    Command, Compare, Delete, Field, Keys, LeaseId, Operand, Operation, Put, Read, Relation, Revision, Txn,
+    Command, Compare, Delete, Field, LeaseId, Operand, Operation, Put, Read, Relation, Revision, Txn,
 };
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;

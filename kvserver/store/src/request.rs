@@ -2,8 +2,8 @@
 //!
 //! Invariant: the encoding of [`Command`] never changes, because logs contain it. New variants are added at the end.
 
-use crate::Bytes;
 use crate::auth::AuthChange;
+use crate::{Bytes, Keys};
 use serde::{Deserialize, Serialize};
 
 /// The revision of the store, which increases with every write. An empty store has revision 1. It is signed because
@@ -12,60 +12,6 @@ pub type Revision = i64;
 
 /// The ID of a lease; 0 means no lease.
 pub type LeaseId = i64;
-
-/// A single key or a range of keys, in byte order.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Keys {
-    /// A single key.
-    One(Bytes),
-    /// All keys from the first (inclusive) to the second (exclusive).
-    Range(Bytes, Bytes),
-    /// This key and all keys after it.
-    From(Bytes),
-}
-
-impl Keys {
-    /// Returns the range of all keys with this prefix.
-    pub fn with_prefix(prefix: &[u8]) -> Keys {
-        let last = prefix.iter().rposition(|byte| *byte != u8::MAX);
-        let Some(last) = last else { return Keys::From(prefix.into()) };
-        let mut end = prefix[..=last].to_vec();
-        end[last] += 1;
-        Keys::Range(prefix.into(), end.into())
-    }
-
-    /// Returns the range of all keys.
-    pub fn all() -> Keys {
-        // The empty key is invalid, so this is the first possible key.
-        Keys::From((&[0]).into())
-    }
-
-    /// Whether the range contains this key.
-    pub fn contains(&self, key: &[u8]) -> bool {
-        match self {
-            Keys::One(one) => **one == *key,
-            Keys::Range(from, to) => **from <= *key && *key < **to,
-            Keys::From(from) => **from <= *key,
-        }
-    }
-
-    /// Returns the part of the range after this key.
-    pub fn after(&self, key: &[u8]) -> Keys {
-        let next = [key, &[0]].concat().into();
-        match self {
-            // An inverted range, which is empty.
-            Keys::One(_) => Keys::Range(next, Bytes::default()),
-            Keys::Range(_, end) => Keys::Range(next, end.clone()),
-            Keys::From(_) => Keys::From(next),
-        }
-    }
-
-    /// Returns the first key of the range.
-    pub fn first(&self) -> &Bytes {
-        let (Keys::One(first) | Keys::Range(first, _) | Keys::From(first)) = self;
-        first
-    }
-}
 
 /// Reads pairs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! Permissions, compared with a check of every single key.
 
 use fastrand::Rng;
-use kv_store::auth::{Access, AuthChange, Caller, Permission, ROOT, Requirement, Secret};
-use kv_store::{Bytes, Command, Keys, Store};
+use kv_store::auth::{Access, AuthChange, Caller, Permission, ROOT, Secret};
+use kv_store::{Bytes, Command, Keys, Requirement, Store};
 
 /// Returns all keys of up to this length from a small alphabet.
 fn all_keys(length: usize) -> Vec<Bytes> {

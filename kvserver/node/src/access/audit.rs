@@ -4,8 +4,8 @@
 
 use kv_cluster::auth::{Client, describe_keys};
 use kv_cluster::protocol::{NodeError, StoreResult};
-use kv_store::auth::{Access, AuthChange, AuthError, Caller, Requirement};
-use kv_store::{Answer, Command, Done, Keys, Operation};
+use kv_store::auth::{Access, AuthChange, AuthError, Caller};
+use kv_store::{Answer, Command, Done, Keys, Operation, Requirement};
 use kvclient::protocol::{KvCall, KvOutcome};
 
 fn write(client: &Client, user: &str, action: &str, result: &str) {

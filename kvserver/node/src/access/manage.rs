@@ -4,8 +4,8 @@ use crate::access::session::Session;
 use crate::access::{audit, secrets};
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials, Overview, UserInfo};
 use kv_cluster::protocol::NodeError;
-use kv_store::Command;
-use kv_store::auth::{Auth, AuthChange, AuthError, Caller, Requirement};
+use kv_store::auth::{Auth, AuthChange, AuthError, Caller};
+use kv_store::{Command, Requirement};
 
 impl Session {
     pub(super) async fn manage(&self, request: AuthRequest) -> Result<AuthResponse, NodeError> {

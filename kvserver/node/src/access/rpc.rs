@@ -13,8 +13,8 @@ use kv_cluster::protocol::{
     BackupPart, Check, Consistency, Events, Lease, NodeError, NodeRpc, NodeStatus, OperationResult, Page,
     Pairs, ReadValue, StoreResult,
 };
-use kv_store::auth::{Access, AuthError, Requirement};
-use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Refusal, Revision};
+use kv_store::auth::{Access, AuthError};
+use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Refusal, Requirement, Revision};
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use raft::core::{Index, Server};

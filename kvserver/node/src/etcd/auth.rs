@@ -13,7 +13,8 @@ use crate::etcd::status::{Code, Status};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
-use kv_store::auth::{Auth, AuthChange, AuthError, Requirement, Secret};
+use kv_store::Requirement;
+use kv_store::auth::{Auth, AuthChange, AuthError, Secret};
 use labrpc::context;
 
 impl<N: Node> ServerContext<N> {

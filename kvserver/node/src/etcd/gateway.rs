@@ -17,7 +17,7 @@ use hyper::body::Frame;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kv_http::metrics::Format;
-use kv_store::auth::Requirement;
+use kv_store::Requirement;
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

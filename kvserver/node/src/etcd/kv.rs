@@ -8,8 +8,7 @@ use crate::etcd::messages::{
 };
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::Status;
-use kv_store::auth::Requirement;
-use kv_store::{Answer, Command, Done, Read, ReadResult, Refusal, Revision};
+use kv_store::{Answer, Command, Done, Read, ReadResult, Refusal, Requirement, Revision};
 
 /// The number of pairs read at a time.
 const READ_BATCH: u64 = 5_000;

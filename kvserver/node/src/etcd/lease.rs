@@ -13,8 +13,8 @@ use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
 use futures::FutureExt;
 use kv_cluster::protocol::NodeError;
-use kv_store::auth::{Access, Requirement};
-use kv_store::{Command, LeaseId, Refusal};
+use kv_store::auth::Access;
+use kv_store::{Command, LeaseId, Refusal, Requirement};
 use labrpc::context;
 
 /// The minimum time to live, matching etcd's default.

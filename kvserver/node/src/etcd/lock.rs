@@ -14,10 +14,9 @@ use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
-use kv_store::auth::Requirement;
 use kv_store::{
     Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation,
-    Revision, Txn,
+    Requirement, Revision, Txn,
 };
 
 /// The TTL of the lease that the server grants when the caller does not supply one.

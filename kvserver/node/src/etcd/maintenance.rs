@@ -7,8 +7,7 @@ use crate::etcd::messages::{
 };
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
-use kv_store::auth::Requirement;
-use kv_store::{Refusal, Store};
+use kv_store::{Refusal, Requirement, Store};
 use labrpc::context;
 use raftlab_types::Server;
 

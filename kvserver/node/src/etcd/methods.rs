@@ -8,7 +8,7 @@ use crate::etcd::{lease, watch};
 use crate::replication::{Machine, Replica};
 use kv_cluster::protocol::NodeError;
 use kv_http::metrics::{EtcdMetrics, MethodMetrics};
-use kv_store::auth::Requirement;
+use kv_store::Requirement;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;

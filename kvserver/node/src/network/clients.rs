@@ -7,7 +7,7 @@ use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
 use kv_cluster::join::{Enrollment, EnrollmentRequest};
 use kv_cluster::protocol::{NodeError, NodeRpc};
-use kv_store::auth::Requirement;
+use kv_store::Requirement;
 use kvclient::protocol::KvRpc;
 use kvclient::remote::KvService;
 use labrpc::LocalBoxFuture;

@@ -4,8 +4,8 @@
 //! Invariant: they have the same effects as in earlier versions, so existing logs and clients remain valid.
 
 use crate::replication::StoreMachine;
-use kv_store::auth::{Access, Caller, Requirement};
-use kv_store::{Bytes, Command, Delete, Keys, Operation, Put};
+use kv_store::auth::{Access, Caller};
+use kv_store::{Bytes, Command, Delete, Keys, Operation, Put, Requirement};
 use raftlab_types::{KvCall, KvOutcome, Op};
 
 /// The maximum total size of a key and its value after an append.

@@ -1,7 +1,7 @@
 //! The versioned store as a replicated state machine.
 
-use kv_store::auth::{Caller, Requirement};
-use kv_store::{Answer, Command, LeaseId, Refusal, Revision, Store, Waiters};
+use kv_store::auth::Caller;
+use kv_store::{Answer, Command, LeaseId, Refusal, Requirement, Revision, Store, Waiters};
 use labrpc::decode;
 use portable_tokio::sync::oneshot;
 use raft::core::Term;

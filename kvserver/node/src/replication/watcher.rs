@@ -4,8 +4,8 @@
 //! and blocks nothing. If the history that it needs has been compacted, it gets an error.
 
 use crate::replication::{Machine, Replica, StoreMachine};
-use kv_store::auth::{Access, Caller, Requirement};
-use kv_store::{Event, Keys, Refusal, Revision};
+use kv_store::auth::{Access, Caller};
+use kv_store::{Event, Keys, Refusal, Requirement, Revision};
 use portable_tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// The approximate number of changes to scan before yielding to other tasks.

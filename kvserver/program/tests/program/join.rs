@@ -110,7 +110,9 @@ fn a_token_admits_one_machine() {
         assert!(code == Some(2) && error.contains(why) && !error.contains("kvjoin"), "{error}");
     }
     // Any server admits further ones, and a restart needs no token.
-    third.start(&[&second.join_option(), &second.token(60)]).wait_for_line("joined the cluster as a voter");
+    let mut command = third.command(&[&second.join_option()]);
+    command.env("KVSERVER_CLUSTER_TOKEN", second.token(60).trim_start_matches("--cluster-token="));
+    Program::start(&mut command).wait_for_line("joined the cluster as a voter");
     drop(joined);
     let _restarted = (second.start(&[&first.join_option(), &token]), third.start(&[]));
     assert_eq!(third.ask(async |node| node.transfer(context(), Some(Server(3))).await), Server(3));

@@ -6,11 +6,9 @@
 //! Invariant: while authentication is enabled, the user `root` exists and has the role `root`.
 
 mod change;
-mod check;
 mod error;
 
 pub use change::AuthChange;
-pub use check::Requirement;
 pub use error::AuthError;
 
 use crate::{Bytes, Keys};

@@ -8,8 +8,8 @@ use crate::etcd::messages::{KeyValue, Lease, SnapshotResponse};
 use crate::etcd::node::{Node, ServerContext};
 use crate::etcd::status::{Code, Status};
 use bytes::Bytes;
-use kv_store::auth::{Auth, Requirement};
-use kv_store::{Head, KeyHistory, Next, Revision, Version};
+use kv_store::auth::Auth;
+use kv_store::{Head, KeyHistory, Next, Requirement, Revision, Version};
 use prost::Message;
 use tokio::sync::{SemaphorePermit, mpsc};
 

@@ -3,7 +3,7 @@
 //! Invariant: the decision for a key depends only on the permissions, not on whether the key exists. A transaction needs
 //! the permissions for both of its branches.
 
-use super::{Access, Auth, AuthError, Caller, Permission, ROOT, User};
+use crate::auth::{Access, Auth, AuthError, Caller, Permission, ROOT, User};
 use crate::{Bytes, Command, Keys, LeaseId, Operation, Store};
 
 /// What a request needs.
