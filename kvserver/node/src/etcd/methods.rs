@@ -210,7 +210,7 @@ async fn dispatch_others<N: Node>(
         ("etcdserverpb.Maintenance", "MoveLeader") => {
             unary(requests, responses, async |to| ctx.move_leader(&to).await).await
         }
-        ("etcdserverpb.Maintenance", "Snapshot") => ctx.send_snapshot(responses).await,
+        ("etcdserverpb.Maintenance", "Snapshot") => ctx.stream_snapshot(responses).await,
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
             "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier version, one at a time",
         )),

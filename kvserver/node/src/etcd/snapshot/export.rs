@@ -112,7 +112,7 @@ impl<N: Node> ServerContext<N> {
     }
 
     /// Sends a snapshot. Like etcd's, it is also available without a leader, which is when it may be needed most.
-    pub(crate) async fn send_snapshot(&self, responses: &mut impl ResponseStream) -> Result<(), Status> {
+    pub(crate) async fn stream_snapshot(&self, responses: &mut impl ResponseStream) -> Result<(), Status> {
         if self.replica()?.raft().state().leader_id.is_some() {
             self.catch_up().await?;
         }
