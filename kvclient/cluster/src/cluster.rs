@@ -63,8 +63,8 @@ pub enum ClusterError {
 
 /// Connections to the servers of a cluster. Use it inside a `LocalSet`.
 pub struct Cluster {
-    options: Options,
-    turns: Rotation,
+    pub(crate) options: Options,
+    pub(crate) turns: Rotation,
 }
 
 /// Returns a user-facing description of a failed call.
@@ -240,19 +240,24 @@ impl Cluster {
             Ok(told) => told,
             Err(_) => self.ask(status).await?,
         };
+        // An address that takes noticeably longer than the first response is considered unresponsive.
+        let members = self.locate(&told, begun.elapsed() + STATUS_TIMEOUT).await;
+        Ok((told, members))
+    }
+
+    /// Returns the members in a status, at their configured addresses if they respond there in time.
+    pub(crate) async fn locate(&self, told: &NodeStatus, patience: Duration) -> BTreeMap<Server, String> {
         let mut members: BTreeMap<_, _> =
             told.members.iter().map(|member| (member.server, member.address.clone())).collect();
         let unknown =
             self.nodes().iter().filter(|(address, _)| !members.values().any(|known| known == address));
-        // An address that takes noticeably longer than the first response is considered unresponsive.
-        let patience = begun.elapsed() + STATUS_TIMEOUT;
         let met = join_all(unknown.map(async |(address, node)| {
             let status = timeout(patience, node.status(context())).await.ok()?.ok()?;
             (status.cluster == told.cluster).then(|| (status.server, address.clone()))
         }));
         let met = met.await;
         members.extend(met.into_iter().flatten());
-        Ok((told, members))
+        members
     }
 
     /// Returns a client with its own ID. Each of its operations is applied at most once, regardless of failures.
@@ -261,19 +266,30 @@ impl Cluster {
     /// Returns an error if no server responds.
     pub async fn client(&self, patience: Patience) -> Result<KvClient, ClusterError> {
         let (told, members) = self.discover().await?;
-        let Lease { client_id, last_op } = self.ask(async |node| node.lease(context()).await).await?;
-        let host = RealHost::without_disk(Node::Client(client_id), 1, HostOptions::default(), false)?;
+        let lease = self.ask(async |node| node.lease(context()).await).await?;
         // The client tries the servers in order, so put the one that just responded first.
         let mut members: Vec<_> = members.iter().collect();
         members
             .sort_by_key(|(server, address)| (**server != told.server, self.turns.is_unresponsive(address)));
+        Ok(self.client_for(&told, lease, members, patience)?)
+    }
+
+    /// Returns a client of the cluster that this status describes. It tries the servers in the given order.
+    pub(crate) fn client_for(
+        &self,
+        told: &NodeStatus,
+        lease: Lease,
+        members: Vec<(&Server, &String)>,
+        patience: Patience,
+    ) -> io::Result<KvClient> {
+        let host = RealHost::without_disk(Node::Client(lease.client_id), 1, HostOptions::default(), false)?;
         // A member's address may since have been reused by a server in another cluster, which must not receive the
         // writes. A cluster that has not been bootstrapped yet has no fixed name, because it may be restored from a
         // backup.
         let is_new = told.last_index == 0;
-        let cluster = if is_new { self.options.cluster.clone() } else { Some(told.cluster) };
+        let cluster = if is_new { self.options.cluster.clone() } else { Some(told.cluster.clone()) };
         let options = Options { cluster, ..self.options.clone() };
-        Ok(client_on(host, Lease { client_id, last_op }, members, patience, &options))
+        Ok(client_on(host, lease, members, patience, &options))
     }
 
     /// Stops a client whose operations have all succeeded, and releases its ID and server-side session. Otherwise,
@@ -322,12 +338,22 @@ fn connection<Req, Resp>(
     purpose: Purpose,
     options: &Options,
 ) -> Connection<Req, Resp> {
-    let hello = Hello { cluster: options.cluster.clone(), from, to: None, purpose, card: None };
-    let handshake = Handshake::new(hello, options.tls.clone()).for_client(options.credentials.clone());
-    let options = tcp::Options {
+    let handshake = Handshake::new(client_hello(from, purpose, options), options.tls.clone());
+    Connection::through(
+        address,
+        tcp_options(options),
+        Rc::new(handshake.for_client(options.credentials.clone())),
+    )
+}
+
+pub(crate) fn client_hello(from: Node, purpose: Purpose, options: &Options) -> Hello {
+    Hello { cluster: options.cluster.clone(), from, to: None, purpose, card: None }
+}
+
+pub(crate) fn tcp_options(options: &Options) -> tcp::Options {
+    tcp::Options {
         connect_timeout: options.timeout,
         call_timeout: options.timeout,
         ..tcp::Options::default()
-    };
-    Connection::through(address, options, Rc::new(handshake))
+    }
 }

@@ -59,6 +59,8 @@ pub enum Purpose {
 pub struct ClientExtension {
     /// How the client logs in.
     pub credentials: Option<Credentials>,
+    /// Whether the client asks for a [`Reservation`](crate::Reservation).
+    pub wants_client_id: bool,
 }
 
 /// The client's part of the handshake.
@@ -124,7 +126,7 @@ impl Handshake {
 
     /// Identifies the caller as a client, which may log in with these credentials.
     pub fn for_client(self, credentials: Option<Credentials>) -> Handshake {
-        Handshake { extension: encode(&ClientExtension { credentials }), ..self }
+        Handshake { extension: encode(&ClientExtension { credentials, wants_client_id: false }), ..self }
     }
 }
 

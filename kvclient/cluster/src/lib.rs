@@ -19,6 +19,7 @@ pub mod json;
 pub mod protocol;
 mod rotation;
 pub mod services;
+mod single_write;
 pub mod tls;
 pub mod tolerance;
 pub mod transfer;
@@ -27,6 +28,7 @@ pub use crate::tls::{Expiry, Files, Tls, TlsError, certificates, server_name};
 pub use cluster::{Cluster, ClusterError, Options, describe_rpc_error};
 pub use hidden::HiddenPairs;
 pub use protocol::{NodeClient, parse_server_id, resolve_server_name};
+pub use single_write::Reservation;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "former names")]

@@ -394,6 +394,8 @@ pub trait NodeRpc {
     async fn auth(request: AuthRequest) -> Result<AuthResponse, NodeError>;
     /// Creates a token with which one machine can join within this many seconds.
     async fn join_token(seconds: u64) -> Result<JoinToken, NodeError>;
+    /// Executes an operation with the ID that was [reserved](crate::Reservation) for this connection.
+    async fn operate_reserved(call: KvCall) -> kvclient::protocol::Response;
 }
 
 /// A client for the [`NodeRpc`] calls of one server.

@@ -37,6 +37,12 @@ impl Rotation {
         self.nodes.iter().zip(&self.silent).any(|((of, _), silent)| of == address && silent.get())
     }
 
+    /// Tries the server at this address last, until it responds again.
+    pub(crate) fn try_last(&self, address: &str) {
+        let servers = self.nodes.iter().zip(&self.silent);
+        servers.filter(|((of, _), _)| of == address).for_each(|(_, silent)| silent.set(true));
+    }
+
     /// Yields the responses as they arrive, each with its server's address.
     pub(crate) fn ask<'a, T: 'a>(
         &'a self,

@@ -11,7 +11,7 @@ use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, ReadInfo, TEXT_ONLY_M
 use kv_store::{
     Bytes, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation, Txn,
 };
-use kvclient::KvError;
+use raftlab_types::KvCall;
 use serde::Serialize;
 use std::fs;
 use std::io::{self, IsTerminal, Read as _};
@@ -152,28 +152,18 @@ pub(crate) async fn put(
         asking.require_store().await?;
         return asking.put_bytes(key, value, lease.unwrap_or(0)).await;
     };
-    let mut client = asking.client().await?;
-    client.put(key, value).await?;
-    asking.cluster.release_client(client).await;
-    Ok(())
+    asking.write(KvCall::Put { key: key.to_owned(), value: value.to_owned() }).await.map(drop)
 }
 
 pub(crate) async fn append(asking: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
     let added = read_value(value)?;
     check_size(&key, &added)?;
-    if let Some((key, added)) = as_text_pair(&key, &added) {
-        let mut client = asking.client().await?;
-        // If the result would exceed one megabyte, a size that only the store supports, the server replies to the
-        // append with a compare-and-swap result.
-        let is_too_long = match client.append(key, added).await {
-            Err(KvError::Nonsense { .. }) => true,
-            done => done.map(|()| false)?,
-        };
-        asking.cluster.release_client(client).await;
-        if !is_too_long {
-            return Ok(());
-        }
+    if let Some((key, added)) = as_text_pair(&key, &added)
+        && asking.write(KvCall::Append { key: key.to_owned(), value: added.to_owned() }).await?
+    {
+        return Ok(());
     }
+    // Only the store supports bytes, and values of more than one megabyte.
     let longer = |held: Option<&Bytes>| Some([held.map_or(&[][..], |held| held), &added].concat().into());
     asking.update(&key, longer).await.map(drop)
 }
@@ -184,10 +174,7 @@ pub(crate) async fn delete(asking: &Requester, key: Bytes) -> Result<(), Failure
         let delete = Delete { keys: Keys::One(key), previous: false };
         return asking.execute(&Command::Do(Operation::Delete(delete))).await.map(drop);
     };
-    let mut client = asking.client().await?;
-    client.delete(text).await?;
-    asking.cluster.release_client(client).await;
-    Ok(())
+    asking.write(KvCall::Delete { key: text.to_owned() }).await.map(drop)
 }
 
 pub(crate) async fn cas(asking: &Requester, key: Bytes, from: Bytes, to: Bytes) -> Result<(), Failure> {
@@ -198,10 +185,9 @@ pub(crate) async fn cas(asking: &Requester, key: Bytes, from: Bytes, to: Bytes) 
         (Some((key, to)), Ok(from))
             if key.len() + from.len() + to.len() <= kvclient::protocol::MAX_OPERATION_BYTES =>
         {
-            let mut client = asking.client().await?;
-            let swapped = client.cas(key, from, to).await?;
-            asking.cluster.release_client(client).await;
-            swapped
+            asking
+                .write(KvCall::Cas { key: key.to_owned(), from: from.to_owned(), to: to.to_owned() })
+                .await?
         }
         _ => {
             let swap = |held: Option<&Bytes>| {

@@ -7,7 +7,7 @@ use kv_cluster::{Cluster, NodeClient, Options, describe_rpc_error, resolve_serve
 use kv_store::auth::AuthError;
 use kvclient::{KvClient, KvError, Patience};
 use labrpc::context;
-use raftlab_types::{KvOutcome, Server};
+use raftlab_types::{KvCall, KvOutcome, Server};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tarpc::client::RpcError;
@@ -156,12 +156,41 @@ impl Requester {
         Ok(servers)
     }
 
+    fn patience(&self) -> Patience {
+        let attempt = self.timeout.min(Patience::default().attempt);
+        Patience { attempt, operation: self.timeout, ..Patience::default() }
+    }
+
+    /// Applies a write at most once. Returns false if it changed nothing: a comparison failed, or an appended value
+    /// would exceed one megabyte.
+    pub(crate) async fn write(&self, call: KvCall) -> Result<bool, Failure> {
+        let end = Instant::now() + self.timeout;
+        let outcome = match self.cluster.write_once(&call, self.patience()).await {
+            Ok(outcome) => outcome?,
+            Err(why) => {
+                let mut client = self.client_until(end, Some(why.to_string())).await?;
+                let outcome = client.operate(call.clone()).await?;
+                if outcome != (KvOutcome::Unknown {}) {
+                    self.cluster.release_client(client).await;
+                }
+                outcome
+            }
+        };
+        match outcome {
+            KvOutcome::Done {} => Ok(true),
+            KvOutcome::Swapped { swapped } => Ok(swapped),
+            got => Err(KvError::Nonsense { call: call.to_string(), got: got.to_string() }.into()),
+        }
+    }
+
     /// Returns a client whose writes are applied at most once.
     pub(crate) async fn client(&self) -> Result<KvClient, Failure> {
-        let attempt = self.timeout.min(Patience::default().attempt);
-        let patience = Patience { attempt, operation: self.timeout, ..Patience::default() };
-        let end = Instant::now() + self.timeout;
-        let mut told = None;
+        self.client_until(Instant::now() + self.timeout, None).await
+    }
+
+    /// `told` is the error to report if no attempt ends in time.
+    async fn client_until(&self, end: Instant, mut told: Option<String>) -> Result<KvClient, Failure> {
+        let patience = self.patience();
         loop {
             match timeout_at(end, self.cluster.client(patience)).await {
                 Ok(Ok(client)) => return Ok(client),

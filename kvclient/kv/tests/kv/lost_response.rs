@@ -6,6 +6,9 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::{Duration, Instant};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The connections whose responses were dropped, or `None` once responses pass through again.
 type StalledConnections = Arc<Mutex<Option<Vec<TcpStream>>>>;
@@ -79,4 +82,62 @@ fn retried_import_does_not_undo_newer_writes() {
         assert_eq!(importing.join().expect("the process exits").2, "imported 1 key from standard input\n");
     });
     assert_eq!(three.ok(&["get", "greeting"]), "newer\n");
+}
+
+/// Waits until the first server is ready, and returns its address.
+fn first_ready(three: &TestCluster) -> &str {
+    let first = three.members.values().next().expect("there are three members");
+    three.ok(&["put", "k", "a", "--servers", first]);
+    let (node, deadline) = (three.nodes[0].as_ref().expect("it is running"), Instant::now() + TIMEOUT);
+    let status = || labrpc::real::run(node.client().status(labrpc::context())).expect("a runtime");
+    while !status().expect("it is running").ready {
+        assert!(Instant::now() < deadline, "the first server is not ready");
+        thread::sleep(Duration::from_millis(10));
+    }
+    first
+}
+
+#[test]
+fn a_write_needs_one_response_after_the_handshake() {
+    let three = TestCluster::start();
+    let first = first_ready(&three);
+    for write in [&["put", "k", "b"][..], &["append", "k", "c"], &["cas", "k", "bc", "d"], &["delete", "k"]] {
+        let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = socket.local_addr().expect("the socket is bound").to_string();
+        let server = TcpStream::connect(first).expect("the server is listening");
+        // The proxy accepts one connection, and passes two responses.
+        thread::spawn(move || {
+            let (caller, _) = socket.accept().expect("kv connects");
+            drop(socket);
+            let (from, to, mut responses) = (clone(&server), clone(&caller), 0..2);
+            thread::spawn(move || relay(from, to, |_| responses.next().is_some()));
+            relay(caller, server, |_| true);
+        });
+        three.ok(&[write, &["--servers", &address]].concat());
+    }
+}
+
+#[test]
+fn a_single_write_is_retried_on_another_member_and_applied_once() {
+    let three = TestCluster::start();
+    let first = first_ready(&three);
+    for (write, written) in
+        [(&["append", "k", "+once"][..], "a+once\n"), (&["cas", "k", "newer", "+once"], "+once\n")]
+    {
+        let lost: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
+        let proxy = start_lossy_proxy(first, "+once", &lost);
+        thread::scope(|scope| {
+            let writing =
+                scope.spawn(|| three.ok(&[write, &["--timeout", "60s", "--servers", &proxy]].concat()));
+            while three.ok(&["get", "k"]) != written {
+                assert!(!writing.is_finished() || three.ok(&["get", "k"]) == written, "nothing was written");
+            }
+            three.ok(&["put", "k", "newer"]);
+            // The proxy keeps dropping responses, so only a member that it does not front can confirm the write.
+            let broken = lost.lock().expect("no thread has panicked").replace(Vec::new()).unwrap_or_default();
+            assert!(!broken.is_empty(), "no response was dropped");
+            broken.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+        });
+        assert_eq!(three.ok(&["get", "k"]), "newer\n");
+    }
 }

@@ -136,6 +136,8 @@ fn consecutive_writes_use_one_session() {
     for write in [&["put", "k", "a"][..], &["append", "k", "b"], &["cas", "k", "ab", "c"], &["delete", "k"]] {
         three.ok(write);
     }
+    // `kv` does not wait for the server to take the ID back.
+    three.kv(&["get", "k"], "");
     assert_eq!(next_name(), first + 1);
 }
 

@@ -290,6 +290,13 @@ impl NodeRpc for Session {
         lease
     }
 
+    async fn operate_reserved(self, context: Context, call: KvCall) -> Response {
+        match self.0.reserved.take() {
+            Some(op) => Box::pin(Handlers::request(&self, Request { op, call })).await,
+            None => self.node().operate_reserved(context, call).await,
+        }
+    }
+
     async fn give_back(self, context: Context, lease: Lease) {
         // Returning another client's ID would give it two owners.
         if self.0.client_ids.borrow_mut().remove(&lease.client_id) || !self.is_enabled() {

@@ -1,13 +1,17 @@
 //! A client's view of the server: establishes who the client is, and checks its permissions.
 
 use crate::access::audit;
+use crate::membership::address_book::Stage;
 use crate::requests::engine::Backend;
 use crate::requests::node_service::{CONFIRMATION_TIMEOUT, NodeService};
+use kv_cluster::Reservation;
 use kv_cluster::auth::{Channel, Client, Credentials};
-use kv_cluster::protocol::NodeError;
+use kv_cluster::protocol::{NodeError, NodeRpc};
 use kv_store::auth::{Auth, AuthError, Caller};
 use kv_store::{Requirement, Store};
-use std::cell::{OnceCell, RefCell};
+use kvclient::protocol::Op;
+use labrpc::context;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -24,6 +28,8 @@ pub(crate) struct State {
     login: OnceCell<Caller>,
     /// The client IDs that were assigned in this session.
     pub(super) client_ids: RefCell<BTreeSet<u32>>,
+    /// The operation ID that was reserved in the handshake, until it is used.
+    pub(super) reserved: Cell<Option<Op>>,
 }
 
 impl Session {
@@ -34,7 +40,20 @@ impl Session {
             is_legacy,
             login: OnceCell::new(),
             client_ids: RefCell::default(),
+            reserved: Cell::new(None),
         }))
+    }
+
+    /// Reserves a client ID, unless the client is better off with another server.
+    pub(crate) async fn reserve(&self) -> Option<Reservation> {
+        let status = self.node().status(context()).await;
+        if !status.ready || status.removed || self.0.node.0.book.stage() == Stage::Excluded {
+            return None;
+        }
+        let reservation = Reservation { lease: self.0.node.0.client_ids.lease(), status };
+        self.0.client_ids.borrow_mut().insert(reservation.lease.client_id);
+        self.0.reserved.set(Some(reservation.op()));
+        Some(reservation)
     }
 
     /// Returns the server itself, which checks nothing.

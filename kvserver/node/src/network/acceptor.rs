@@ -16,7 +16,7 @@ use kv_cluster::handshake::{self, ClientExtension, Hello, Purpose, Reply, Welcom
 use kv_cluster::join::{Enrollment, EnrollmentRequest};
 use kv_cluster::protocol::NodeError;
 use kv_cluster::tls::{AcceptOptions, PeerCertificate};
-use kv_cluster::{Tls, server_name};
+use kv_cluster::{Reservation, Tls, server_name};
 use kv_http::metrics::Metrics;
 use labrpc::schema::{Node, Stamp};
 use labrpc::tcp::{Stream, answer};
@@ -80,6 +80,8 @@ pub(crate) struct Services {
 pub(crate) trait ClientServices {
     /// Returns the handler for a client's connection. `is_legacy` is set for earlier versions, which cannot log in.
     fn handler(&self, client: Client, is_legacy: bool, purpose: Purpose) -> ConnectionHandler;
+    /// Reserves a client ID. Returns it with the handler for the connection, or `None` if this server is not ready.
+    fn reserve(&self, client: Client) -> LocalBoxFuture<'_, Option<(Reservation, ConnectionHandler)>>;
     /// Verifies a client's credentials.
     fn log_in(&self, client: Client) -> LocalBoxFuture<'_, Result<(), NodeError>>;
     /// Redeems a join token.
@@ -262,6 +264,8 @@ impl Acceptor {
         let channel =
             if self.tls.is_some() { PeerCertificate::channel(certificate.as_ref()) } else { Channel::Plain };
         let is_legacy = sent.is_none();
+        let wants_id =
+            hello.purpose == Purpose::Node && sent.as_ref().is_some_and(|sent| sent.wants_client_id);
         let client = Client { address, channel, credentials: sent.and_then(|sent| sent.credentials) };
         if hello.purpose == Purpose::Enroll {
             return handshake::reply(&mut *stream, self.enroll(client, &extension).await)
@@ -299,6 +303,12 @@ impl Acceptor {
                 tracing::warn!(from = %hello.from, "refused a connection: {why}");
             }
             return Ok(None);
+        }
+        if wants_id && let Some((reservation, handler)) = self.services.clients.reserve(client.clone()).await
+        {
+            let reply = Reply { answer: Ok(self.welcome()), extension: reservation.to_extension() };
+            handshake::reply(&mut *stream, reply).await?;
+            return Ok(Some(Admitted { stream, hello, for_client: Some(handler) }));
         }
         let (answer, extension) = (Ok(self.welcome()), self.admission.encoded_history());
         handshake::reply(&mut *stream, Reply { answer, extension }).await?;

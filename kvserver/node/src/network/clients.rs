@@ -3,6 +3,7 @@
 use crate::access::session::Session;
 use crate::network::acceptor::{ClientServices, ConnectionHandler, handler};
 use crate::requests::node_service::NodeService;
+use kv_cluster::Reservation;
 use kv_cluster::auth::Client;
 use kv_cluster::handshake::Purpose;
 use kv_cluster::join::{Enrollment, EnrollmentRequest};
@@ -27,6 +28,13 @@ impl ClientServices for Clients {
             Purpose::Kv => handler(me, &self.last, KvService::new(self.node.0.host.clone(), session).serve()),
             _ => handler(me, &self.last, NodeRpc::serve(session)),
         }
+    }
+
+    fn reserve(&self, client: Client) -> LocalBoxFuture<'_, Option<(Reservation, ConnectionHandler)>> {
+        let (me, session) = (self.node.0.settings.me, Session::new(self.node.clone(), client, false));
+        Box::pin(
+            async move { Some((session.reserve().await?, handler(me, &self.last, NodeRpc::serve(session)))) },
+        )
     }
 
     fn log_in(&self, client: Client) -> LocalBoxFuture<'_, Result<(), NodeError>> {

@@ -26,7 +26,7 @@ use kv_cluster::protocol::{
 };
 use kv_store::auth::Caller;
 use kv_store::{Answer, Bytes, Command, Keys, LeaseId, Read, Revision};
-use kvclient::protocol::KvCall;
+use kvclient::protocol::{KvCall, Refusal, Response};
 use kvclient::remote::{Handlers, until};
 use labrpc::{Host, context, incoming};
 use raft::core::{Index, Role, Server, Term};
@@ -377,6 +377,11 @@ impl NodeRpc for NodeService {
 
     async fn join_token(self, _: Context, seconds: u64) -> Result<JoinToken, NodeError> {
         self.create_join_token(seconds).await
+    }
+
+    async fn operate_reserved(self, _: Context, _: KvCall) -> Response {
+        // Only a client's session can have a reservation.
+        Response::Refused { why: Refusal::Busy, taken: false }
     }
 
     async fn known_commands(self, _: Context) -> u32 {

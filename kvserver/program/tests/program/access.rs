@@ -14,7 +14,7 @@ use kv_store::{Command, Delete, Keys, Operation, Read as ReadKeys};
 use kvclient::Patience;
 use labrpc::context;
 use labrpc::process::free_addresses;
-use raftlab_types::{KvCall, Server};
+use raftlab_types::{KvCall, KvOutcome, Server};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -86,7 +86,7 @@ const NATIVE: &[(Needs, &str)] = &[
     (Key, "operate"), (Key, "read"), (Key, "list"), (Key, "pairs"), (Key, "pairs_at"), (Key, "find"), (Key, "execute"), (Key, "events"),
     (Key, "renew"), (Key, "leases"), (Login, "remaining"), (Key, "client get"), (Key, "client cas"), (Root, "auth"), (Root, "backup"),
     (Root, "snapshot"), (Root, "transfer"), (Root, "join"), (Root, "leave"), (Root, "may_stop"), (Root, "bootstrap"),
-    (Root, "finalize_upgrade"), (Root, "join_token"),
+    (Root, "finalize_upgrade"), (Root, "join_token"), (Key, "operate_reserved"),
 ];
 
 /// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
@@ -137,6 +137,13 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
         "remaining" => node.remaining(c, 7),
         "client get" => async { client().await.get(key).await.map_err(|why| why.to_string().replace(key, "KEY")) },
         "client cas" => async { client().await.cas(key, "1", "2").await.map_err(|why| why.to_string().replace(key, "KEY")) },
+        "operate_reserved" => async {
+            let swap = KvCall::Cas { key: text, from: "1".to_owned(), to: "2".to_owned() };
+            match cluster.write_once(&swap, Patience::default()).await.expect("the server is ready") {
+                Ok(KvOutcome::Swapped { .. }) => "allowed".to_owned(),
+                outcome => format!("permission denied: {outcome:?}"),
+            }
+        },
         "auth" => node.auth(c, AuthRequest::Enable),
         "backup" => node.backup(c, None),
         "snapshot" => node.snapshot(c),
