@@ -69,7 +69,7 @@ impl EventCache {
 pub(crate) struct EncodedResponse {
     /// The response without its events.
     pub(crate) head: WatchResponse,
-    pub(crate) events: Vec<Arc<EncodedEvent>>,
+    pub(crate) events: Arc<[Arc<EncodedEvent>]>,
 }
 
 impl Message for EncodedResponse {

@@ -1,10 +1,12 @@
 //! Watches. Many watches can share a stream, and each one advances at its own pace.
 //!
 //! ```text
-//! watch 0 ─┐
-//! watch 1 ─┼─▶ a few waiting responses ─▶ the caller
-//! requests ┘
+//! watch 0       ─┐
+//! watches 1, 2  ─┼─▶ a few waiting responses ─▶ the caller
+//! requests      ─┘
 //! ```
+//!
+//! Identical watches at the same revision form a group, which reads and queues each event once for all of them.
 //!
 //! Invariants:
 //! - A watch reads the store's history only when its response can be queued, so a slow caller holds only a few
@@ -21,10 +23,12 @@ use crate::etcd::status::Status;
 use crate::replication::Watcher;
 use futures::future::join_all;
 use kv_cluster::protocol::NodeError;
-use kv_store::auth::{Access, AuthError};
-use kv_store::{Refusal, Requirement, Revision, Store};
+use kv_store::auth::{Access, AuthError, Caller};
+use kv_store::{Keys, Refusal, Requirement, Revision, Store};
 use prost::Message;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -36,26 +40,43 @@ use tokio::time::{Instant, sleep_until};
 const MAX_QUEUED_RESPONSES: usize = 64;
 /// The approximate maximum size of a response. A single revision may exceed it.
 const MAX_RESPONSE_BYTES: usize = 1 << 16;
+/// The approximate maximum size of the responses that are sent together.
+const MAX_BATCH_BYTES: usize = 1 << 18;
 /// The maximum size of a fragment.
 const MAX_FRAGMENT_BYTES: usize = 2 << 20;
 /// The interval between progress notifications on an idle watch, if requested.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 
-/// A response, and whether the caller accepts fragments.
-type QueuedResponse = (EncodedResponse, bool);
+struct QueuedResponse {
+    response: EncodedResponse,
+    /// The watches that each receive a copy.
+    ids: Vec<i64>,
+    accepts_fragments: bool,
+}
 
-/// A request for the revision up to which a watch has sent all events.
-type ProgressRequest = oneshot::Sender<Revision>;
+/// A request to a group's task, which handles it between two revisions.
+enum Request {
+    /// Asks for the revision up to which all events have been sent.
+    Progress(oneshot::Sender<Revision>),
+    /// Adds a watch if the group is about to send this revision. Drops the channel otherwise.
+    Join { id: i64, from: Revision, joined: oneshot::Sender<()> },
+}
 
-struct Watch {
-    progress: mpsc::UnboundedSender<ProgressRequest>,
+/// Watches that differ only in their ID.
+struct Group {
+    /// The encoded request and caller that they have in common.
+    kind: Vec<u8>,
+    ids: Rc<RefCell<BTreeSet<i64>>>,
+    requests: mpsc::UnboundedSender<Request>,
     task: AbortHandle,
 }
 
 /// The watches on one stream.
 struct Stream<'a, N> {
     ctx: &'a ServerContext<N>,
-    watches: BTreeMap<i64, Watch>,
+    watches: BTreeMap<i64, Rc<Group>>,
+    /// The newest group of each kind.
+    groups: BTreeMap<Vec<u8>, Rc<Group>>,
     tasks: JoinSet<()>,
     next_id: i64,
     responses: mpsc::Sender<QueuedResponse>,
@@ -69,8 +90,8 @@ pub(crate) async fn watch<N: Node>(
 ) -> Result<(), Status> {
     let (to_caller, mut answered) = mpsc::channel(MAX_QUEUED_RESPONSES);
     let reading = async {
-        let (watches, tasks) = (BTreeMap::new(), JoinSet::new());
-        let mut stream = Stream { ctx, watches, tasks, next_id: 0, responses: to_caller };
+        let (watches, groups, tasks) = Default::default();
+        let mut stream = Stream { ctx, watches, groups, tasks, next_id: 0, responses: to_caller };
         while let Some(request) = requests.next().await? {
             stream.handle_request(request).await?;
         }
@@ -82,9 +103,7 @@ pub(crate) async fn watch<N: Node>(
         loop {
             tokio::select! {
                 1.. = answered.recv_many(&mut queued, MAX_QUEUED_RESPONSES) => {
-                    let mut parts = Vec::with_capacity(queued.len());
-                    queued.drain(..).for_each(|response| add_fragments(response, &mut parts));
-                    responses.send_all(parts).await?;
+                    send_queued(queued.drain(..), responses).await?;
                 }
                 () = responses.disconnected() => return Ok(()),
             }
@@ -96,10 +115,37 @@ pub(crate) async fn watch<N: Node>(
     }
 }
 
+/// Sends responses in as few batches as the size limit allows.
+async fn send_queued(
+    queued: impl Iterator<Item = QueuedResponse>,
+    responses: &mut impl ResponseStream,
+) -> Result<(), Status> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    for QueuedResponse { mut response, ids, accepts_fragments } in queued {
+        let length = response.encoded_len();
+        batch.reserve(ids.len());
+        for id in ids {
+            if bytes >= MAX_BATCH_BYTES {
+                responses.send_all(std::mem::take(&mut batch)).await?;
+                bytes = 0;
+            }
+            response.head.watch_id = id;
+            if accepts_fragments && length >= MAX_FRAGMENT_BYTES {
+                batch.extend(fragments(&response));
+            } else {
+                batch.push(response.clone());
+            }
+            bytes += length;
+        }
+    }
+    if batch.is_empty() { Ok(()) } else { responses.send_all(batch).await }
+}
+
 impl<N: Node> Stream<'_, N> {
-    async fn send(&self, answer: WatchResponse) {
+    async fn send(&self, head: WatchResponse) {
+        let (ids, response) = (vec![head.watch_id], EncodedResponse { head, events: Arc::default() });
         // If sending fails, the stream is about to end.
-        let _ = self.responses.send((EncodedResponse { head: answer, events: Vec::new() }, false)).await;
+        let _ = self.responses.send(QueuedResponse { response, ids, accepts_fragments: false }).await;
     }
 
     async fn handle_request(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -107,9 +153,9 @@ impl<N: Node> Stream<'_, N> {
             self.create(create).await?;
         }
         if let Some(cancel) = request.cancel_request
-            && let Some(watch) = self.watches.remove(&cancel.watch_id)
+            && let Some(group) = self.watches.remove(&cancel.watch_id)
         {
-            watch.task.abort();
+            self.leave(&group, cancel.watch_id);
             let (header, watch_id) = (self.ctx.current_header(), cancel.watch_id);
             self.send(WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() }).await;
         }
@@ -123,10 +169,10 @@ impl<N: Node> Stream<'_, N> {
 
     /// Returns the revision up to which all watches have sent their events.
     async fn sent_up_to(&self) -> Result<Revision, Status> {
-        let revisions = self.watches.values().map(|watch| {
+        let revisions = self.watches.values().map(|group| {
             let (requester, answered) = oneshot::channel();
             // Sending fails if the watch has ended.
-            let _ = watch.progress.send(requester);
+            let _ = group.requests.send(Request::Progress(requester));
             answered
         });
         let answered = join_all(revisions).await;
@@ -182,12 +228,53 @@ impl<N: Node> Stream<'_, N> {
         };
         self.send(WatchResponse { header, watch_id: id, created: true, ..WatchResponse::default() }).await;
         let from = if create.start_revision > 0 { create.start_revision } else { last + 1 };
-        let watcher = Watcher::new(keys, from).for_caller(caller);
-        let (progress, progress_wanted) = mpsc::unbounded_channel();
-        let running = RunningWatch { ctx: self.ctx.clone(), id, create, responses: self.responses.clone() };
-        let task = self.tasks.spawn_local(running.run(watcher, progress_wanted));
-        self.watches.insert(id, Watch { progress, task });
+        let group = self
+            .join(id, WatchCreateRequest { watch_id: 0, start_revision: 0, ..create }, keys, caller, from)
+            .await;
+        self.watches.insert(id, group);
         Ok(())
+    }
+
+    /// Adds a watch to an existing group if possible, or starts a new one.
+    async fn join(
+        &mut self,
+        id: i64,
+        create: WatchCreateRequest,
+        keys: Keys,
+        caller: Caller,
+        from: Revision,
+    ) -> Rc<Group> {
+        let kind = [labrpc::encode(&caller), create.encode_to_vec()].concat();
+        if let Some(group) = self.groups.get(&kind) {
+            let (joined, response) = oneshot::channel();
+            if group.requests.send(Request::Join { id, from, joined }).is_ok() && response.await.is_ok() {
+                return group.clone();
+            }
+        }
+        // A set keeps finished tasks until they are collected.
+        while self.tasks.try_join_next().is_some() {}
+        let (ids, (requests, received)) = (Rc::new(RefCell::new([id].into())), mpsc::unbounded_channel());
+        let running = RunningGroup {
+            ctx: self.ctx.clone(),
+            ids: ids.clone(),
+            create,
+            responses: self.responses.clone(),
+        };
+        let task = self.tasks.spawn_local(running.run(Watcher::new(keys, from).for_caller(caller), received));
+        let group = Rc::new(Group { kind: kind.clone(), ids, requests, task });
+        self.groups.insert(kind, group.clone());
+        group
+    }
+
+    fn leave(&mut self, group: &Rc<Group>, id: i64) {
+        let mut ids = group.ids.borrow_mut();
+        ids.remove(&id);
+        if ids.is_empty() {
+            group.task.abort();
+            if self.groups.get(&group.kind).is_some_and(|newest| Rc::ptr_eq(newest, group)) {
+                self.groups.remove(&group.kind);
+            }
+        }
     }
 }
 
@@ -198,16 +285,16 @@ fn denial(why: AuthError) -> String {
     format!("rpc error: code = {code:?} desc = {text}")
 }
 
-/// A running watch.
-struct RunningWatch<N> {
+/// The task of a group.
+struct RunningGroup<N> {
     ctx: ServerContext<N>,
-    id: i64,
+    ids: Rc<RefCell<BTreeSet<i64>>>,
     create: WatchCreateRequest,
     responses: mpsc::Sender<QueuedResponse>,
 }
 
-impl<N: Node> RunningWatch<N> {
-    async fn run(self, mut watcher: Watcher, mut progress: mpsc::UnboundedReceiver<ProgressRequest>) {
+impl<N: Node> RunningGroup<N> {
+    async fn run(self, mut watcher: Watcher, mut requests: mpsc::UnboundedReceiver<Request>) {
         // The server has been removed from the cluster, and will close the connection.
         let Ok(replica) = self.ctx.replica().cloned() else { return };
         let mut idle_until = Instant::now() + PROGRESS_INTERVAL;
@@ -228,10 +315,15 @@ impl<N: Node> RunningWatch<N> {
                         idle_until = Instant::now() + PROGRESS_INTERVAL;
                     }
                 }
-                Some(requester) = progress.recv() => {
-                    // Sending fails if the requester has given up.
-                    let _ = requester.send(watcher.next_revision(&replica) - 1);
-                }
+                // Responding fails if the stream has ended.
+                Some(request) = requests.recv() => match (request, watcher.next_revision(&replica)) {
+                    (Request::Progress(requester), next) => _ = requester.send(next - 1),
+                    (Request::Join { id, from, joined }, next) if from == next => {
+                        self.ids.borrow_mut().insert(id);
+                        let _ = joined.send(());
+                    }
+                    (Request::Join { .. }, _) => {}
+                },
                 // The block keeps the timer from being created when it is not needed.
                 () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
                     let last = self.ctx.with_store(Store::revision).unwrap_or_default();
@@ -245,8 +337,12 @@ impl<N: Node> RunningWatch<N> {
 
     /// Queues a response. Returns false if the caller has disconnected.
     async fn queue_response(&self, head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> bool {
-        let head = WatchResponse { watch_id: self.id, ..head };
-        self.responses.send((EncodedResponse { head, events }, self.create.fragment)).await.is_ok()
+        let Ok(slot) = self.responses.reserve().await else { return false };
+        // Only now, so that no event follows the response to a cancellation.
+        let ids = self.ids.borrow().iter().copied().collect();
+        let response = EncodedResponse { head, events: events.into() };
+        slot.send(QueuedResponse { response, ids, accepts_fragments: self.create.fragment });
+        true
     }
 
     async fn send(&self, events: Vec<kv_store::Event>) -> bool {
@@ -287,22 +383,19 @@ impl<N: Node> RunningWatch<N> {
     }
 }
 
-/// Adds a response to `parts`. A large one is split if the caller accepts fragments.
-fn add_fragments((answer, in_fragments): QueuedResponse, parts: &mut Vec<EncodedResponse>) {
-    if !in_fragments || answer.encoded_len() < MAX_FRAGMENT_BYTES {
-        return parts.push(answer);
+/// Splits a large response.
+fn fragments(EncodedResponse { head, events }: &EncodedResponse) -> Vec<EncodedResponse> {
+    let (mut parts, mut rest) = (Vec::new(), &events[..]);
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fitting = rest.iter().take_while(|event| {
+            bytes += event.length();
+            bytes <= MAX_FRAGMENT_BYTES
+        });
+        let part;
+        (part, rest) = rest.split_at(fitting.count().max(1));
+        let head = WatchResponse { fragment: !rest.is_empty(), ..head.clone() };
+        parts.push(EncodedResponse { head, events: part.into() });
     }
-    let EncodedResponse { head, events } = answer;
-    let part = EncodedResponse { head: WatchResponse { fragment: true, ..head }, events: Vec::new() };
-    parts.push(part.clone());
-    let mut bytes = 0;
-    for event in events {
-        if bytes > 0 && bytes + event.length() > MAX_FRAGMENT_BYTES {
-            parts.push(part.clone());
-            bytes = 0;
-        }
-        bytes += event.length();
-        parts.last_mut().expect("there is at least one part").events.push(event);
-    }
-    parts.last_mut().expect("there is at least one part").head.fragment = false;
+    parts
 }

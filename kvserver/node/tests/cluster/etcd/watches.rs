@@ -3,6 +3,7 @@
 use super::client::{Client, Stream};
 use super::server::{Server, run_local};
 use kv_node::etcd::messages::*;
+use std::collections::BTreeMap;
 
 async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
     let put = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
@@ -98,5 +99,53 @@ fn a_compacted_watch_ends_and_a_large_response_is_split() {
         assert!(next(&mut stream).await.created);
         let ended = next(&mut stream).await;
         assert_eq!((ended.watch_id, ended.canceled, ended.compact_revision), (1, true, last));
+    });
+}
+
+#[test]
+fn identical_watches_each_receive_exactly_their_own_revisions() {
+    let server = Server::start();
+    run_local(async {
+        let (client, mut random) = (Client::connect(server.address).await, fastrand::Rng::with_seed(58));
+        let mut stream = client.open("etcdserverpb.Watch/Watch").await;
+        let (mut last, mut starts) = (put(&client, "k", vec![0]).await, BTreeMap::new());
+        for id in 1..=200 {
+            // Some start now, some in the past, and some in the future.
+            let start_revision = [0, 0, last, last + 1, last + 2][random.usize(..5)];
+            let request =
+                WatchCreateRequest { key: "k".into(), watch_id: id, start_revision, ..Default::default() };
+            create(&mut stream, WatchCreateRequest { prev_kv: id % 2 == 0, ..request });
+            starts.insert(id, start_revision);
+            if id % 3 == 0 {
+                let cancel_request = Some(WatchCancelRequest { watch_id: id - 2 });
+                stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
+            }
+            if random.u8(..4) == 0 {
+                last = put(&client, "k", vec![0]).await;
+            }
+        }
+        // The next revision of each open watch.
+        let (mut open, mut end) = (BTreeMap::new(), None);
+        while end.is_none() || open.values().any(|next| Some(*next - 1) < end) {
+            let response = next(&mut stream).await;
+            let (id, now) = (response.watch_id, response.header.expect("the field is set").revision);
+            if response.created {
+                open.insert(id, if starts[&id] == 0 { now + 1 } else { starts[&id] });
+            }
+            for event in response.events {
+                let expected = open.get_mut(&id).expect("no event follows a cancellation");
+                assert_eq!(event.kv.expect("the field is set").mod_revision, *expected, "watch {id}");
+                assert_eq!(event.prev_kv.is_some(), id % 2 == 0 && *expected > 2, "watch {id}");
+                *expected += 1;
+            }
+            if response.canceled {
+                open.remove(&id);
+            }
+            if response.created && id == 200 {
+                put(&client, "k", vec![0]).await;
+                end = Some(put(&client, "k", vec![0]).await);
+            }
+        }
+        assert_eq!(open.len(), 200 - 200 / 3);
     });
 }
