@@ -39,7 +39,9 @@ impl FakeNode {
             }
             NodeRpcRequest::Status {} => NodeRpcResponse::Status(self.status()),
             NodeRpcRequest::Snapshot {} => NodeRpcResponse::Snapshot(Ok(self.index)),
-            NodeRpcRequest::Lease {} | NodeRpcRequest::GiveBack { .. } => {
+            NodeRpcRequest::Lease {}
+            | NodeRpcRequest::GiveBack { .. }
+            | NodeRpcRequest::OperateReserved { .. } => {
                 unreachable!("HTTP clients need no ID")
             }
             NodeRpcRequest::Transfer { to } => NodeRpcResponse::Transfer(Ok(to.unwrap_or(Server(2)))),
