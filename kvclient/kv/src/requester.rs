@@ -195,7 +195,9 @@ impl Requester {
             match timeout_at(end, self.cluster.client(patience)).await {
                 Ok(Ok(client)) => return Ok(client),
                 Ok(Err(why)) if Instant::now() + RETRY_DELAY >= end => {
-                    return Err(Failure::Cluster(why.to_string()));
+                    // An attempt that used up the time says less than an earlier error.
+                    let earlier = told.filter(|_| Instant::now() >= end);
+                    return Err(Failure::Cluster(earlier.unwrap_or_else(|| why.to_string())));
                 }
                 Ok(Err(why)) => {
                     told = Some(why.to_string());

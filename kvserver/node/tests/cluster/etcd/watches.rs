@@ -107,7 +107,9 @@ fn identical_watches_each_receive_exactly_their_own_revisions() {
     let server = Server::start();
     run_local(async {
         let (client, mut random) = (Client::connect(server.address).await, fastrand::Rng::with_seed(58));
-        let mut stream = client.open("etcdserverpb.Watch/Watch").await;
+        // On the same connection, unread events would hold up the responses to the puts.
+        let watching = Client::connect(server.address).await;
+        let mut stream = watching.open("etcdserverpb.Watch/Watch").await;
         let (mut last, mut starts) = (put(&client, "k", vec![0]).await, BTreeMap::new());
         for id in 1..=200 {
             // Some start now, some in the past, and some in the future.
