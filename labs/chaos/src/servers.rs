@@ -50,6 +50,8 @@ pub(crate) struct Server {
     is_copy: bool,
     /// Whether it has lost its disk, and therefore all its state, but still runs under its old ID.
     pub(crate) lost_data: bool,
+    /// When its full disk was last cleared.
+    pub(crate) disk_cleared: Option<Instant>,
     /// Whether it replaced another server and has not been seen as a voter yet.
     pub(crate) is_joining: bool,
     /// Its host, if it does not run directly on this machine.
@@ -102,6 +104,7 @@ impl Server {
             came: JoinMode::Initial,
             is_copy: false,
             lost_data: false,
+            disk_cleared: None,
             is_joining: false,
             host,
             process: None,
@@ -361,4 +364,25 @@ pub(crate) fn last_errors(log: &Path) -> String {
         .collect();
     let last = errors.iter().rev().take(2).rev().copied().collect::<Vec<_>>().join("; ");
     if last.is_empty() { lines.last().cloned().unwrap_or_default() } else { last }
+}
+
+/// Whether a server exited because of a disk that has been cleared since. Its write may fail just before that, and the
+/// process needs a moment to end. `errors` are its [last errors](last_errors).
+pub(crate) fn is_late_exit_after_full_disk(errors: &str, since_cleared: Duration) -> bool {
+    const EXIT_TIME: Duration = Duration::from_secs(2);
+    since_cleared < EXIT_TIME && errors.ends_with(&io::Error::from(Errno::ENOSPC).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_prompt_exit_for_lack_of_space_is_excused() {
+        let full = format!("error: s1 cannot start: {}", io::Error::from(Errno::ENOSPC));
+        let (soon, late) = (Duration::from_millis(30), Duration::from_secs(5));
+        assert!(is_late_exit_after_full_disk(&full, soon));
+        assert!(!is_late_exit_after_full_disk(&full, late));
+        assert!(!is_late_exit_after_full_disk(&format!("{full}; thread 's1' panicked"), soon));
+    }
 }

@@ -13,7 +13,7 @@ use crate::loss::{Action, DiskLoss};
 use crate::network::Network;
 use crate::network_fault::{NetworkFault, draw_between};
 use crate::removal::TemporaryRemoval;
-use crate::servers::{Clock, Server, SharedSettings, Shutdown, last_errors};
+use crate::servers::{Clock, Server, SharedSettings, Shutdown, is_late_exit_after_full_disk, last_errors};
 use raftlab_types::Server as Id;
 use std::collections::BTreeMap;
 use std::fs;
@@ -280,6 +280,7 @@ impl Testbed {
             Kind::SlowDisk => self.throttle.as_ref().map_or(Ok(()), DiskThrottle::release),
             Kind::FullDisk => {
                 self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::clear)?;
+                self.servers[victim].disk_cleared = Some(Instant::now());
                 // It may have stopped because of the full disk.
                 self.servers[victim].start(&self.common, Clock::Usual)
             }
@@ -337,7 +338,13 @@ impl Testbed {
             if !told || !status.success() {
                 let how = if told { "failed to shut down cleanly" } else { "stopped unexpectedly" };
                 let said = last_errors(&server.log(&self.common));
-                self.failures.push(format!("{} {how} ({status}): {said}", server.name()));
+                if !server
+                    .disk_cleared
+                    .take()
+                    .is_some_and(|at| is_late_exit_after_full_disk(&said, at.elapsed()))
+                {
+                    self.failures.push(format!("{} {how} ({status}): {said}", server.name()));
+                }
             }
             server.start(&self.common, Clock::Usual)?;
         }
