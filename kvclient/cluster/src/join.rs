@@ -39,6 +39,8 @@ pub struct EnrollmentRequest {
     pub secret: Secret<[u8; 16]>,
     /// A random number. After a lost response, only a request with the same number may use the token again.
     pub attempt: Secret<[u8; 16]>,
+    /// The ID that the machine asks for. By default, the cluster assigns the next unused one.
+    pub server: Option<Server>,
 }
 
 /// What a new machine receives.
@@ -66,13 +68,18 @@ impl JoinToken {
     ///
     /// # Errors
     /// Returns an error of kind `PermissionDenied` if retrying is pointless.
-    pub async fn enroll(&self, address: &str, attempt: [u8; 16]) -> io::Result<(Enrollment, IpAddr)> {
+    pub async fn enroll(
+        &self,
+        address: &str,
+        attempt: [u8; 16],
+        server: Option<Server>,
+    ) -> io::Result<(Enrollment, IpAddr)> {
         let socket = TcpStream::connect(address).await?;
         let own = socket.local_addr()?.ip();
         let mut stream = self.authority.connect(socket).await?;
         let hello =
             Hello { cluster: None, from: Node::Client(0), to: None, purpose: Purpose::Enroll, card: None };
-        let request = EnrollmentRequest { secret: self.secret.clone(), attempt: Secret(attempt) };
+        let request = EnrollmentRequest { secret: self.secret.clone(), attempt: Secret(attempt), server };
         let reply = exchange(&mut stream, &hello, &encode(&request)).await.map_err(explain_tls_error)?;
         if let Err(why) = reply.answer {
             // The extension says whether the refusal is final.

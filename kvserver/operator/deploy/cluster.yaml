@@ -1,4 +1,4 @@
-# A three-server cluster. Only `image` is required; all other values are the defaults.
+# A three-server cluster. Only `image` is required; the other values are the defaults, except `joinTokens`.
 apiVersion: raftlab.io/v1
 kind: RaftCluster
 metadata: {name: kv}
@@ -8,3 +8,4 @@ spec:
   storage: {size: 10Gi}
   backup: true
   etcd: false
+  joinTokens: true

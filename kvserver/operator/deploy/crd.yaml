@@ -58,6 +58,7 @@ spec:
                     limits: {type: object, x-kubernetes-preserve-unknown-fields: true}
                 backup: {type: boolean, default: true, description: Take a backup before changing the image.}
                 etcd: {type: boolean, default: false, description: "Serve the etcd API on port 2379 of the NAME-etcd service."}
+                joinTokens: {type: boolean, default: false, description: "Add servers with join tokens. Every server then holds the key of the certificate authority."}
                 recoverFrom:
                   type: string
                   pattern: "^s[0-9]{1,3}$"

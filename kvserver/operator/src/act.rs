@@ -2,9 +2,10 @@
 //! servers validate each request.
 
 use crate::api::{Api, StepError, cluster_key};
+use crate::certificates::provide_token;
 use crate::objects::{Objects, is_unused};
 use crate::observation::{BACKUP_COMMANDS, Observation, RECORD_KEY, SUBDOMAIN_KEY};
-use crate::plan::{Record, StartMode, Step};
+use crate::plan::{Record, StartMode, Step, WaitReason};
 use crate::refusal::QUOTA_EXCEEDED;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
@@ -23,6 +24,12 @@ pub(crate) async fn execute_step(
         recorded.cloned().unwrap_or_else(|| objects.template())
     };
     keep_recorded_volumes(api, look).await?;
+    if let Step::CreatePod(server, _)
+    | Step::Wait(WaitReason::Starting(server) | WaitReason::CatchingUp(server))
+    | Step::Join(server, _) = step
+    {
+        provide_token_if_new(api, objects, look, *server).await?;
+    }
     match step {
         Step::Write(record) => {
             check_new_templates(api, objects, look, record).await?;
@@ -69,6 +76,24 @@ pub(crate) async fn execute_step(
         | Step::Stop(_)
         | Step::Done => Ok(()),
     }
+}
+
+/// Keeps a valid join token available until the new server responds.
+async fn provide_token_if_new(
+    api: &Api,
+    objects: &Objects<'_>,
+    look: &Observation,
+    server: Server,
+) -> Result<(), StepError> {
+    let newcomer = look.observed.record.as_ref().and_then(|record| record.newcomer);
+    let is_new =
+        newcomer.is_some_and(|new| new.server == server) && !look.servers.statuses.contains_key(&server);
+    // Without a leader, there are no tokens. The cluster may need this very server to elect one.
+    let has_leader = look.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
+    if is_new && has_leader && objects.enrolled.contains(&server) {
+        provide_token(api, objects, &look.servers, server).await?;
+    }
+    Ok(())
 }
 
 /// Makes recorded volumes outlive the resource. This precedes every step, so it happens before a pod uses them.

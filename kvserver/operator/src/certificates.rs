@@ -1,27 +1,38 @@
 //! Manages a cluster's certificates: issues them for new servers and renews them every year.
 //!
-//! The certificate authority's key is in a separate secret that no pod mounts. All other certificates are in one
-//! secret, from which each pod mounts only its own files. Both secrets are kept when the resource is deleted.
+//! The certificate authority's key is in a separate secret. All other certificates are in one secret, from which each
+//! pod mounts only its own files. Both secrets are kept when the resource is deleted.
+//!
+//! With `spec.joinTokens`, servers hold the authority's key, and a new server gets a join token instead of a certificate.
+//! Invariant: once the secret has a certificate for a server, its new pods use it. Issuing one is therefore always safe,
+//! and is the way back to images that do not support tokens.
 
 use crate::api::{Api, StepError, check_owner, cluster_key};
-use crate::objects::Objects;
+use crate::objects::{Objects, token_key, uses_tokens};
+use crate::plan::Record;
 use crate::resource::GROUP;
+use crate::servers::Servers;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kv_cluster::certificates::{Holder, current_year, make, renew};
 use kv_cluster::{Files, Tls};
 use raftlab_types::Server;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
 type SecretData = BTreeMap<String, ByteString>;
 
 /// Changes whenever certificates get more host names, so that existing ones are renewed.
 const NAMES_VERSION: &str = "2";
+
+/// How long a join token is valid. It is replaced much earlier, in case a pod has used it and then lost its identity.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(900);
+const TOKEN_RENEWAL: Duration = Duration::from_secs(120);
 
 /// The operator's own certificate files.
 pub(crate) struct Certificates {
@@ -31,35 +42,32 @@ pub(crate) struct Certificates {
     pub(crate) tls: Tls,
 }
 
-/// Ensures that each of these servers has a certificate issued this year. `known` is the previous result.
+/// Ensures that each server has a certificate issued this year, or is noted in `objects` as one that uses a token.
+/// `known` is the previous result.
 pub(crate) async fn prepare(
     api: &Api,
-    objects: &Objects<'_>,
-    servers: impl Iterator<Item = Server>,
+    objects: &mut Objects<'_>,
+    record: Option<&Record>,
     known: Option<Certificates>,
 ) -> Result<Certificates, StepError> {
-    let (name, year) = (objects.name(), current_year());
+    let year = current_year();
     let mut issued = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
     let contents = issued.data.get_or_insert_default();
-    let spellings = |host: String| {
-        let in_namespace = format!("{host}.{}", api.namespace);
-        [format!("{in_namespace}.svc.cluster.local"), format!("{in_namespace}.svc"), in_namespace, host]
+    // The initial members have no cluster to ask, and only servers that hold the authority's key can create tokens.
+    let can_enroll = |server: &Server| {
+        record.is_some_and(|record| *server > record.founders && record.templates.values().all(uses_tokens))
+            && uses_tokens(&objects.template())
+            && !contents.contains_key(&format!("{server}.pem"))
     };
-    let services = ["http", "etcd"].map(|one| spellings(format!("{name}-{one}")));
-    let hosts: Vec<String> = ["localhost", "127.0.0.1"]
-        .map(str::to_owned)
-        .into_iter()
-        .chain(services.into_iter().flatten())
-        .collect();
-    let holder = |server: Server| Holder {
-        name: server.to_string(),
-        server: true,
-        hosts: hosts.iter().cloned().chain(spellings(format!("{server}.{}", objects.subdomain))).collect(),
-    };
+    let servers = record.iter().flat_map(|record| record.volumes.keys().copied());
+    let (enrolled, servers): (BTreeSet<_>, _) = servers.partition(can_enroll);
+    objects.enrolled = enrolled;
+    let holder =
+        |server: Server| Holder { name: server.to_string(), server: true, hosts: objects.hosts(server) };
     // `kv` is for applications. The operator is `root`, so that it keeps working when authentication is enabled.
     let clients =
         ["kv", "root"].map(|name| Holder { name: name.to_owned(), server: false, hosts: Vec::new() });
-    let holders: Vec<_> = clients.into_iter().chain(servers.map(holder)).collect();
+    let holders: Vec<_> = clients.into_iter().chain(servers.into_iter().map(holder)).collect();
     let has = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
     let (old, new): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has(holder));
     let current =
@@ -88,6 +96,30 @@ pub(crate) async fn prepare(
     // If another operator has changed the secret, this fails and is retried.
     let issued = api.replace(&issued).await?;
     open(None, &issued)
+}
+
+/// Ensures that the secret holds a recent join token for this server.
+pub(crate) async fn provide_token(
+    api: &Api,
+    objects: &Objects<'_>,
+    servers: &Servers,
+    server: Server,
+) -> Result<(), StepError> {
+    let mut secret = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
+    let (key, now) =
+        (format!("{GROUP}/token-created"), SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+    let created = secret.annotations().get(&key).and_then(|text| text.parse().ok()).map(Duration::from_secs);
+    let contents = secret.data.get_or_insert_default();
+    if contents.contains_key(&token_key(server))
+        && created.is_some_and(|created| now.abs_diff(created) < TOKEN_RENEWAL)
+    {
+        return Ok(());
+    }
+    let token = servers.join_token(TOKEN_LIFETIME).await?;
+    contents.retain(|file, _| !file.ends_with(".token"));
+    contents.insert(token_key(server), ByteString(token.to_text().into_bytes()));
+    secret.annotations_mut().insert(key, now.as_secs().to_string());
+    api.replace(&secret).await.map(drop)
 }
 
 /// Returns one of the cluster's secrets, creating it if necessary.

@@ -15,7 +15,7 @@ use kube::{Resource, ResourceExt};
 use raftlab_types::Server;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The port for servers and clients.
 pub(crate) const PORT: u16 = 7001;
@@ -56,6 +56,8 @@ pub(crate) struct Objects<'a> {
     resource: &'a RaftCluster,
     /// The name of the service that gives each server a host name.
     pub(crate) subdomain: String,
+    /// The servers that join with a token, and keep their certificates on their volumes.
+    pub(crate) enrolled: BTreeSet<Server>,
 }
 
 /// Returns the template from which a server's pod was created.
@@ -74,6 +76,16 @@ fn join_template(template: &Template) -> Value {
     let mut all: BTreeMap<String, Value> = serde_json::from_str(&template.settings).unwrap_or_default();
     all.insert("image".to_owned(), template.image.clone().into());
     json!(all)
+}
+
+/// Returns whether servers with this template create and redeem join tokens.
+pub(crate) fn uses_tokens(template: &Template) -> bool {
+    join_template(template)["joinTokens"] == true
+}
+
+/// Returns the key under which the secret with the certificates holds a server's join token.
+pub(crate) fn token_key(server: Server) -> String {
+    format!("{server}.token")
 }
 
 /// Returns whether no pod has used a volume yet. Until then it belongs to the resource, and is deleted with it.
@@ -97,7 +109,8 @@ impl<'a> Objects<'a> {
         // named `kv-http` use `kv-http-peers`.
         let name = resource.name_any();
         let is_reserved = ["-http", "-etcd", "-peers"].iter().any(|suffix| name.ends_with(suffix));
-        Objects { resource, subdomain: if is_reserved { format!("{name}-peers") } else { name } }
+        let subdomain = if is_reserved { format!("{name}-peers") } else { name };
+        Objects { resource, subdomain, enrolled: BTreeSet::new() }
     }
 
     pub(crate) fn name(&self) -> String {
@@ -131,6 +144,9 @@ impl<'a> Objects<'a> {
         // Omitted by default, so that the template matches those of earlier operator versions.
         if spec.etcd {
             template["etcd"] = true.into();
+        }
+        if spec.join_tokens {
+            template["joinTokens"] = true.into();
         }
         split_template(from_json(template))
     }
@@ -246,6 +262,21 @@ impl<'a> Objects<'a> {
                 "selector": { "matchLabels": { cluster_key(): self.name(), role_key(): "server" } },
             },
         }))
+    }
+
+    /// Returns the names by which clients reach a server, for its certificate.
+    pub(crate) fn hosts(&self, server: Server) -> Vec<String> {
+        let (name, namespace) = (self.name(), self.resource.namespace().unwrap_or_default());
+        let spellings = |host: String| {
+            let in_namespace = format!("{host}.{namespace}");
+            [format!("{in_namespace}.svc.cluster.local"), format!("{in_namespace}.svc"), in_namespace, host]
+        };
+        let hosts = [format!("{name}-http"), format!("{name}-etcd"), format!("{server}.{}", self.subdomain)];
+        ["localhost", "127.0.0.1"]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(hosts.into_iter().flat_map(spellings))
+            .collect()
     }
 
     /// Returns a server's address, which is independent of its pod's IP address.

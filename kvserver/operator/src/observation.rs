@@ -55,7 +55,7 @@ pub(crate) async fn read_record(
 impl Observation {
     pub(crate) async fn collect(
         api: &Api,
-        objects: &Objects<'_>,
+        objects: &mut Objects<'_>,
         map: Option<ConfigMap>,
         known: &mut Option<Certificates>,
     ) -> Result<Observation, StepError> {
@@ -89,8 +89,7 @@ impl Observation {
         let over = all.iter().filter(is_over).cloned().collect();
         let pods = by_server(all);
 
-        let with_volume = record.iter().flat_map(|record| record.volumes.keys().copied());
-        let certificates = certificates::prepare(api, objects, with_volume, known.take()).await?;
+        let certificates = certificates::prepare(api, objects, record.as_ref(), known.take()).await?;
         let address = |(server, pod): (&Server, &Pod)| {
             let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
             Some((*server, if ip.contains(':') { format!("[{ip}]:{PORT}") } else { format!("{ip}:{PORT}") }))

@@ -54,6 +54,8 @@ pub struct Spec {
     pub backup: bool,
     /// Whether to serve etcd clients, through the service `NAME-etcd`.
     pub etcd: bool,
+    /// Whether new servers get their certificates with a join token. All servers then hold the authority's key.
+    pub join_tokens: bool,
     /// The server whose volume is used to create a new cluster after a majority of the servers are permanently lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recover_from: Option<String>,
@@ -70,6 +72,7 @@ impl Default for Spec {
             resources: None,
             backup: true,
             etcd: false,
+            join_tokens: false,
             recover_from: None,
         }
     }

@@ -161,7 +161,7 @@ async fn run_round(
     }
     let record = read_record(api, &mut objects).await?;
     let refused_service = create_services(api, &objects, record.is_none()).await?;
-    let mut look = Observation::collect(api, &objects, record, &mut memory.certificates).await?;
+    let mut look = Observation::collect(api, &mut objects, record, &mut memory.certificates).await?;
     clean_up_tasks(api, &objects, &look).await?;
 
     // A refusal that has not been repeated concerns a pod that is no longer needed.

@@ -1,6 +1,7 @@
 //! Queries the servers and requests changes to their cluster.
 
 use crate::plan::Cluster as Seen;
+use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{NodeError, NodeStatus};
 use kv_cluster::{Cluster, NodeClient, Options, Tls};
 use labrpc::context;
@@ -87,6 +88,15 @@ impl Servers {
         instead_of: Option<Server>,
     ) -> Result<(), ServerRequestError> {
         self.request(async |node| node.join(context(), server, Some(address.clone()), instead_of).await).await
+    }
+
+    /// Creates a join token. Tries every server, because one may not have been restarted with the authority's key yet.
+    pub(crate) async fn join_token(&self, lifetime: Duration) -> Result<JoinToken, ServerRequestError> {
+        self.request(async |node| {
+            let token = node.join_token(context(), lifetime.as_secs()).await?;
+            Ok(token.map_err(|_| NodeError::NoLeader))
+        })
+        .await
     }
 
     pub(crate) async fn leave(&self, server: Server) -> Result<(), ServerRequestError> {

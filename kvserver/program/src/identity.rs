@@ -6,6 +6,7 @@ use crate::Failure;
 use crate::settings::{IDENTITY_FILE, Settings, values};
 use kv_cluster::certificates::{self, Holder, current_year, write_new};
 use kv_cluster::join::{Enrollment, JoinToken};
+use raftlab_types::Server;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -34,7 +35,8 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let (mut id, mut name) = (settings.text("id").to_owned(), settings.text("cluster.name").to_owned());
     let mut address = settings.text("cluster.address").to_owned();
     if let Ok(token) = settings.text("cluster.token").parse() {
-        let enrolled = enroll(&token, &values::split_list(settings.text("cluster.join")));
+        let wanted = values::find(&id, &Default::default());
+        let enrolled = enroll(&token, wanted, &values::split_list(settings.text("cluster.join")));
         let (enrollment, own) = enrolled.inspect_err(|_| drop(fs::remove_dir(&part)))?;
         write_new(&part.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(failed)?;
         write_new(&part.join("ca.pem"), &enrollment.authority, false).map_err(failed)?;
@@ -69,7 +71,11 @@ fn create_private_folder(folder: &Path) -> io::Result<()> {
 }
 
 /// Presents the token to each server in turn until one accepts it.
-fn enroll(token: &JoinToken, servers: &[String]) -> Result<(Enrollment, IpAddr), Failure> {
+fn enroll(
+    token: &JoinToken,
+    id: Option<Server>,
+    servers: &[String],
+) -> Result<(Enrollment, IpAddr), Failure> {
     let mut attempt = [0; 16];
     getrandom::fill(&mut attempt)
         .map_err(|why| Failure::failed(format!("cannot generate random numbers: {why}")))?;
@@ -79,7 +85,7 @@ fn enroll(token: &JoinToken, servers: &[String]) -> Result<(Enrollment, IpAddr),
         loop {
             let (mut reasons, mut is_final) = (Vec::new(), true);
             for server in servers {
-                let enrolled = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt)).await;
+                let enrolled = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt, id)).await;
                 match enrolled.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                     Ok(enrolled) => return Ok(enrolled),
                     Err(why) => {

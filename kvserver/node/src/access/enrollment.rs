@@ -87,7 +87,13 @@ impl NodeService {
         let (authority, authority_key) = (authority?, Secret(key?));
         let (hash, attempt) = (fingerprint(&request.secret), fingerprint(&request.attempt));
         let redeem = |all: &mut Announcements| {
-            let next = all.next_id(self.0.book.servers());
+            let next = match request.server {
+                Some(server) if self.0.disks.all(self.0.settings.me).contains_key(&server) => Err(format!(
+                    "ID {server} has already been used. Remove the ID, and the cluster assigns one"
+                )),
+                Some(server) => Ok(server),
+                None => all.next_id(self.0.book.servers()),
+            };
             let invitation =
                 all.invitations.get_mut(&hash).ok_or_else(|| refusal("is unknown to this cluster"))?;
             match &invitation.used {

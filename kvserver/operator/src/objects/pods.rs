@@ -2,12 +2,19 @@
 
 use super::{
     CERTIFICATES_DIR, ETCD_PORT, Objects, PORT, USER_ID, from_json, join_template, program, role_key,
-    template_key,
+    template_key, token_key, uses_tokens,
 };
 use crate::plan::{StartMode, Template};
 use k8s_openapi::api::core::v1::Pod;
 use raftlab_types::Server;
 use serde_json::{Value, json};
+
+/// The directory where a server that creates join tokens finds the key of the certificate authority.
+const AUTHORITY_DIR: &str = "/authority";
+
+fn push(list: &mut Value, item: Value) {
+    list.as_array_mut().expect("every pod has this list").push(item);
+}
 
 impl Objects<'_> {
     /// Returns a server's pod. The server contacts the others through `members`.
@@ -28,12 +35,27 @@ impl Objects<'_> {
             ("KVSERVER_CLUSTER_LISTEN", format!("0.0.0.0:{PORT}")),
             ("KVSERVER_API_LISTEN", "0.0.0.0:8080".to_owned()),
             ("KVSERVER_HEALTH_LISTEN", "0.0.0.0:8090".to_owned()),
-            ("KVSERVER_SECURITY_AUTHORITY", format!("{CERTIFICATES_DIR}/ca.pem")),
-            ("KVSERVER_SECURITY_CERTIFICATE", format!("{CERTIFICATES_DIR}/server.pem")),
-            ("KVSERVER_SECURITY_KEY", format!("{CERTIFICATES_DIR}/server-key.pem")),
             // For running `kv` in the pod.
             ("KV_SERVERS", self.address(server)),
         ];
+        let is_enrolled = self.enrolled.contains(&server);
+        let mounts_authority = uses_tokens(template) && !is_enrolled;
+        if is_enrolled {
+            settings.extend([
+                ("KVSERVER_SECURITY_AUTO", "true".to_owned()),
+                ("KVSERVER_CLUSTER_ADDRESS", self.address(server)),
+                ("KVSERVER_API_HOSTS", self.hosts(server).join(",")),
+            ]);
+        } else {
+            settings.extend([
+                ("KVSERVER_SECURITY_AUTHORITY", format!("{CERTIFICATES_DIR}/ca.pem")),
+                ("KVSERVER_SECURITY_CERTIFICATE", format!("{CERTIFICATES_DIR}/server.pem")),
+                ("KVSERVER_SECURITY_KEY", format!("{CERTIFICATES_DIR}/server-key.pem")),
+            ]);
+        }
+        if mounts_authority {
+            settings.push(("KVSERVER_SECURITY_AUTHORITY_KEY", format!("{AUTHORITY_DIR}/ca-key.pem")));
+        }
         if stored["etcd"] == true {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
@@ -42,7 +64,9 @@ impl Objects<'_> {
                 settings.push(("KVSERVER_CLUSTER_NODES", list(&mut (1..=last.0).map(Server))))
             }
             StartMode::Join(replaces) => {
-                settings.push(("KVSERVER_CLUSTER_NODES", list(&mut [server].into_iter())));
+                if !is_enrolled {
+                    settings.push(("KVSERVER_CLUSTER_NODES", list(&mut [server].into_iter())));
+                }
                 let others = members.iter().filter(|member| **member != server);
                 let others: Vec<_> = others.map(|member| self.address(*member)).collect();
                 settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
@@ -67,7 +91,20 @@ impl Objects<'_> {
             })
         });
         spec["topologySpreadConstraints"] = json!(spread);
+        if mounts_authority {
+            let secret = json!({ "secretName": format!("{}-authority", self.name()), "defaultMode": 0o440 });
+            push(&mut spec["volumes"], json!({ "name": "authority", "secret": secret }));
+            let mount = json!({ "name": "authority", "mountPath": AUTHORITY_DIR });
+            push(&mut spec["containers"][0]["volumeMounts"], mount);
+        }
         let container = &mut spec["containers"][0];
+        if is_enrolled {
+            // Kubernetes reads the secret whenever the container starts. Once the server has joined, it needs no token.
+            let secret = format!("{}-certificates", self.name());
+            let source =
+                json!({ "secretKeyRef": { "name": secret, "key": token_key(server), "optional": true } });
+            push(&mut container["env"], json!({ "name": "KVSERVER_CLUSTER_TOKEN", "valueFrom": source }));
+        }
         container["ports"] = json!([
             { "name": "cluster", "containerPort": PORT },
             { "name": "http", "containerPort": 8080 },
@@ -163,10 +200,12 @@ impl Objects<'_> {
         // Each server mounts only its own key and the one with which `kv` acts as the user `root`.
         let files = [("ca.pem", "ca.pem"), ("root.pem", "kv.pem"), ("root-key.pem", "kv-key.pem")];
         let mut files = files.map(|(key, path)| json!({ "key": key, "path": path })).to_vec();
-        files.extend(server.into_iter().flat_map(|server| {
-            [".pem", "-key.pem"]
-                .map(|end| json!({ "key": format!("{server}{end}"), "path": format!("server{end}") }))
-        }));
+        files.extend(server.into_iter().filter(|server| !self.enrolled.contains(server)).flat_map(
+            |server| {
+                [".pem", "-key.pem"]
+                    .map(|end| json!({ "key": format!("{server}{end}"), "path": format!("server{end}") }))
+            },
+        ));
         json!({
             "metadata": { "name": name, "labels": self.labels(server), "ownerReferences": self.owner() },
             "spec": {

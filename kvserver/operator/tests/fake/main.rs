@@ -30,7 +30,7 @@ impl Kubernetes {
         println!("the Kubernetes API server and its node are fakes; the servers are real");
         let api = FakeApi::default();
         let cluster = json!({
-            "apiVersion": "raftlab.io/v1", "kind": "RaftCluster", "metadata": { "name": "kv" }, "spec": spec,
+            "apiVersion": "raftlab.io/v1", "kind": "RaftCluster", "metadata": { "name": "kv", "namespace": "default" }, "spec": spec,
         });
         api.lock().create("raftclusters", cluster).expect("the cluster does not exist yet");
         Kubernetes { node: Node::start(api.clone()), api }
@@ -177,6 +177,36 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
         kubernetes.patch("replicas", 3.into());
         kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s3", "s4"]);
+    });
+}
+
+#[test]
+fn new_servers_join_with_tokens() {
+    block_on_local(async {
+        let spec = json!({ "image": IMAGE, "replicas": 1, "joinTokens": true });
+        let kubernetes = Kubernetes::with_cluster(&spec);
+        let issued = || {
+            let secret =
+                kubernetes.api.lock().get("secrets", "kv-certificates").expect("the secret exists").clone();
+            (1..=5).filter(|id| secret["data"][format!("s{id}-key.pem")].is_string()).collect::<Vec<_>>()
+        };
+        spawn_local(run(kubernetes.start_operator()));
+        kubernetes.wait_until_ready().await;
+        kubernetes.patch("replicas", 3.into());
+        kubernetes.wait_until_ready().await;
+        assert_eq!(issued(), [1]);
+
+        // Servers that joined with a token admit the founder's replacement, and restart without a token.
+        kubernetes.api.lock().delete("persistentvolumeclaims", "kv-s1").expect("the volume exists");
+        kubernetes.patch("etcd", true.into());
+        kubernetes.wait_until_ready().await;
+        assert_eq!(kubernetes.servers(), ["s2", "s3", "s4"]);
+        assert_eq!(issued(), [1]);
+
+        kubernetes.patch("joinTokens", false.into());
+        kubernetes.wait_until_ready().await;
+        assert_eq!(issued(), [1, 2, 3, 4]);
+        assert!(!json!(kubernetes.pod_field("/spec")).to_string().contains("TOKEN"));
     });
 }
 

@@ -217,6 +217,7 @@ impl Kubelet {
         let api = self.api.lock();
         let data = self.volume(api.get("persistentvolumeclaims", claim)?);
         let secret = api.get("secrets", spec["volumes"][1]["secret"]["secretName"].as_str()?)?.clone();
+        let authority = api.get("secrets", "kv-authority")?.clone();
         drop(api);
         let certificates = self.folder.join(format!("{name}-certificates"));
         fs::create_dir_all(&data)
@@ -226,6 +227,11 @@ impl Kubelet {
         for file in spec["volumes"][1]["secret"]["items"].as_array()? {
             let text = &secret.data.as_ref()?.get(file["key"].as_str()?)?.0;
             fs::write(certificates.join(file["path"].as_str()?), text).expect("the file is written");
+        }
+        let authority: Secret = serde_json::from_value(authority).expect("the secret is valid");
+        if spec["volumes"][2]["secret"]["secretName"] == "kv-authority" {
+            fs::write(certificates.join("ca-key.pem"), &authority.data?["ca-key.pem"].0)
+                .expect("the file is written");
         }
         // Translate names, addresses and directories as Kubernetes would.
         let own = self.address(server_id(pod));
@@ -238,13 +244,20 @@ impl Kubelet {
                 .replace("0.0.0.0:8090", &format!("{}:{}", own, self.ports[1]))
                 .replace("0.0.0.0", &own)
                 .replace("/certificates", &certificates.to_string_lossy())
+                .replace("/authority", &certificates.to_string_lossy())
                 .replace("/data", &data.to_string_lossy())
         };
         command.args(container["args"].as_array()?.iter().map(here)).env("KVSERVER_STORAGE_DATA", &data);
         // Heartbeats may be late while other tests are running.
         command.env("KVSERVER_RAFT_ELECTION_TIMEOUT", "1s");
         for one in container["env"].as_array()? {
-            command.env(one["name"].as_str()?, here(&one["value"]));
+            let value = match one["valueFrom"]["secretKeyRef"]["key"].as_str() {
+                Some(key) => {
+                    secret.data.as_ref()?.get(key).map(|text| String::from_utf8_lossy(&text.0).into_owned())
+                }
+                None => Some(here(&one["value"])),
+            };
+            command.envs(one["name"].as_str().zip(value));
         }
         Some(start(&mut command))
     }

@@ -91,12 +91,6 @@ impl Settings {
             _ if has_token && !joins => {
                 "cluster.join is missing. Set it to the address of a running server".to_owned()
             }
-            _ if has_token && self.is_set("id") => {
-                format!(
-                    "{}: the cluster assigns the ID of a server that joins with a token. Remove it",
-                    self.origin("id")
-                )
-            }
             _ if joins && !has_token => {
                 "cluster.token is missing. Create a token with `kv cluster token`".to_owned()
             }

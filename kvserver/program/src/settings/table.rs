@@ -116,8 +116,8 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "cluster.token",
         Kind::Text,
         "",
-        "Token from `kv cluster token`. On its first start, the server presents it to `cluster.join`, and receives its ID \
-         and its certificates",
+        "Token from `kv cluster token`. On its first start, the server presents it to `cluster.join`, and receives its \
+         certificates, and an ID unless `id` is set",
     ),
     setting(
         "cluster.join",

@@ -110,12 +110,15 @@ fn a_token_admits_one_machine() {
         assert!(code == Some(2) && error.contains(why) && !error.contains("kvjoin"), "{error}");
     }
     // Any server admits further ones, and a restart needs no token.
-    let mut command = third.command(&[&second.join_option()]);
-    command.env("KVSERVER_CLUSTER_TOKEN", second.token(60).trim_start_matches("--cluster-token="));
+    let next = second.token(60);
+    let (code, _, error) = output(&mut late.command(&[&second.join_option(), &next, "--id=s1"]));
+    assert!(code == Some(2) && error.contains("ID s1 has already been used"), "{error}");
+    let mut command = third.command(&[&second.join_option(), "--id=s7"]);
+    command.env("KVSERVER_CLUSTER_TOKEN", next.trim_start_matches("--cluster-token="));
     Program::start(&mut command).wait_for_line("joined the cluster as a voter");
     drop(joined);
     let _restarted = (second.start(&[&first.join_option(), &token]), third.start(&[]));
-    assert_eq!(third.ask(async |node| node.transfer(context(), Some(Server(3))).await), Server(3));
+    assert_eq!(third.ask(async |node| node.transfer(context(), Some(Server(7))).await), Server(7));
     assert!(!founder.output_lines().concat().contains("kvjoin"));
 }
 
