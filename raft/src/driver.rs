@@ -184,9 +184,10 @@ impl Driver {
                     }
                     self.step(Input::Reply { from, req, rep, late }, cause);
                 }
-                InboxItem::Propose { command, proposer } => {
+                InboxItem::Propose { command, proposer, is_batched } => {
                     self.proposals.insert(id, proposer);
-                    self.step(Input::Propose { id, command }, None);
+                    let precedes_proposal = is_batched && self.shared.is_proposal_next();
+                    self.step_in_batch(Input::Propose { id, command }, None, precedes_proposal);
                 }
                 InboxItem::Read { reader } => {
                     self.reads.insert(id, reader);
@@ -227,12 +228,20 @@ impl Driver {
 
     /// Passes an input to the core, records the events of the step, and performs its effects.
     fn step(&mut self, input: Input, cause: Option<Stamp>) {
+        self.step_in_batch(input, cause, false);
+    }
+
+    fn step_in_batch(&mut self, input: Input, cause: Option<Stamp>, precedes_proposal: bool) {
         if !self.host.recorder().is_enabled() {
-            return self.step_unrecorded(input);
+            return self.step_unrecorded(input, precedes_proposal);
         }
         let before = self.core.state();
         let mut effects = Vec::new();
-        self.core.step(&input, &mut effects);
+        if precedes_proposal {
+            self.core.step_before_proposal(input.clone(), &mut effects);
+        } else {
+            self.core.step(&input, &mut effects);
+        }
         self.check(&effects);
         let after = self.core.state();
         let (membership, log) = (self.core.membership(), self.core.log());
@@ -242,13 +251,17 @@ impl Driver {
     }
 
     /// Like [`step`](Driver::step), but without a trace, which avoids copying and hashing its data.
-    fn step_unrecorded(&mut self, input: Input) {
+    fn step_unrecorded(&mut self, input: Input, precedes_proposal: bool) {
         let told = match &input {
             Input::Request { req: Req::Append(args), .. } => Some((args.term, args.commit)),
             _ => None,
         };
         let mut effects = Vec::new();
-        self.core.step_with(input, &mut effects);
+        if precedes_proposal {
+            self.core.step_before_proposal(input, &mut effects);
+        } else {
+            self.core.step_with(input, &mut effects);
+        }
         self.check(&effects);
         let after = self.core.state();
         self.observer.pass_over(told, &after);

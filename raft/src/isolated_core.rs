@@ -20,6 +20,11 @@ pub trait AnyCore {
     fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step(&input, out);
     }
+    /// Like [`step_with`](AnyCore::step_with), when the next input is a proposal. The core may leave its messages to that
+    /// step.
+    fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
+        self.step_with(input, out);
+    }
     /// Returns the server's current state.
     fn state(&self) -> State;
     /// Returns the configuration that the server uses.
@@ -45,6 +50,10 @@ impl AnyCore for Core {
         Core::step(self, input, out);
     }
 
+    fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
+        batching::step_before_proposal(self, input, out);
+    }
+
     fn state(&self) -> State {
         Core::state(self)
     }
@@ -59,6 +68,26 @@ impl AnyCore for Core {
 
     fn fields(&self) -> Option<&dyn Debug> {
         Some(self)
+    }
+}
+
+/// A core of a student's own design has no `step_before_proposal`. A method of the type takes precedence over this one.
+mod batching {
+    use crate::core::{Core, Effect, Input};
+
+    #[allow(dead_code, reason = "the guided core has the method")]
+    trait Fallback {
+        fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>);
+    }
+
+    impl Fallback for Core {
+        fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
+            self.step(input, out);
+        }
+    }
+
+    pub(super) fn step_before_proposal(core: &mut Core, input: Input, out: &mut Vec<Effect>) {
+        core.step_before_proposal(input, out);
     }
 }
 

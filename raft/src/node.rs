@@ -207,6 +207,27 @@ impl Raft {
     /// message could carry it and no later entry would ever be committed. Also panics if the command starts with the
     /// prefix reserved for Raft's internal entries, which cannot happen with text or `labrpc` messages.
     pub async fn propose(&self, command: Vec<u8>) -> Result<(Index, Term), ProposeError> {
+        Ok(self.submit(command, false).await.map_err(|_| ProposeError::Gone)??)
+    }
+
+    /// Proposes several commands, which the leader replicates together. Returns the result of
+    /// [`propose`](Raft::propose) for each one.
+    ///
+    /// # Panics
+    /// Panics in the same cases as `propose`.
+    pub async fn propose_all(
+        &self,
+        commands: impl IntoIterator<Item = Vec<u8>>,
+    ) -> Vec<Result<(Index, Term), ProposeError>> {
+        let answers: Vec<_> = commands.into_iter().map(|command| self.submit(command, true)).collect();
+        let mut results = Vec::with_capacity(answers.len());
+        for answer in answers {
+            results.push(answer.await.map_or(Err(ProposeError::Gone), |result| Ok(result?)));
+        }
+        results
+    }
+
+    fn submit(&self, command: Vec<u8>, is_batched: bool) -> oneshot::Receiver<Result<(Index, Term), NotLeader>> {
         let bytes = command.len();
         assert!(
             bytes <= MAX_COMMAND_BYTES,
@@ -217,8 +238,8 @@ impl Raft {
             "the command starts with the prefix reserved for Raft's internal entries"
         );
         let (proposer, answer) = oneshot::channel();
-        self.shared.push(InboxItem::Propose { command, proposer });
-        Ok(answer.await.map_err(|_| ProposeError::Gone)??)
+        self.shared.push(InboxItem::Propose { command, proposer, is_batched });
+        answer
     }
 
     /// Confirms that this server is still the leader, without appending a log entry (thesis §6.4), and returns a read

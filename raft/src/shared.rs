@@ -24,7 +24,7 @@ pub(crate) type Caller = oneshot::Sender<(Rep, Stamp)>;
 pub(crate) enum InboxItem {
     Request { from: Server, req: Req, cause: Option<Stamp>, caller: Caller },
     Reply { from: Server, req: Req, rep: Option<Rep>, cause: Option<Stamp>, late: bool },
-    Propose { command: Vec<u8>, proposer: Proposer },
+    Propose { command: Vec<u8>, proposer: Proposer, is_batched: bool },
     Read { reader: Reader },
     Joined { server: Server },
     Lost { server: Server },
@@ -115,6 +115,10 @@ impl Shared {
     /// Removes and returns the oldest item.
     pub(crate) fn pop(&self) -> Option<InboxItem> {
         self.inbox.borrow_mut().pop_front()
+    }
+
+    pub(crate) fn is_proposal_next(&self) -> bool {
+        matches!(self.inbox.borrow().front(), Some(InboxItem::Propose { .. }))
     }
 
     /// Returns whether the inbox is empty. If it is, the next item wakes the driver.

@@ -200,6 +200,15 @@ impl Core {
         out.append(&mut effects);
     }
 
+    /// Like [`step`](Core::step), but treats every in-flight window as full. Another proposal must follow, and sends the
+    /// entries of both in one message.
+    pub(crate) fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
+        const FULL: u8 = 1 << 7;
+        self.progress.values_mut().for_each(|progress| progress.in_flight |= FULL);
+        self.step(input, out);
+        self.progress.values_mut().for_each(|progress| progress.in_flight &= !FULL);
+    }
+
     fn handle(&mut self, input: Input, out: &mut Vec<Effect>) {
         match input {
             Input::Request { from, call, req } => {

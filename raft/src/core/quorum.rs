@@ -84,6 +84,10 @@ impl Membership {
 
     /// Returns all members except `me`, in order, including learners.
     pub fn others(&self, me: Server) -> Vec<Server> {
+        if self.outgoing.is_empty() && self.learners.is_empty() {
+            // A leader calls this for every entry, so the usual case builds no set.
+            return self.voters.iter().copied().filter(|server| *server != me).collect();
+        }
         self.all().into_iter().filter(|server| *server != me).collect()
     }
 

@@ -50,6 +50,8 @@ pub trait Blob: Send {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Makes the contents and length of the file durable.
     fn sync(&self) -> io::Result<()>;
+    /// Announces small writes, each followed by a sync. This is only a hint.
+    fn expect_small_writes(&self) {}
 }
 
 /// A directory on the real file system.
@@ -143,6 +145,14 @@ impl Blob for File {
 
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
+    }
+
+    /// Large reads and writes leave large folios in the page cache, and ext4 visits every block of a folio for each write
+    /// and each sync. Without them, a sync takes a third less CPU time (Linux 6.18).
+    #[cfg(target_os = "linux")]
+    fn expect_small_writes(&self) {
+        use rustix::fs::{Advice, fadvise};
+        let _ = fadvise(self, 0, None, Advice::DontNeed).and_then(|()| fadvise(self, 0, None, Advice::Random));
     }
 }
 

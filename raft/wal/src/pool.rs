@@ -198,6 +198,7 @@ impl Pool {
         file.sync()?;
         self.folder.rename(FREE_SEGMENT, &file_name(number))?;
         self.folder.sync()?;
+        file.expect_small_writes();
         Ok(OpenSegment { number, salt: head.salt, file })
     }
 

@@ -63,6 +63,7 @@ impl Writer {
         let mut writer =
             Writer { pool, segment, offset: tail.at as u64, next: tail.next, durable: tail.next - 1, fsync };
         writer.write_summary(summary, tail.committed)?;
+        writer.segment.file.expect_small_writes();
         Ok(writer)
     }
 

@@ -63,6 +63,7 @@ pub(crate) fn start_tasks(node: &NodeService) {
     if *service == Service::Lab {
         host.spawn(Box::pin(node.clone().watch_for_migration()));
     }
+    host.spawn(Box::pin(node.clone().watch_leader_version()));
     host.spawn(Box::pin(node.clone().watch_space()));
     host.spawn(Box::pin(node.clone().watch_tolerance()));
     host.spawn(Box::pin(node.clone().report_progress()));

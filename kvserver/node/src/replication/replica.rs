@@ -10,22 +10,24 @@
 //! response does no harm because the entry can be proposed again. Rejected: sessions that store results, which would
 //! hold memory for every client forever.
 
+mod proposals;
 mod reads;
 
-use crate::replication::entry::{EMPTY_ENTRY, decode_entry, encode_entry};
+use crate::replication::entry::EMPTY_ENTRY;
 use crate::replication::error::RequestError;
 use crate::replication::log::{Execution, Log, LogEntry, Machine};
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
-use crate::replication::{ExecutedRequests, RequestId};
+use crate::replication::ExecutedRequests;
 use futures::future::{Either, select};
-use labrpc::{Host, context};
-use portable_tokio::sync::{Notify, mpsc, oneshot};
+use labrpc::{Host, incoming};
+use portable_tokio::sync::{Notify, mpsc};
 use raft::core::{Index, Server, Term};
 use raft::{Deliver, Delivery, ProposeError, Raft};
+use serde_bytes::ByteBuf;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use tarpc::client::RpcError;
@@ -62,6 +64,10 @@ struct Shared<M: Machine> {
     /// implemented.
     confirms_by_entries: Cell<bool>,
     reads: reads::Queue,
+    proposals: proposals::Queue,
+    /// The last term in which a quorum has confirmed this server as the leader.
+    confirmed_term: Cell<Option<Term>>,
+    new_calls_term: Cell<Option<Term>>,
 }
 
 type SpaceCheck = Box<dyn Fn(&[u8]) -> bool>;
@@ -74,17 +80,21 @@ struct State<M: Machine> {
     jitter: u64,
     last_number: u64,
     /// The requests that this server has accepted but not answered.
-    waiting: BTreeMap<u64, oneshot::Sender<Outcome<M::Answer>>>,
+    waiting: BTreeMap<u64, proposals::Waiter<M::Answer>>,
 }
 
 /// The result for a waiting request.
 enum Outcome<A> {
     Answer(A),
-    /// It was executed, but this server received its effect through a snapshot, so the response is lost.
-    Lost,
+    Failed(RequestError),
     /// It was not executed, because the cluster knows of a higher-numbered run of this server, whose clock may have
     /// been ahead at the time.
     Outdated,
+}
+
+impl<A> Outcome<A> {
+    /// It was executed, but this server received its effect through a snapshot, so the response is lost.
+    const LOST: Self = Outcome::Failed(RequestError::Unknown);
 }
 
 impl<M: Machine> State<M> {
@@ -111,12 +121,12 @@ impl<M: Machine> State<M> {
                 if last_start > self.start {
                     // Some requests may have been executed before the server that took the snapshot learned of that
                     // run.
-                    return self.start_new_run(me, || Outcome::Lost);
+                    return self.start_new_run(me, || Outcome::LOST);
                 }
                 let is_current = last_start == self.start;
                 let lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
                 let numbers: Vec<u64> = self.waiting.keys().copied().filter(lost).collect();
-                numbers.into_iter().for_each(|number| self.complete(number, Outcome::Lost));
+                numbers.into_iter().for_each(|number| self.complete(number, Outcome::LOST));
             }
         }
     }
@@ -128,27 +138,13 @@ impl<M: Machine> State<M> {
         // The other pending requests' entries will be refused too. Requests that were executed have already been
         // answered.
         let waiting = std::mem::take(&mut self.waiting);
-        waiting.into_values().for_each(|waiter| drop(waiter.send(outcome())));
+        waiting.into_values().for_each(|waiter| waiter.finish(outcome()));
     }
 
     fn complete(&mut self, number: u64, outcome: Outcome<M::Answer>) {
         if let Some(waiter) = self.waiting.remove(&number) {
-            // Sending fails if the client has given up.
-            let _ = waiter.send(outcome);
+            waiter.finish(outcome);
         }
-    }
-}
-
-/// A request that this server has accepted. Dropping it abandons the request.
-struct PendingRequest<M: Machine> {
-    replica: Replica<M>,
-    number: u64,
-    outcome: oneshot::Receiver<Outcome<M::Answer>>,
-}
-
-impl<M: Machine> Drop for PendingRequest<M> {
-    fn drop(&mut self) {
-        self.replica.0.state.borrow_mut().waiting.remove(&self.number);
     }
 }
 
@@ -175,6 +171,7 @@ impl<M: Machine> Replica<M> {
             waiting: BTreeMap::new(),
         };
         let (reads, arrived) = mpsc::unbounded_channel();
+        let (proposals, queued) = mpsc::unbounded_channel();
         let replica = Replica(Rc::new(Shared {
             me,
             host,
@@ -185,6 +182,9 @@ impl<M: Machine> Replica<M> {
             has_space: OnceCell::new(),
             confirms_by_entries: Cell::new(false),
             reads,
+            proposals,
+            confirmed_term: Cell::new(None),
+            new_calls_term: Cell::new(None),
         }));
         let deliver_to = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
@@ -194,6 +194,7 @@ impl<M: Machine> Replica<M> {
         // Cannot fail: nothing else sets it.
         let _ = replica.0.raft.set(raft);
         replica.0.host.spawn(Box::pin(replica.clone().confirm_reads(arrived)));
+        replica.0.host.spawn(Box::pin(replica.clone().send_proposals(queued)));
         Ok(replica)
     }
 
@@ -221,7 +222,12 @@ impl<M: Machine> Replica<M> {
     /// Returns an error if the server is not the leader, or if a quorum does not respond.
     pub async fn confirm(&self) -> Result<(), NotAccepted> {
         if !self.0.confirms_by_entries.get() {
-            return self.raft().read().await.map(drop).map_err(not_accepted);
+            let term = self.raft().state().term;
+            self.raft().read().await.map_err(not_accepted)?;
+            if self.raft().get_state() == (term, true) {
+                self.0.confirmed_term.set(Some(term));
+            }
+            return Ok(());
         }
         let (index, term) = self.raft().propose(EMPTY_ENTRY.to_vec()).await.map_err(not_accepted)?;
         match select(pin!(self.wait_until_executed(index)), pin!(self.wait_for_term_end(term))).await {
@@ -231,14 +237,14 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Appends an entry to the log if this server is the leader.
-    async fn append(&self, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
-        let lacks_space =
-            |has_space: &SpaceCheck| decode_entry(&entry).is_some_and(|(_, command)| !has_space(command));
-        if self.raft().get_state().1 && self.0.has_space.get().is_some_and(lacks_space) {
-            return Err(NotAccepted::NoSpace);
-        }
-        self.raft().propose(entry).await.map_err(not_accepted)
+    /// Uses the calls that earlier releases lack only while this term lasts. They close the connection to a leader that
+    /// does not know them. By default, they are always used.
+    pub fn limit_new_calls_to(&self, term: Term) {
+        self.0.new_calls_term.set(Some(term));
+    }
+
+    fn leader_has_new_calls(&self) -> bool {
+        self.0.new_calls_term.get().is_none_or(|term| term == self.raft().state().term)
     }
 
     /// Adds or replaces the connection to another server.
@@ -273,9 +279,9 @@ impl<M: Machine> Replica<M> {
         end: Duration,
     ) -> Result<M::Answer, RequestError> {
         loop {
-            match self.propose_with_retries(command, accept_by.min(end), end).await? {
+            match self.submit(command, accept_by.min(end), end).await {
                 Outcome::Answer(answer) => return Ok(answer),
-                Outcome::Lost => return Err(RequestError::Unknown),
+                Outcome::Failed(why) => return Err(why),
                 Outcome::Outdated => {}
             }
         }
@@ -289,72 +295,6 @@ impl<M: Machine> Replica<M> {
         self.execute_until(command, end, end).await
     }
 
-    fn register(&self) -> PendingRequest<M> {
-        let (waiter, outcome) = oneshot::channel();
-        let state = &mut *self.0.state.borrow_mut();
-        state.last_number += 1;
-        state.waiting.insert(state.last_number, waiter);
-        PendingRequest { replica: self.clone(), number: state.last_number, outcome }
-    }
-
-    fn entry(&self, number: u64, command: &[u8]) -> Vec<u8> {
-        let state = self.0.state.borrow();
-        let answered_below = state.waiting.keys().next().copied().unwrap_or(number);
-        let number = RequestId { server: self.0.me.0, start: state.start, number, answered_below };
-        encode_entry(&number, command)
-    }
-
-    /// Proposes a request repeatedly until its result is known or the deadline has passed.
-    async fn propose_with_retries(
-        &self,
-        command: &[u8],
-        accept_by: Duration,
-        end: Duration,
-    ) -> Result<Outcome<M::Answer>, RequestError> {
-        let mut pending = self.register();
-        let (mut may_be_applied, mut deadline) = (false, self.0.host.sleep_until(end));
-        loop {
-            let proposed = {
-                let proposing = pin!(self.propose(self.entry(pending.number, command)));
-                match select(Pin::new(&mut pending.outcome), select(proposing, &mut deadline)).await {
-                    Either::Left((outcome, _)) => return outcome.map_err(|_| RequestError::Unknown),
-                    Either::Right((Either::Left((proposed, _)), _)) => proposed,
-                    Either::Right((Either::Right(_), _)) => return Err(RequestError::Unknown),
-                }
-            };
-            may_be_applied |= !matches!(proposed, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
-            if proposed == Err(NotAccepted::NoSpace) && !may_be_applied {
-                return Err(RequestError::NoSpace);
-            }
-            let mut earlier = (!may_be_applied).then(|| self.0.host.sleep_until(accept_by));
-            let again = async {
-                match proposed {
-                    // As long as the term does not change, the entry will be committed.
-                    Ok((_, term)) => self.wait_for_term_end(term).await,
-                    Err(_) => drop(
-                        select(
-                            pin!(self.raft().moved()),
-                            self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY),
-                        )
-                        .await,
-                    ),
-                }
-            };
-            match select(
-                Pin::new(&mut pending.outcome),
-                select(pin!(again), earlier.as_mut().unwrap_or(&mut deadline)),
-            )
-            .await
-            {
-                Either::Left((outcome, _)) => return outcome.map_err(|_| RequestError::Unknown),
-                Either::Right((Either::Left(_), _)) => {}
-                Either::Right((Either::Right(_), _)) => {
-                    return Err(if may_be_applied { RequestError::Unknown } else { RequestError::NoLeader });
-                }
-            }
-        }
-    }
-
     async fn wait_for_term_end(&self, term: Term) {
         loop {
             let moved = self.raft().moved();
@@ -365,20 +305,13 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    async fn propose(&self, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
-        match self.leader()? {
-            None => self.append(entry).await,
-            Some(leader) => self.with_timeout(leader.propose(context(), entry)).await,
-        }
-    }
-
     /// Waits for another server's response, up to the timeout.
     async fn with_timeout<T>(
         &self,
-        call: impl Future<Output = Result<Result<T, NotAccepted>, RpcError>>,
+        call: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<T, NotAccepted> {
         match select(pin!(call), self.0.host.sleep_until(self.0.host.now() + RESPONSE_TIMEOUT)).await {
-            Either::Left((Ok(answer), _)) => answer,
+            Either::Left((Ok(answer), _)) => Ok(answer),
             _ => Err(NotAccepted::Unknown),
         }
     }
@@ -417,7 +350,18 @@ fn not_accepted(why: ProposeError) -> NotAccepted {
 
 impl<M: Machine> ReplicaRpc for Replica<M> {
     async fn propose(self, _: Context, entry: Vec<u8>) -> Result<(Index, Term), NotAccepted> {
-        self.append(entry).await
+        self.append(vec![entry]).await.pop().unwrap_or(Err(NotAccepted::Unknown))
+    }
+
+    async fn propose_all(self, _: Context, entries: Vec<ByteBuf>) -> Vec<Result<(Index, Term), NotAccepted>> {
+        self.append(entries.into_iter().map(ByteBuf::into_vec).collect()).await
+    }
+
+    async fn read_in_term(self, context: Context, term: Term) -> Result<Index, NotAccepted> {
+        match incoming().and_then(|incoming| incoming.from.server()) {
+            Some(follower) if self.is_confirmed_by(follower, term) => Ok(self.0.state.borrow().log.applied.0),
+            _ => self.read(context).await,
+        }
     }
 
     async fn read(self, _: Context) -> Result<Index, NotAccepted> {

@@ -3,6 +3,7 @@
 use labrpc::End;
 use raft::core::{Index, Term};
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 
 /// The name of this service on the servers.
 pub const SERVICE: &str = "replica";
@@ -27,6 +28,10 @@ pub trait ReplicaRpc {
     /// Confirms that the server is the leader. Returns the index of its last executed entry. A server that has executed
     /// up to this index has seen everything that was committed before the call.
     async fn read() -> Result<Index, NotAccepted>;
+    /// Like `propose`, for several entries.
+    async fn propose_all(entries: Vec<ByteBuf>) -> Vec<Result<(Index, Term), NotAccepted>>;
+    /// Like `read`. The caller also confirms that it is still in this term, as a reply to a heartbeat would.
+    async fn read_in_term(term: Term) -> Result<Index, NotAccepted>;
 }
 
 /// A connection to one server for these calls.

@@ -8,6 +8,7 @@ use crate::replication::log::Machine;
 use futures::future::{Either, select};
 use labrpc::context;
 use portable_tokio::sync::{mpsc, oneshot};
+use raft::core::{Server, Term};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -52,11 +53,26 @@ impl<M: Machine> Replica<M> {
         }
     }
 
+    /// Whether a follower's request proves that this server was the leader when the follower's reads arrived. With three
+    /// voters, that saves the round of heartbeats.
+    ///
+    /// Both servers were still in `term` after the reads had arrived. If they form a quorum, no later term can have had a
+    /// leader by then. An earlier confirmation shows that this leader knows what its predecessors have committed.
+    pub(super) fn is_confirmed_by(&self, follower: Server, term: Term) -> bool {
+        self.raft().get_state() == (term, true)
+            && self.0.confirmed_term.get() == Some(term)
+            && self.raft().members().is_quorum(&[self.0.me, follower].into())
+    }
+
     /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a failure.
     async fn confirm_batch(&self) -> bool {
         let confirmed = match self.leader() {
             Ok(None) => self.confirm().await.map(|()| 0),
-            Ok(Some(leader)) => self.with_timeout(leader.read(context())).await,
+            Ok(Some(leader)) if self.leader_has_new_calls() => {
+                let term = self.raft().state().term;
+                self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
+            }
+            Ok(Some(leader)) => self.with_timeout(leader.read(context())).await.and_then(|read| read),
             Err(why) => Err(why),
         };
         match confirmed {

@@ -1,0 +1,216 @@
+//! Gets requests into the leader's log. All requests that are waiting share one message.
+//!
+//! One task retries for all of them and keeps their deadlines, so that a request needs no timer of its own.
+//!
+//! Invariant: a client is told that its request has no effect only if every attempt was refused.
+
+use super::{Outcome, RETRY_DELAY, Replica, not_accepted};
+use crate::replication::RequestId;
+use crate::replication::entry::{decode_entry, encode_entry};
+use crate::replication::error::RequestError;
+use crate::replication::log::Machine;
+use crate::replication::rpc::NotAccepted;
+use futures::StreamExt;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use labrpc::{LocalBoxFuture, context};
+use portable_tokio::sync::{mpsc, oneshot};
+use raft::core::{Index, Term};
+use serde_bytes::ByteBuf;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::Duration;
+
+/// The size at which a batch is full. With one more entry, it is still far below the limit for a message.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// The numbers of the requests to propose.
+pub(super) type Queue = mpsc::UnboundedSender<u64>;
+
+type Proposed = Result<(Index, Term), NotAccepted>;
+
+/// A request that this server has accepted but not answered.
+pub(super) struct Waiter<A> {
+    outcome: oneshot::Sender<Outcome<A>>,
+    entry: Vec<u8>,
+    /// The result of the last attempt; `None` while one is queued or in flight.
+    proposed: Option<Proposed>,
+    may_be_applied: bool,
+    accept_by: Duration,
+    end: Duration,
+}
+
+impl<A> Waiter<A> {
+    pub(super) fn finish(self, outcome: Outcome<A>) {
+        // Sending fails if the client has given up.
+        let _ = self.outcome.send(outcome);
+    }
+
+    /// Returns when the request fails if nothing happens, and with which error.
+    fn deadline(&self) -> (Duration, RequestError) {
+        if self.may_be_applied || self.proposed.is_none() {
+            (self.end, RequestError::Unknown)
+        } else {
+            (self.accept_by, RequestError::NoLeader)
+        }
+    }
+
+    /// Whether the request must be proposed again. As long as the term does not change, an accepted entry will be
+    /// committed.
+    fn needs_retry(&self, current: Term) -> bool {
+        self.proposed.is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current))
+    }
+}
+
+/// Abandons a request when it is dropped.
+struct Registration<'a, M: Machine>(&'a Replica<M>, u64);
+
+impl<M: Machine> Drop for Registration<'_, M> {
+    fn drop(&mut self) {
+        self.0.0.state.borrow_mut().waiting.remove(&self.1);
+    }
+}
+
+impl<M: Machine> Replica<M> {
+    /// Proposes a request repeatedly until its result is known or the deadline has passed.
+    pub(super) async fn submit(&self, command: &[u8], accept_by: Duration, end: Duration) -> Outcome<M::Answer> {
+        let (outcome, finished) = oneshot::channel();
+        let registration = {
+            let state = &mut *self.0.state.borrow_mut();
+            state.last_number += 1;
+            let number = state.last_number;
+            let answered_below = state.waiting.keys().next().copied().unwrap_or(number);
+            let id = RequestId { server: self.0.me.0, start: state.start, number, answered_below };
+            let entry = encode_entry(&id, command);
+            let waiter = Waiter { outcome, entry, proposed: None, may_be_applied: false, accept_by, end };
+            state.waiting.insert(number, waiter);
+            Registration(self, number)
+        };
+        // Sending fails if the server has stopped.
+        if self.0.proposals.send(registration.1).is_err() {
+            return Outcome::Failed(RequestError::NoLeader);
+        }
+        finished.await.unwrap_or(Outcome::Failed(RequestError::Unknown))
+    }
+
+    /// Proposes the queued requests, and retries or ends those that get no result.
+    pub(super) async fn send_proposals(self, mut queued: mpsc::UnboundedReceiver<u64>) {
+        let (mut in_flight, mut moved) = (FuturesUnordered::new(), Box::pin(self.raft().moved()));
+        // The next review, which is no later than any deadline or retry.
+        let mut alarm: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
+        poll_fn(|cx| {
+            loop {
+                let mut due = Duration::MAX;
+                let has_moved = moved.as_mut().poll(cx).is_ready();
+                if has_moved {
+                    moved.set(self.raft().moved());
+                }
+                if has_moved || alarm.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready()) {
+                    (alarm, due) = (None, self.review());
+                }
+                while let Poll::Ready(Some(first)) = queued.poll_recv(cx) {
+                    let numbers = std::iter::once(first).chain(std::iter::from_fn(|| queued.try_recv().ok()));
+                    let (numbers, entries) = self.take_batch(numbers, &mut due);
+                    let replica = &self;
+                    in_flight.push(async move { (numbers, replica.propose(entries).await) });
+                }
+                while let Poll::Ready(Some((numbers, results))) = in_flight.poll_next_unpin(cx) {
+                    due = due.min(self.record_results(numbers, results));
+                }
+                if due < alarm.as_ref().map_or(Duration::MAX, |(at, _)| *at) {
+                    alarm = Some((due, self.0.host.sleep_until(due)));
+                } else if !has_moved {
+                    return Poll::Pending;
+                }
+            }
+        })
+        .await
+    }
+
+    /// Returns the numbers and entries of the next batch, and lowers `due` to their deadlines.
+    fn take_batch(&self, numbers: impl Iterator<Item = u64>, due: &mut Duration) -> (Vec<u64>, Vec<Vec<u8>>) {
+        let (state, mut batch, mut bytes) = (self.0.state.borrow(), (Vec::new(), Vec::new()), 0);
+        for (number, waiter) in numbers.filter_map(|number| Some((number, state.waiting.get(&number)?))) {
+            *due = waiter.end.min(*due);
+            batch.extend([(number, waiter.entry.clone())]);
+            bytes += waiter.entry.len();
+            if bytes >= BATCH_BYTES {
+                break;
+            }
+        }
+        batch
+    }
+
+    /// Stores the results of an attempt. Returns when these requests must be reviewed.
+    fn record_results(&self, numbers: Vec<u64>, results: Vec<Proposed>) -> Duration {
+        let (state, term) = (&mut *self.0.state.borrow_mut(), self.raft().state().term);
+        let mut due = Duration::MAX;
+        let results = results.into_iter().chain(std::iter::repeat(Err(NotAccepted::Unknown)));
+        for (number, proposed) in numbers.into_iter().zip(results) {
+            let Some(waiter) = state.waiting.get_mut(&number) else { continue };
+            waiter.proposed = Some(proposed);
+            waiter.may_be_applied |= !matches!(proposed, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
+            if proposed == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
+                state.complete(number, Outcome::Failed(RequestError::NoSpace));
+            } else if waiter.needs_retry(term) {
+                let delay = if proposed.is_ok() { Duration::ZERO } else { RETRY_DELAY };
+                due = due.min(waiter.deadline().0).min(self.0.host.now() + delay);
+            }
+        }
+        due
+    }
+
+    /// Ends the requests whose time is up, and queues those that need another attempt. Returns the next deadline.
+    fn review(&self) -> Duration {
+        let (state, term, now) = (&mut *self.0.state.borrow_mut(), self.raft().state().term, self.0.host.now());
+        let (mut due, mut overdue) = (Duration::MAX, Vec::new());
+        for (number, waiter) in &mut state.waiting {
+            let (deadline, why) = waiter.deadline();
+            if deadline <= now {
+                overdue.push((*number, why));
+                continue;
+            }
+            if waiter.needs_retry(term) {
+                waiter.proposed = None;
+                // Cannot fail, because the caller holds the receiver.
+                let _ = self.0.proposals.send(*number);
+            }
+            due = due.min(waiter.end);
+        }
+        overdue.into_iter().for_each(|(number, why)| state.complete(number, Outcome::Failed(why)));
+        due
+    }
+
+    /// Asks the leader to append these entries. A result that is missing is unknown.
+    async fn propose(&self, entries: Vec<Vec<u8>>) -> Vec<Proposed> {
+        match self.leader() {
+            _ if entries.is_empty() => Vec::new(),
+            Ok(None) => self.append(entries).await,
+            Ok(Some(leader)) if self.leader_has_new_calls() => {
+                let entries = entries.into_iter().map(ByteBuf::from).collect();
+                self.with_timeout(leader.propose_all(context(), entries)).await.unwrap_or_default()
+            }
+            Ok(Some(leader)) => {
+                let propose = async |entry| self.with_timeout(leader.propose(context(), entry)).await?;
+                join_all(entries.into_iter().map(propose)).await
+            }
+            Err(why) => vec![Err(why); entries.len()],
+        }
+    }
+
+    /// Appends entries to the log if this server is the leader.
+    pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<Proposed> {
+        let check = self.0.has_space.get().filter(|_| self.raft().get_state().1);
+        let fits = |entry: &Vec<u8>| {
+            check.is_none_or(|has_space| decode_entry(entry).is_none_or(|(_, command)| has_space(command)))
+        };
+        let fitting: Vec<bool> = entries.iter().map(fits).collect();
+        let entries = entries.into_iter().zip(&fitting).filter_map(|(entry, fits)| fits.then_some(entry));
+        let mut results = self.raft().propose_all(entries).await.into_iter();
+        let result = |fits: bool| match fits.then(|| results.next()).flatten() {
+            Some(result) => result.map_err(not_accepted),
+            None => Err(NotAccepted::NoSpace),
+        };
+        fitting.into_iter().map(result).collect()
+    }
+}
