@@ -13,7 +13,8 @@ use futures::Stream;
 use futures::future::poll_fn;
 use h2::server::SendResponse;
 use h2::{RecvStream, SendStream};
-use http::{HeaderMap, HeaderValue, Request, Response};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
@@ -38,6 +39,9 @@ const MAX_CANCELLED_STREAMS: usize = 10_000;
 /// Responses larger than this are encoded on another thread, so that the server's thread can keep sending heartbeats.
 const LARGE_RESPONSE_BYTES: usize = 4 << 20;
 
+// A name that is passed as text would be parsed for every call.
+const STATUS: HeaderName = HeaderName::from_static("grpc-status");
+const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
 /// Serves a connection until it ends.
@@ -55,7 +59,8 @@ pub(crate) async fn serve<N: Node>(
         .map_err(io::Error::other)?;
     while let Some(accepted) = connection.accept().await {
         let (request, respond) = accepted.map_err(io::Error::other)?;
-        tokio::task::spawn_local(handle(ctx.clone(), request, respond));
+        // Boxed, because spawning and finishing a task copy its future several times.
+        tokio::task::spawn_local(Box::pin(handle(ctx.clone(), request, respond)));
     }
     Ok(())
 }
@@ -64,7 +69,7 @@ async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
     let (head, body) = request.into_parts();
     let mut responses = Reply { respond, stream: None };
     let is_grpc = |kind: &HeaderValue| kind.as_bytes().starts_with(b"application/grpc");
-    if !head.headers.get("content-type").is_some_and(is_grpc) {
+    if !head.headers.get(CONTENT_TYPE).is_some_and(is_grpc) {
         let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
         // Sending fails if the caller has disconnected.
         let _ =
@@ -75,7 +80,7 @@ async fn handle<N: Node>(ctx: ServerContext<N>, request: Request<RecvStream>, re
     let ctx = ctx.for_request(&head.headers);
     let call = Call {
         method: head.uri.path().trim_start_matches('/').to_owned(),
-        needs_leader: head.headers.get("hasleader").is_some_and(|value| value == "true"),
+        needs_leader: head.headers.get(HAS_LEADER).is_some_and(|value| value == "true"),
     };
     let requests = Body { body, buffer: BytesMut::new() };
     let ended = methods::handle_call(&ctx, &call, requests, &mut responses).await;
@@ -198,9 +203,9 @@ impl Reply {
     fn end(&mut self, ended: Result<(), Status>) -> Result<(), h2::Error> {
         let mut trailers = HeaderMap::with_capacity(2);
         match ended {
-            Ok(()) => drop(trailers.insert("grpc-status", HeaderValue::from_static("0"))),
+            Ok(()) => drop(trailers.insert(STATUS, HeaderValue::from_static("0"))),
             Err(Status { code, text }) => {
-                trailers.insert("grpc-status", HeaderValue::from(code as u16));
+                trailers.insert(STATUS, HeaderValue::from(code as u16));
                 trailers.insert("grpc-message", encode_header_value(&text));
             }
         }
@@ -209,7 +214,7 @@ impl Reply {
         }
         let mut response = Response::new(());
         *response.headers_mut() = trailers;
-        response.headers_mut().insert("content-type", GRPC);
+        response.headers_mut().insert(CONTENT_TYPE, GRPC);
         self.respond.send_response(response, true).map(drop)
     }
 }
@@ -253,7 +258,7 @@ impl Reply {
             return send(stream, bytes).await;
         }
         let mut response = Response::new(());
-        response.headers_mut().insert("content-type", GRPC);
+        response.headers_mut().insert(CONTENT_TYPE, GRPC);
         let mut stream = self.respond.send_response(response, false).map_err(disconnected)?;
         stream.send_data(bytes, false).map_err(disconnected)?;
         self.stream = Some(stream);

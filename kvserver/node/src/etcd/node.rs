@@ -17,6 +17,8 @@ use std::ops::Deref;
 use std::rc::Rc;
 use tokio::sync::Semaphore;
 
+const TOKEN: http::HeaderName = http::HeaderName::from_static("token");
+
 /// A cluster member, running on its own thread, as one client sees it. Its calls check that client's permissions.
 pub trait Node: NodeRpc + Clone + 'static {
     /// The state machine that Raft replicates on this server.
@@ -117,7 +119,7 @@ impl<N: Node> ServerContext<N> {
 
     /// Uses the credentials in a request's headers, if there are any.
     pub(crate) fn for_request(self, headers: &http::HeaderMap) -> Self {
-        let Some(header) = headers.get("token").or_else(|| headers.get("authorization")) else { return self };
+        let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION)) else { return self };
         ServerContext {
             node: self.node.with_credentials(Credentials::from_header(header.as_bytes())),
             ..self
