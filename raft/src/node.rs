@@ -227,7 +227,11 @@ impl Raft {
         results
     }
 
-    fn submit(&self, command: Vec<u8>, is_batched: bool) -> oneshot::Receiver<Result<(Index, Term), NotLeader>> {
+    fn submit(
+        &self,
+        command: Vec<u8>,
+        is_batched: bool,
+    ) -> oneshot::Receiver<Result<(Index, Term), NotLeader>> {
         let bytes = command.len();
         assert!(
             bytes <= MAX_COMMAND_BYTES,

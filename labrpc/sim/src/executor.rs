@@ -22,7 +22,7 @@ use std::task::{Wake, Waker};
 struct Task {
     owner: Incarnation,
     /// `None` while the task is being polled.
-    future: Option<LocalBoxFuture<'static, ()>>,
+    future: Option<(LocalBoxFuture<'static, ()>, Waker)>,
     wake: Arc<TaskWaker>,
 }
 
@@ -101,7 +101,8 @@ impl Executor {
             tasks.slots.len() - 1
         });
         let wake = Arc::new(TaskWaker { slot, queued: AtomicBool::new(false), ready: self.ready.clone() });
-        tasks.slots[slot] = Some(Task { owner, future: Some(future), wake: wake.clone() });
+        tasks.slots[slot] =
+            Some(Task { owner, future: Some((future, wake.clone().into())), wake: wake.clone() });
         drop(tasks);
         wake.wake();
     }
@@ -124,8 +125,8 @@ impl Executor {
                 self.woken_while_paused.borrow_mut().push(wake.clone());
                 continue;
             }
-            if let Some(future) = task.future.take() {
-                return Some(RunningTask { node, future, waker: Waker::from(wake.clone()), wake });
+            if let Some((future, waker)) = task.future.take() {
+                return Some(RunningTask { node, future, waker, wake });
             }
         }
     }
@@ -152,7 +153,7 @@ impl Executor {
         if let Some(task) =
             tasks.slots[running.wake.slot].as_mut().filter(|task| Arc::ptr_eq(&task.wake, &running.wake))
         {
-            task.future = Some(running.future);
+            task.future = Some((running.future, running.waker));
         }
     }
 

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// A cluster configuration, either simple or joint (§6).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Eq, Hash, Serialize, Deserialize)]
+#[allow(clippy::derived_hash_with_manual_eq, reason = "`eq` has the derived meaning")]
 pub struct Membership {
     /// The voters; in a joint configuration, the new ones.
     voters: BTreeSet<Server>,
@@ -13,6 +14,21 @@ pub struct Membership {
     outgoing: BTreeSet<Server>,
     /// The learners, which receive the log but do not vote (thesis §4.2.1).
     learners: BTreeSet<Server>,
+}
+
+/// Configurations are compared after every step. Most have consecutive IDs, which need no iteration.
+impl PartialEq for Membership {
+    fn eq(&self, other: &Self) -> bool {
+        let same = |one: &BTreeSet<Server>, other: &BTreeSet<Server>| {
+            let outline = |set: &BTreeSet<Server>| (set.len(), set.first().copied().zip(set.last().copied()));
+            let own @ (count, ends) = outline(one);
+            let has_gaps = ends.is_some_and(|(first, last)| usize::from(last.0 - first.0) >= count);
+            own == outline(other) && (!has_gaps || one == other)
+        };
+        same(&self.voters, &other.voters)
+            && same(&self.outgoing, &other.outgoing)
+            && same(&self.learners, &other.learners)
+    }
 }
 
 impl Membership {

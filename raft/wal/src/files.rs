@@ -152,7 +152,8 @@ impl Blob for File {
     #[cfg(target_os = "linux")]
     fn expect_small_writes(&self) {
         use rustix::fs::{Advice, fadvise};
-        let _ = fadvise(self, 0, None, Advice::DontNeed).and_then(|()| fadvise(self, 0, None, Advice::Random));
+        let _ =
+            fadvise(self, 0, None, Advice::DontNeed).and_then(|()| fadvise(self, 0, None, Advice::Random));
     }
 }
 

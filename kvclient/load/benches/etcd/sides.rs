@@ -119,13 +119,14 @@ pub(crate) struct RaftlabCluster {
 }
 
 impl RaftlabCluster {
-    /// Returns the path of `kvserver`: the value of `KVSERVER` if it is set, otherwise a fresh build.
+    /// Returns the path of `kvserver`: the value of `KVSERVER` if it is set, otherwise a fresh build with the profile
+    /// of the packaged releases.
     pub(crate) fn program() -> Result<PathBuf, String> {
         if let Some(program) = env::var_os("KVSERVER") {
             return Ok(program.into());
         }
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let build = ["build", "--release", "--quiet", "--package", "raftlab-kvserver"];
+        let build = ["build", "--profile", "dist", "--quiet", "--package", "raftlab-kvserver"];
         let built = Command::new(cargo).args(build).status();
         if !built.is_ok_and(|status| status.success()) {
             return Err("cannot build kvserver. Set KVSERVER to the path of the binary".to_owned());
@@ -133,8 +134,8 @@ impl RaftlabCluster {
         // The path of this program is target/release/deps/etcd-….
         let here =
             env::current_exe().map_err(|why| format!("cannot determine the path of this program: {why}"))?;
-        let folder = here.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-        Ok(folder.join("kvserver").with_extension(env::consts::EXE_EXTENSION))
+        let target = here.ancestors().nth(3).unwrap_or(Path::new("."));
+        Ok(target.join("dist").join("kvserver").with_extension(env::consts::EXE_EXTENSION))
     }
 
     /// Returns the addresses of the servers.

@@ -119,7 +119,9 @@ impl<N: Node> ServerContext<N> {
 
     /// Uses the credentials in a request's headers, if there are any.
     pub(crate) fn for_request(self, headers: &http::HeaderMap) -> Self {
-        let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION)) else { return self };
+        let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION)) else {
+            return self;
+        };
         ServerContext {
             node: self.node.with_credentials(Credentials::from_header(header.as_bytes())),
             ..self

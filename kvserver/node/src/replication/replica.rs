@@ -13,11 +13,11 @@
 mod proposals;
 mod reads;
 
+use crate::replication::ExecutedRequests;
 use crate::replication::entry::EMPTY_ENTRY;
 use crate::replication::error::RequestError;
 use crate::replication::log::{Execution, Log, LogEntry, Machine};
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
-use crate::replication::ExecutedRequests;
 use futures::future::{Either, select};
 use labrpc::{Host, incoming};
 use portable_tokio::sync::{Notify, mpsc};
@@ -194,7 +194,7 @@ impl<M: Machine> Replica<M> {
         // Cannot fail: nothing else sets it.
         let _ = replica.0.raft.set(raft);
         replica.0.host.spawn(Box::pin(replica.clone().confirm_reads(arrived)));
-        replica.0.host.spawn(Box::pin(replica.clone().send_proposals(queued)));
+        replica.start_proposing(queued);
         Ok(replica)
     }
 

@@ -110,7 +110,7 @@ fn run(seed: u64) -> (usize, usize) {
     let keep = executed.clone();
     let world = sim.clone();
     let (outcome, _) = sim.run(async move {
-        let cluster = Cluster::start(world, 3);
+        let cluster = Cluster::start(world, if seed % 4 == 3 { 5 } else { 3 });
         let clients = (1..=6).map(|id| run_client(cluster.clone(), id, result.clone()));
         futures::future::join(futures::future::join_all(clients), inject_faults(cluster.clone())).await;
         // By now, all servers should have executed the same entries.
@@ -124,7 +124,7 @@ fn run(seed: u64) -> (usize, usize) {
                 )
             })
             .collect();
-        assert_eq!(revisions, [revisions[0]; 3]);
+        assert_eq!(revisions, vec![revisions[0]; cluster.servers.len()]);
         *keep.borrow_mut() = Some(cluster.executed.clone());
     });
     assert_eq!(outcome, Outcome::Completed, "seed {seed}");

@@ -4,5 +4,6 @@ mod cluster;
 mod executed_requests;
 mod history;
 mod leases;
+mod messages;
 mod users;
 mod watchers;

@@ -37,6 +37,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     test("messages_are_bounded", messages_are_bounded);
     test("the_disk_format_is_stable", the_disk_format_is_stable);
     test("simple_and_joint_quorums", simple_and_joint_quorums);
+    test("configurations_are_equal_only_if_their_sets_are", configurations_are_equal_only_if_their_sets_are);
     test("invalid_configurations_are_rejected", invalid_configurations_are_rejected);
     test("a_single_server_leads_after_its_vote_is_durable", a_single_server_leads_after_its_vote_is_durable);
     test("the_table_of_scenarios_is_consistent", the_table_of_scenarios_is_consistent);
@@ -192,6 +193,24 @@ fn simple_and_joint_quorums() -> Result<(), String> {
     ensure(
         joint.others(Server(3)) == [1, 2, 4, 5].map(Server),
         "the other members are incomplete, duplicated or out of order",
+    )
+}
+
+fn configurations_are_equal_only_if_their_sets_are() -> Result<(), String> {
+    let set = |bits: u8| (0..5).filter(move |id| bits >> id & 1 == 1).map(|id| Server(251 + id));
+    let shapes = |bits| {
+        let one = Membership::of([Server(1)]);
+        [
+            Membership::of(set(bits)),
+            Membership::of(set(bits)).joint([Server(1)]),
+            one.with_learners(set(bits)),
+        ]
+    };
+    let all: Vec<Membership> = (0..32).flat_map(shapes).collect();
+    let mut pairs = all.iter().flat_map(|one| all.iter().map(move |other| (one, other)));
+    ensure(
+        pairs.all(|(one, other)| (one == other) == (encode(one) == encode(other))),
+        "a comparison is wrong",
     )
 }
 

@@ -71,9 +71,23 @@ impl<M: Machine> Drop for Registration<'_, M> {
     }
 }
 
+/// Ends all requests when it is dropped, because nothing watches their deadlines once the server has stopped.
+struct StopGuard<M: Machine>(Replica<M>);
+
+impl<M: Machine> Drop for StopGuard<M> {
+    fn drop(&mut self) {
+        self.0.0.state.borrow_mut().waiting.clear();
+    }
+}
+
 impl<M: Machine> Replica<M> {
     /// Proposes a request repeatedly until its result is known or the deadline has passed.
-    pub(super) async fn submit(&self, command: &[u8], accept_by: Duration, end: Duration) -> Outcome<M::Answer> {
+    pub(super) async fn submit(
+        &self,
+        command: &[u8],
+        accept_by: Duration,
+        end: Duration,
+    ) -> Outcome<M::Answer> {
         let (outcome, finished) = oneshot::channel();
         let registration = {
             let state = &mut *self.0.state.borrow_mut();
@@ -93,8 +107,13 @@ impl<M: Machine> Replica<M> {
         finished.await.unwrap_or(Outcome::Failed(RequestError::Unknown))
     }
 
-    /// Proposes the queued requests, and retries or ends those that get no result.
-    pub(super) async fn send_proposals(self, mut queued: mpsc::UnboundedReceiver<u64>) {
+    /// Starts the task that proposes the queued requests, and retries or ends those that get no result.
+    pub(super) fn start_proposing(&self, queued: mpsc::UnboundedReceiver<u64>) {
+        let guard = StopGuard(self.clone());
+        self.0.host.spawn(Box::pin(async move { guard.0.send_proposals(queued).await }));
+    }
+
+    async fn send_proposals(&self, mut queued: mpsc::UnboundedReceiver<u64>) {
         let (mut in_flight, mut moved) = (FuturesUnordered::new(), Box::pin(self.raft().moved()));
         // The next review, which is no later than any deadline or retry.
         let mut alarm: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
@@ -111,8 +130,7 @@ impl<M: Machine> Replica<M> {
                 while let Poll::Ready(Some(first)) = queued.poll_recv(cx) {
                     let numbers = std::iter::once(first).chain(std::iter::from_fn(|| queued.try_recv().ok()));
                     let (numbers, entries) = self.take_batch(numbers, &mut due);
-                    let replica = &self;
-                    in_flight.push(async move { (numbers, replica.propose(entries).await) });
+                    in_flight.push(async move { (numbers, self.propose(entries).await) });
                 }
                 while let Poll::Ready(Some((numbers, results))) = in_flight.poll_next_unpin(cx) {
                     due = due.min(self.record_results(numbers, results));
@@ -162,7 +180,8 @@ impl<M: Machine> Replica<M> {
 
     /// Ends the requests whose time is up, and queues those that need another attempt. Returns the next deadline.
     fn review(&self) -> Duration {
-        let (state, term, now) = (&mut *self.0.state.borrow_mut(), self.raft().state().term, self.0.host.now());
+        let (state, term, now) =
+            (&mut *self.0.state.borrow_mut(), self.raft().state().term, self.0.host.now());
         let (mut due, mut overdue) = (Duration::MAX, Vec::new());
         for (number, waiter) in &mut state.waiting {
             let (deadline, why) = waiter.deadline();
