@@ -6,6 +6,7 @@ use crate::lifecycle::roles::log_roles;
 use crate::lifecycle::service_choice::Service;
 use crate::membership::address_book::Stage;
 use crate::membership::join;
+use crate::requests::engine::Backend;
 use crate::requests::node_service::{Components, NodeService};
 use crate::storage::stored_backup::remove_backup;
 use futures::StreamExt;
@@ -23,6 +24,11 @@ pub(crate) type LocalRequest = (Client, NodeRpcRequest, oneshot::Sender<NodeRpcR
 /// Starts the background tasks.
 pub(crate) fn start_tasks(node: &NodeService) {
     let Components { settings, host, server, service, tls, book, disks, peers, .. } = &*node.0;
+    if let Backend::Store(store) = &server.backend {
+        // A leader's handshake precedes its messages. The disk history in it is as new as the calls.
+        let disks = disks.clone();
+        store.replica.set_version_check(move |leader| !disks.reports_history(leader));
+    }
     match book.stage() {
         Stage::New => {
             let (host, book, peers) = (host.clone(), book.clone(), peers.clone());
@@ -63,7 +69,6 @@ pub(crate) fn start_tasks(node: &NodeService) {
     if *service == Service::Lab {
         host.spawn(Box::pin(node.clone().watch_for_migration()));
     }
-    host.spawn(Box::pin(node.clone().watch_leader_version()));
     host.spawn(Box::pin(node.clone().watch_space()));
     host.spawn(Box::pin(node.clone().watch_tolerance()));
     host.spawn(Box::pin(node.clone().report_progress()));

@@ -67,7 +67,7 @@ struct Shared<M: Machine> {
     proposals: proposals::Queue,
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
-    new_calls_term: Cell<Option<Term>>,
+    is_older: OnceCell<Box<dyn Fn(Server) -> bool>>,
 }
 
 type SpaceCheck = Box<dyn Fn(&[u8]) -> bool>;
@@ -184,7 +184,7 @@ impl<M: Machine> Replica<M> {
             reads,
             proposals,
             confirmed_term: Cell::new(None),
-            new_calls_term: Cell::new(None),
+            is_older: OnceCell::new(),
         }));
         let deliver_to = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
@@ -237,14 +237,16 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Uses the calls that earlier releases lack only while this term lasts. They close the connection to a leader that
-    /// does not know them. By default, they are always used.
-    pub fn limit_new_calls_to(&self, term: Term) {
-        self.0.new_calls_term.set(Some(term));
+    /// Sets the function that decides whether a server runs an earlier release, which would close the connection if it
+    /// received one of the newer calls. Only the first call has an effect.
+    pub fn set_version_check(&self, is_older: impl Fn(Server) -> bool + 'static) {
+        // Fails if the function is already set.
+        let _ = self.0.is_older.set(Box::new(is_older));
     }
 
     fn leader_has_new_calls(&self) -> bool {
-        self.0.new_calls_term.get().is_none_or(|term| term == self.raft().state().term)
+        let check = self.0.is_older.get().zip(self.raft().state().leader_id);
+        check.is_none_or(|(is_older, leader)| !is_older(leader))
     }
 
     /// Adds or replaces the connection to another server.

@@ -220,8 +220,6 @@ impl StoreServer {
         let StoreEnds { raft, replicas, leases, kv } = ends;
         let start = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
         let replica = Replica::start(host.clone(), me, replicas, machine, start)?;
-        // No term has a leader yet whose version is known.
-        replica.limit_new_calls_to(0);
         if !raft::can_read() {
             replica.confirm_by_entries();
         }

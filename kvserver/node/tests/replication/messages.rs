@@ -49,9 +49,7 @@ fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
     for (is_old, expected) in [(false, 1), (true, 50)] {
         with_cluster(1, 3, async move |cluster, servers| {
             let (leader, follower) = (servers[0], servers[1]);
-            if is_old {
-                replica(cluster, follower).limit_new_calls_to(0);
-            }
+            replica(cluster, follower).set_version_check(move |server| is_old && server == leader);
             let before = sent(cluster, leader, "raft");
             assert_eq!(join_all((0..50).map(|_| put(cluster, follower))).await, [Ok(()); 50]);
             assert_eq!(sent(cluster, follower, SERVICE), expected);
