@@ -1,7 +1,8 @@
 //! Compares this project's servers with etcd: throughput, latency, the effect of a leader failure, and the cost of a
 //! million keys.
 //!
-//! Run `cargo bench -p kv-load --features etcd`. It takes about ten minutes, or under a minute with `-- --quick`.
+//! Run `cargo bench -p kv-load --features etcd`. After the build, it takes about a quarter of an hour, or under a minute
+//! with `-- --quick`.
 //!
 //! Both sides run three processes on this machine, one side at a time, and write to the same disk. The client program
 //! is also the same: a few threads that use the servers round-robin. Both sides are measured over the etcd protocol,
