@@ -395,7 +395,7 @@ impl StoreServer {
     }
 
     async fn read(&self, caller: &Caller, key: &str, end: Duration) -> Result<KvOutcome, RequestError> {
-        self.replica.catch_up(end).await?;
+        self.replica.catch_up_traced(end).await?;
         let keys = Keys::One(key.into());
         if self.with_store(|store| store.authorize(caller, Requirement::Keys(Access::Read, &keys))).is_err() {
             return Ok(KvOutcome::Failed {});

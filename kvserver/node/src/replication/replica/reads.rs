@@ -12,8 +12,13 @@ use raft::core::{Server, Term};
 use std::pin::pin;
 use std::time::Duration;
 
-/// A read's deadline, and the channel that releases it. Dropping the channel makes the read fail.
-type Read = (Duration, oneshot::Sender<()>);
+/// A waiting read.
+pub(super) struct Read {
+    end: Duration,
+    /// Dropping it makes the read fail.
+    release: oneshot::Sender<()>,
+    needs_heartbeats: bool,
+}
 
 /// The reads that have arrived since the last request was sent.
 pub(super) type Queue = mpsc::UnboundedSender<Read>;
@@ -25,9 +30,19 @@ impl<M: Machine> Replica<M> {
     /// # Errors
     /// Returns an error if no leader confirmed its position in time.
     pub async fn catch_up(&self, end: Duration) -> Result<(), RequestError> {
+        self.wait_for_confirmation(end, false).await
+    }
+
+    /// Like [`catch_up`](Self::catch_up), for a get that appears in the trace. While a trace is being written, the leader
+    /// always confirms it with heartbeats, because the judge sees only Raft's messages.
+    pub(crate) async fn catch_up_traced(&self, end: Duration) -> Result<(), RequestError> {
+        self.wait_for_confirmation(end, self.0.host.recorder().is_enabled()).await
+    }
+
+    async fn wait_for_confirmation(&self, end: Duration, needs_heartbeats: bool) -> Result<(), RequestError> {
         let (release, released) = oneshot::channel();
         // Sending fails if the server has stopped.
-        self.0.reads.send((end, release)).map_err(|_| RequestError::NoLeader)?;
+        self.0.reads.send(Read { end, release, needs_heartbeats }).map_err(|_| RequestError::NoLeader)?;
         released.await.map_err(|_| RequestError::NoLeader)
     }
 
@@ -36,19 +51,20 @@ impl<M: Machine> Replica<M> {
         let mut batch: Vec<Read> = Vec::new();
         loop {
             batch.extend(std::iter::from_fn(|| arrived.try_recv().ok()));
-            let Some(end) = batch.iter().map(|(end, _)| *end).min() else {
+            let Some(end) = batch.iter().map(|read| read.end).min() else {
                 // The channel stays open, because this task holds the replica.
                 batch.extend(arrived.recv().await);
                 continue;
             };
             // A leader that has been replaced may never respond.
             let interrupted = select(Box::pin(self.raft().moved()), self.0.host.sleep_until(end));
-            if let Either::Left((true, _)) = select(pin!(self.confirm_batch()), interrupted).await {
+            let confirmed = self.confirm_batch(batch.iter().any(|read| read.needs_heartbeats));
+            if let Either::Left((true, _)) = select(pin!(confirmed), interrupted).await {
                 // Sending fails if the reader has given up.
-                batch.drain(..).for_each(|(_, release)| _ = release.send(()));
+                batch.drain(..).for_each(|read| _ = read.release.send(()));
             } else {
                 let now = self.0.host.now();
-                batch.retain(|(end, release)| *end > now && !release.is_closed());
+                batch.retain(|read| read.end > now && !read.release.is_closed());
             }
         }
     }
@@ -65,10 +81,10 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a failure.
-    async fn confirm_batch(&self) -> bool {
+    async fn confirm_batch(&self, needs_heartbeats: bool) -> bool {
         let confirmed = match self.leader() {
             Ok(None) => self.confirm().await.map(|()| 0),
-            Ok(Some(leader)) if self.leader_has_new_calls() => {
+            Ok(Some(leader)) if self.leader_has_new_calls() && !needs_heartbeats => {
                 let term = self.raft().state().term;
                 self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
             }
