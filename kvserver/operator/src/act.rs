@@ -88,7 +88,7 @@ async fn provide_token_if_new(
     let newcomer = look.observed.record.as_ref().and_then(|record| record.newcomer);
     let is_new =
         newcomer.is_some_and(|new| new.server == server) && !look.servers.statuses.contains_key(&server);
-    // Without a leader, there are no tokens. The cluster may need this very server to elect one.
+    // Only a cluster with a leader can create a token, and it may need this server to elect one.
     let has_leader = look.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
     if is_new && has_leader && objects.enrolled.contains(&server) {
         provide_token(api, objects, &look.servers, server).await?;
