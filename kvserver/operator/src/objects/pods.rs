@@ -40,22 +40,7 @@ impl Objects<'_> {
         ];
         let is_enrolled = self.enrolled.contains(&server);
         let mounts_authority = uses_tokens(template) && !is_enrolled;
-        if is_enrolled {
-            settings.extend([
-                ("KVSERVER_SECURITY_AUTO", "true".to_owned()),
-                ("KVSERVER_CLUSTER_ADDRESS", self.address(server)),
-                ("KVSERVER_API_HOSTS", self.hosts(server).join(",")),
-            ]);
-        } else {
-            settings.extend([
-                ("KVSERVER_SECURITY_AUTHORITY", format!("{CERTIFICATES_DIR}/ca.pem")),
-                ("KVSERVER_SECURITY_CERTIFICATE", format!("{CERTIFICATES_DIR}/server.pem")),
-                ("KVSERVER_SECURITY_KEY", format!("{CERTIFICATES_DIR}/server-key.pem")),
-            ]);
-        }
-        if mounts_authority {
-            settings.push(("KVSERVER_SECURITY_AUTHORITY_KEY", format!("{AUTHORITY_DIR}/ca-key.pem")));
-        }
+        settings.extend(self.security_settings(server, mounts_authority));
         if stored["etcd"] == true {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
@@ -115,6 +100,28 @@ impl Objects<'_> {
         container["readinessProbe"] =
             json!({ "httpGet": { "path": "/readyz", "port": "health" }, "periodSeconds": 2 });
         from_json(pod)
+    }
+
+    /// Returns the settings that tell a server where its certificates come from.
+    fn security_settings(&self, server: Server, mounts_authority: bool) -> Vec<(&'static str, String)> {
+        let mut settings = Vec::new();
+        if self.enrolled.contains(&server) {
+            settings.extend([
+                ("KVSERVER_SECURITY_AUTO", "true".to_owned()),
+                ("KVSERVER_CLUSTER_ADDRESS", self.address(server)),
+                ("KVSERVER_API_HOSTS", self.hosts(server).join(",")),
+            ]);
+        } else {
+            settings.extend([
+                ("KVSERVER_SECURITY_AUTHORITY", format!("{CERTIFICATES_DIR}/ca.pem")),
+                ("KVSERVER_SECURITY_CERTIFICATE", format!("{CERTIFICATES_DIR}/server.pem")),
+                ("KVSERVER_SECURITY_KEY", format!("{CERTIFICATES_DIR}/server-key.pem")),
+            ]);
+        }
+        if mounts_authority {
+            settings.push(("KVSERVER_SECURITY_AUTHORITY_KEY", format!("{AUTHORITY_DIR}/ca-key.pem")));
+        }
+        settings
     }
 
     /// Returns the pod that takes a backup. Clusters that run the first release do not support backups, so their keys

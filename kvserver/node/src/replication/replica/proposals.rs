@@ -115,7 +115,7 @@ impl<M: Machine> Replica<M> {
 
     async fn send_proposals(&self, mut queued: mpsc::UnboundedReceiver<u64>) {
         let (mut in_flight, mut moved) = (FuturesUnordered::new(), Box::pin(self.raft().moved()));
-        // The next review, which is no later than any deadline or retry.
+        // Fires at or before the earliest deadline or retry.
         let mut alarm: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
         poll_fn(|cx| {
             loop {
