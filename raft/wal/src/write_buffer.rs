@@ -8,6 +8,9 @@ use crate::thread::Job;
 use raft::core::{Durable, Index, Write};
 use std::io;
 
+/// The most memory that is set aside for the next batch.
+const MAX_RESERVED_BYTES: usize = 256 << 10;
+
 #[derive(Debug)]
 pub(crate) struct WriteBuffer {
     pub(crate) metadata: LogMetadata,
@@ -50,7 +53,10 @@ impl WriteBuffer {
         if let Some(fault) = &self.fault {
             return Err(io::Error::other(fault.clone()));
         }
-        let bytes = std::mem::replace(&mut self.bytes, vec![0; BATCH_HEADER_BYTES]);
+        // The next batch is probably about as large as this one.
+        let next = Vec::with_capacity(MAX_RESERVED_BYTES.min(2 * self.bytes.len()));
+        let bytes = std::mem::replace(&mut self.bytes, next);
+        self.bytes.resize(BATCH_HEADER_BYTES, 0);
         let snapshot = std::mem::take(&mut self.snapshot);
         Ok(Job { bytes, summary: self.metadata.summary(), snapshot, committed: self.committed })
     }

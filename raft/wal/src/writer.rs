@@ -16,6 +16,9 @@ use crate::segment::{BATCH_HEADER_BYTES, HEAD, seal};
 use std::io;
 use std::sync::Arc;
 
+/// The usual size of a page in the operating system's cache.
+const PAGE_BYTES: u64 = 4096;
+
 pub(crate) struct Writer {
     pool: Arc<Pool>,
     segment: OpenSegment,
@@ -75,12 +78,18 @@ impl Writer {
     /// Writes a batch. `bytes` must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header, followed by the records.
     pub(crate) fn append(&mut self, bytes: &mut Vec<u8>, committed: u64) -> io::Result<()> {
         seal(bytes, self.segment.salt, self.next, self.durable, committed);
+        let end = self.offset + bytes.len() as u64;
+        let page_end = end.next_multiple_of(PAGE_BYTES);
+        // The first write to a page fills it with zeros. Otherwise the operating system would first read it from disk.
+        if page_end - PAGE_BYTES >= self.offset && page_end <= self.pool.length() {
+            bytes.resize((page_end - self.offset) as usize, 0);
+        }
         self.segment.file.write_at(self.offset, bytes)?;
         if self.fsync {
             self.segment.file.sync()?;
             self.durable = self.next;
         }
-        self.offset += bytes.len() as u64;
+        self.offset = end;
         self.next += 1;
         Ok(())
     }
