@@ -1,51 +1,110 @@
-//! Keys and values: reference-counted bytes, which can be shared without copying.
+//! Keys and values: bytes that are cheap to clone.
 
 use serde::de::{Deserialize, Deserializer, SeqAccess, Visitor};
 use serde::{Serialize, Serializer};
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
+/// The longest byte string that fits into three words, next to its length and the tag.
+const MAX_INLINE_BYTES: usize = 22;
+
 /// A key or a value.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Bytes(Arc<[u8]>);
+#[derive(Clone)]
+pub struct Bytes(Repr);
+
+/// Short strings are stored inline, because following pointers is most of the cost of finding a key.
+#[derive(Clone)]
+enum Repr {
+    Inline(u8, [u8; MAX_INLINE_BYTES]),
+    Shared(Arc<[u8]>),
+}
 
 impl Deref for Bytes {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Repr::Inline(length, bytes) => &bytes[..usize::from(*length)],
+            Repr::Shared(bytes) => bytes,
+        }
     }
 }
 
 impl AsRef<[u8]> for Bytes {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        self
     }
 }
 
 impl Borrow<[u8]> for Bytes {
     fn borrow(&self) -> &[u8] {
-        &self.0
+        self
+    }
+}
+
+impl PartialEq for Bytes {
+    fn eq(&self, other: &Bytes) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Bytes {}
+
+impl PartialOrd for Bytes {
+    fn partial_cmp(&self, other: &Bytes) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Bytes {
+    #[inline]
+    fn cmp(&self, other: &Bytes) -> Ordering {
+        match (&self.0, &other.0) {
+            // The padding is zeros, so this gives the order of the slices without a call to `memcmp`.
+            (Repr::Inline(length, bytes), Repr::Inline(other_length, other)) => {
+                words(bytes).cmp(&words(other)).then(length.cmp(other_length))
+            }
+            _ => (**self).cmp(&**other),
+        }
+    }
+}
+
+/// Returns numbers that compare like the bytes. They overlap, which does not change the order.
+#[inline]
+fn words(bytes: &[u8; MAX_INLINE_BYTES]) -> (u128, u64) {
+    let first = bytes.first_chunk().map_or(0, |first| u128::from_be_bytes(*first));
+    (first, bytes.last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))
+}
+
+impl Hash for Bytes {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
     }
 }
 
 impl Default for Bytes {
     fn default() -> Bytes {
-        Bytes(Arc::from([]))
+        Bytes::from(&[])
     }
 }
 
 impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
     fn from(bytes: &T) -> Bytes {
-        Bytes(Arc::from(bytes.as_ref()))
+        let (bytes, mut inline) = (bytes.as_ref(), [0; MAX_INLINE_BYTES]);
+        let Some(used) = inline.get_mut(..bytes.len()) else { return Bytes(Repr::Shared(bytes.into())) };
+        used.copy_from_slice(bytes);
+        Bytes(Repr::Inline(bytes.len() as u8, inline))
     }
 }
 
 impl From<Vec<u8>> for Bytes {
     fn from(bytes: Vec<u8>) -> Bytes {
-        Bytes(Arc::from(bytes))
+        Bytes::from(&bytes)
     }
 }
 
@@ -89,5 +148,29 @@ impl<'de> Deserialize<'de> for Bytes {
             }
         }
         from.deserialize_bytes(BytesVisitor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_and_long_strings_behave_like_slices() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..20_000 {
+            // Few different bytes and a common prefix make it likely that only the padding or the length differs.
+            let byte = |random: &mut fastrand::Rng| [0, 0, 1, u8::MAX][random.usize(..4)];
+            let one: Vec<u8> = (0..random.usize(..30)).map(|_| byte(&mut random)).collect();
+            let mut other = one[..random.usize(..=one.len())].to_vec();
+            other.extend((0..random.usize(..3)).map(|_| byte(&mut random)));
+            let (left, right) = (Bytes::from(&one), Bytes::from(other.clone()));
+            assert_eq!((&*left, &*right), (&one[..], &other[..]));
+            assert_eq!(
+                (left.cmp(&right), left == right),
+                (one.cmp(&other), one == other),
+                "{one:?}, {other:?}"
+            );
+        }
     }
 }

@@ -73,7 +73,9 @@ impl StoreMachine {
         {
             return KvOutcome::Failed {};
         }
-        let held = self.store.value(&key).cloned().unwrap_or_default();
+        // Finding the key is most of the cost, so it is skipped if the value does not matter.
+        let held = (access_for(call) == Access::ReadWrite).then(|| self.store.value(&key));
+        let held = held.flatten().cloned().unwrap_or_default();
         let (value, outcome) = match call {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },
             KvCall::Put { value, .. } => (value.into(), KvOutcome::Done {}),
