@@ -14,6 +14,15 @@ use axum::response::Response;
 
 const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
 
+/// Returns whether [`check`] would pass the request on unchanged. Skipping it saves several allocations.
+pub(crate) fn is_ordinary(request: &Request) -> bool {
+    !CONDITIONS.iter().any(|name| request.headers().contains_key(name)) && !reads_with_body(request)
+}
+
+fn reads_with_body(request: &Request) -> bool {
+    matches!(*request.method(), Method::GET | Method::HEAD) && !request.body().is_end_stream()
+}
+
 /// Rejects requests with unsupported conditions, and passes on the rest.
 pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Response, ApiError> {
     let (method, headers) = (request.method(), request.headers());
@@ -27,8 +36,7 @@ pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Resp
              exist, use {{\"if\":null}}"
         )));
     }
-    let reads = method == Method::GET || method == Method::HEAD;
-    if !reads || request.body().is_end_stream() {
+    if !reads_with_body(&request) {
         return Ok(next.run(request).await);
     }
     let (parts, body) = request.into_parts();

@@ -4,6 +4,7 @@
 //! Rejected: making everything here generic over the client, because the compiler cannot prove that its futures are
 //! `Send`.
 
+use crate::batching;
 use futures::future::BoxFuture;
 use kv_cluster::auth::Client;
 use kv_cluster::protocol::{NodeRpcClient, NodeRpcRequest, NodeRpcResponse};
@@ -14,7 +15,7 @@ use tarpc::context::Context;
 /// The client through which the HTTP API calls the server.
 pub type Node = NodeRpcClient<Forwarder>;
 
-type ResponseFuture = BoxFuture<'static, Result<NodeRpcResponse, RpcError>>;
+type ResponseFuture = BoxFuture<'static, batching::CallResult>;
 
 /// Forwards calls to the server.
 #[derive(Clone)]
@@ -32,7 +33,7 @@ impl Stub for Forwarder {
     type Resp = NodeRpcResponse;
 
     async fn call(&self, context: Context, request: NodeRpcRequest) -> Result<NodeRpcResponse, RpcError> {
-        (self.0)(context, request).await
+        batching::run((self.0)(context, request)).await
     }
 }
 

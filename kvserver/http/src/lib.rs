@@ -14,6 +14,7 @@
 
 mod answer;
 mod auth;
+mod batching;
 mod body;
 mod cluster;
 mod conditions;
@@ -55,8 +56,8 @@ struct App {
     imports: std::sync::Arc<tokio::sync::Semaphore>,
 }
 
-/// Returns all routes.
-fn router(app: App) -> Router {
+/// Returns all routes. Without `checks`, they accept only [ordinary](conditions::is_ordinary) requests.
+fn router(app: App, checks: bool) -> Router {
     let conditions = axum::middleware::from_fn_with_state(app.clone(), conditions::check);
     let routes = Router::new()
         .route("/", get(health::welcome))
@@ -92,8 +93,8 @@ fn router(app: App) -> Router {
         .route("/auth/users/{user}", put(auth::add_user).post(auth::set_password).delete(auth::delete_user))
         .route("/auth/users/{user}/roles/{role}", put(auth::grant_role).delete(auth::revoke_role))
         .route("/auth/roles/{role}", put(auth::add_role).delete(auth::delete_role))
-        .route("/auth/roles/{role}/permissions", post(auth::grant).delete(auth::revoke))
-        .route_layer(conditions);
+        .route("/auth/roles/{role}/permissions", post(auth::grant).delete(auth::revoke));
+    let routes = if checks { routes.route_layer(conditions) } else { routes };
     health_routes()
         .merge(routes)
         .fallback(health::not_found)

@@ -10,7 +10,7 @@ use crate::connections::{Connections, Slot};
 use crate::guard::{Guard, Hosts};
 use crate::listen::{ListenAddress, Listener};
 use crate::metrics::Metrics;
-use crate::{App, Node, Sessions, health, health_router, router};
+use crate::{App, Node, Sessions, batching, conditions, health, health_router, router};
 use axum::Router;
 use axum::body::Body;
 use axum::http::HeaderValue;
@@ -95,8 +95,18 @@ pub struct ServerOptions {
     pub limits: Limits,
 }
 
-/// The current routes, and the metrics of their backend if it has sessions.
-type Routes = Arc<RwLock<(Router, Option<Arc<Metrics>>)>>;
+/// The current routes.
+type Routes = Arc<RwLock<Routers>>;
+
+#[derive(Debug)]
+struct Routers {
+    /// Handles any request.
+    checked: Router,
+    /// Handles ordinary requests from clients that need no login to connect.
+    unchecked: Router,
+    /// The backend's metrics, if it has sessions.
+    metrics: Option<Arc<Metrics>>,
+}
 
 /// A running HTTP server. Dropping it stops it without waiting for requests.
 #[derive(Debug)]
@@ -154,7 +164,9 @@ impl HttpServer {
             Listener::new(socket, options.place.clone())?
         };
         let (stop, stopped) = oneshot::channel();
-        let routes = Arc::new(RwLock::new((health::startup_router(), None)));
+        let startup = health::startup_router();
+        let routes =
+            Arc::new(RwLock::new(Routers { checked: startup.clone(), unchecked: startup, metrics: None }));
         let (only_health, limits, present) = (options.only_health, options.limits.clone(), routes.clone());
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
@@ -169,8 +181,10 @@ impl HttpServer {
         let (node, metrics) =
             (backend.node.clone(), backend.sessions.as_ref().map(|_| backend.metrics.clone()));
         let app = App { node, backend, limits: self.limits.clone(), imports };
-        let routes = if self.only_health { health_router(app) } else { router(app) };
-        *self.routes.write().unwrap_or_else(PoisonError::into_inner) = (routes, metrics);
+        let routes =
+            |checks| if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) };
+        *self.routes.write().unwrap_or_else(PoisonError::into_inner) =
+            Routers { checked: routes(true), unchecked: routes(false), metrics };
     }
 
     /// Returns the listening address.
@@ -201,6 +215,7 @@ async fn serve(
 ) {
     let ServerOptions { tls, limits, hosts, only_health, .. } = options;
     let (connections, under_way) = (Connections::new(limits.connections), GracefulShutdown::new());
+    batching::start();
     let (hosts, header) = (Arc::new(Hosts::new(&hosts)), limits.header);
     loop {
         let accepted = async {
@@ -270,7 +285,7 @@ struct ConnectionContext {
 
 impl ConnectionContext {
     fn accept_options(&self) -> AcceptOptions {
-        let (_, metrics) = &*self.routes.read().unwrap_or_else(PoisonError::into_inner);
+        let Routers { metrics, .. } = &*self.routes.read().unwrap_or_else(PoisonError::into_inner);
         let can_log_in = metrics.as_ref().is_some_and(|metrics| metrics.auth_enabled.get() > 0);
         AcceptOptions { http2: false, optional_certificate: can_log_in }
     }
@@ -288,10 +303,15 @@ impl ConnectionContext {
                 return refused;
             }
         };
-        let mut routes = self.routes.read().unwrap_or_else(PoisonError::into_inner).0.clone();
+        let request = request.map(Body::new);
+        let is_ordinary = conditions::is_ordinary(&request) && self.client.channel != Channel::NoCertificate;
+        let mut routes = {
+            let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
+            if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }
+        };
         let response = match refused {
             Some(why) => why.into_response(),
-            None => match tower_service::Service::call(&mut routes, request.map(Body::new)).await {
+            None => match tower_service::Service::call(&mut routes, request).await {
                 Ok(response) => response,
                 Err(never) => match never {},
             },

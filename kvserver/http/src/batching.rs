@@ -1,0 +1,45 @@
+//! Runs an HTTP thread's calls to the server in a single task.
+//!
+//! That task gets its turn after all connections that are ready, so their requests reach the server's thread together. The
+//! responses wake only this task. Otherwise each request and each response would wake the other thread with a system call.
+
+use futures::StreamExt;
+use futures::future::{BoxFuture, poll_fn};
+use futures::stream::FuturesUnordered;
+use kv_cluster::protocol::NodeRpcResponse;
+use std::cell::OnceCell;
+use std::task::Poll;
+use tarpc::client::RpcError;
+use tokio::sync::{mpsc, oneshot};
+
+pub(crate) type CallResult = Result<NodeRpcResponse, RpcError>;
+
+type Call = (BoxFuture<'static, CallResult>, oneshot::Sender<CallResult>);
+
+thread_local! {
+    static CALLS: OnceCell<mpsc::UnboundedSender<Call>> = const { OnceCell::new() };
+}
+
+/// Starts the task for this thread. It ends with the thread's runtime.
+pub(crate) fn start() {
+    let (calls, mut queued) = mpsc::unbounded_channel::<Call>();
+    CALLS.with(|cell| _ = cell.set(calls));
+    let mut running = FuturesUnordered::new();
+    tokio::spawn(poll_fn(move |cx| {
+        while let Poll::Ready(Some((call, caller))) = queued.poll_recv(cx) {
+            // Sending fails if the client has disconnected.
+            running.push(async move { _ = caller.send(call.await) });
+        }
+        while let Poll::Ready(Some(())) = running.poll_next_unpin(cx) {}
+        Poll::<()>::Pending
+    }));
+}
+
+/// Runs a call in this thread's task, or directly if there is none.
+pub(crate) async fn run(call: BoxFuture<'static, CallResult>) -> CallResult {
+    let Some(calls) = CALLS.with(|calls| calls.get().cloned()) else { return call.await };
+    let (caller, result) = oneshot::channel();
+    calls.send((call, caller)).map_err(|_| RpcError::Shutdown)?;
+    // The call may have reached the server, so its outcome is unknown.
+    result.await.unwrap_or(Err(RpcError::DeadlineExceeded))
+}
