@@ -4,7 +4,7 @@ use crate::etcd::convert;
 use crate::etcd::messages::{Event, RangeResponse, WatchResponse};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kv_store::{Pair, Revision};
-use prost::encoding::{DecodeContext, WireType, encoded_len_varint, message};
+use prost::encoding::{DecodeContext, WireType, encoded_len_varint, int64, message, skip_field};
 use prost::{DecodeError, Message};
 use serde::{Serialize, Serializer};
 use std::cell::RefCell;
@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+/// The field number of `watch_id` in a [`WatchResponse`].
+const WATCH_ID_FIELD: u32 = 2;
 /// The field number of `events` in a [`WatchResponse`].
 const EVENTS_FIELD: u32 = 11;
 /// The field number of `kvs` in a [`RangeResponse`].
@@ -64,24 +66,49 @@ impl EventCache {
     }
 }
 
-/// A [`WatchResponse`] with encoded events.
+/// A [`WatchResponse`] with encoded events. Its copies for different watches share everything but the ID.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EncodedResponse {
-    /// The response without its events.
+    pub(crate) watch_id: i64,
+    pub(crate) content: Arc<ResponseContent>,
+}
+
+/// The part of a response that is the same for all watches.
+#[derive(Debug, Default)]
+pub(crate) struct ResponseContent {
+    /// The response without its ID and events.
     pub(crate) head: WatchResponse,
-    pub(crate) events: Arc<[Arc<EncodedEvent>]>,
+    pub(crate) events: Vec<Arc<EncodedEvent>>,
+    encoded_head: Vec<u8>,
+    length: usize,
+}
+
+impl EncodedResponse {
+    pub(crate) fn new(mut head: WatchResponse, events: Vec<Arc<EncodedEvent>>) -> EncodedResponse {
+        let (watch_id, encoded_head) = (std::mem::take(&mut head.watch_id), head.encode_to_vec());
+        let length = encoded_head.len() + events.iter().map(|event| event.length()).sum::<usize>();
+        EncodedResponse {
+            watch_id,
+            content: Arc::new(ResponseContent { head, events, encoded_head, length }),
+        }
+    }
 }
 
 impl Message for EncodedResponse {
     fn encode_raw(&self, to: &mut impl BufMut) {
-        self.head.encode_raw(to);
-        self.events.iter().for_each(|event| to.put_slice(&event.bytes));
+        to.put_slice(&self.content.encoded_head);
+        if self.watch_id != 0 {
+            int64::encode(WATCH_ID_FIELD, &self.watch_id, to);
+        }
+        self.content.events.iter().for_each(|event| to.put_slice(&event.bytes));
     }
 
     fn encoded_len(&self) -> usize {
-        self.head.encoded_len() + self.events.iter().map(|event| event.length()).sum::<usize>()
+        self.content.length
+            + if self.watch_id == 0 { 0 } else { int64::encoded_len(WATCH_ID_FIELD, &self.watch_id) }
     }
 
+    /// The server never decodes responses.
     fn merge_field(
         &mut self,
         tag: u32,
@@ -89,7 +116,7 @@ impl Message for EncodedResponse {
         from: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        self.head.merge_field(tag, wire_type, from, context)
+        skip_field(wire_type, tag, from, context)
     }
 
     fn clear(&mut self) {
@@ -99,8 +126,8 @@ impl Message for EncodedResponse {
 
 impl Serialize for EncodedResponse {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let events = self.events.iter().map(|event| event.event.clone()).collect();
-        WatchResponse { events, ..self.head.clone() }.serialize(to)
+        let events = self.content.events.iter().map(|event| event.event.clone()).collect();
+        WatchResponse { watch_id: self.watch_id, events, ..self.content.head.clone() }.serialize(to)
     }
 }
 
@@ -186,6 +213,23 @@ impl Serialize for RangeOfPairs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_watch_response_decodes_with_its_own_id() {
+        let deletion = kv_store::Event::Delete("key".into(), 7, None);
+        let event = EventCache::default().encode(deletion, false);
+        let head = WatchResponse { watch_id: 5, fragment: true, ..WatchResponse::default() };
+        let mut response = EncodedResponse::new(head.clone(), vec![event.clone(); 2]);
+        for watch_id in [5, 0, -1, 300] {
+            response.watch_id = watch_id;
+            let (bytes, events) = (response.encode_to_vec(), vec![event.event.clone(); 2]);
+            assert_eq!(bytes.len(), response.encoded_len());
+            assert_eq!(
+                WatchResponse::decode(&bytes[..]),
+                Ok(WatchResponse { watch_id, events, ..head.clone() })
+            );
+        }
+    }
 
     #[test]
     fn a_range_decodes_to_its_pairs() {

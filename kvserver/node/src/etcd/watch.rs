@@ -129,7 +129,7 @@ async fn send_queued(
                 responses.send_all(std::mem::take(&mut batch)).await?;
                 bytes = 0;
             }
-            response.head.watch_id = id;
+            response.watch_id = id;
             if accepts_fragments && length >= MAX_FRAGMENT_BYTES {
                 batch.extend(fragments(&response));
             } else {
@@ -143,7 +143,7 @@ async fn send_queued(
 
 impl<N: Node> Stream<'_, N> {
     async fn send(&self, head: WatchResponse) {
-        let (ids, response) = (vec![head.watch_id], EncodedResponse { head, events: Arc::default() });
+        let (ids, response) = (vec![head.watch_id], EncodedResponse::new(head, Vec::new()));
         // If sending fails, the stream is about to end.
         let _ = self.responses.send(QueuedResponse { response, ids, accepts_fragments: false }).await;
     }
@@ -340,7 +340,7 @@ impl<N: Node> RunningGroup<N> {
         let Ok(slot) = self.responses.reserve().await else { return false };
         // Only now, so that no event follows the response to a cancellation.
         let ids = self.ids.borrow().iter().copied().collect();
-        let response = EncodedResponse { head, events: events.into() };
+        let response = EncodedResponse::new(head, events);
         slot.send(QueuedResponse { response, ids, accepts_fragments: self.create.fragment });
         true
     }
@@ -384,8 +384,8 @@ impl<N: Node> RunningGroup<N> {
 }
 
 /// Splits a large response.
-fn fragments(EncodedResponse { head, events }: &EncodedResponse) -> Vec<EncodedResponse> {
-    let (mut parts, mut rest) = (Vec::new(), &events[..]);
+fn fragments(EncodedResponse { watch_id, content }: &EncodedResponse) -> Vec<EncodedResponse> {
+    let (mut parts, mut rest) = (Vec::new(), &content.events[..]);
     while !rest.is_empty() {
         let mut bytes = 0;
         let fitting = rest.iter().take_while(|event| {
@@ -394,8 +394,8 @@ fn fragments(EncodedResponse { head, events }: &EncodedResponse) -> Vec<EncodedR
         });
         let part;
         (part, rest) = rest.split_at(fitting.count().max(1));
-        let head = WatchResponse { fragment: !rest.is_empty(), ..head.clone() };
-        parts.push(EncodedResponse { head, events: part.into() });
+        let head = WatchResponse { watch_id: *watch_id, fragment: !rest.is_empty(), ..content.head.clone() };
+        parts.push(EncodedResponse::new(head, part.into()));
     }
     parts
 }
