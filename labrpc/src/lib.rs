@@ -36,7 +36,9 @@ pub use jsonl::{JsonLines, emit};
 pub use packet::{Packet, decode, encode};
 pub use printed::{PrintHook, offer_prints, print};
 pub use recorder::{Recorder, Sink};
-pub use serve::{Handler, Incoming, ServiceHandler, context, incoming, refuse, reply_with_stamp};
+pub use serve::{
+    Handler, Incoming, ServiceHandler, allow_delayed_reply, context, incoming, refuse, reply_with_stamp,
+};
 pub use shared_cell::{STILL_BORROWED, SharedCell};
 pub use stub::{NotImplemented, panic_message};
 

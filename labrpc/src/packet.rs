@@ -27,7 +27,8 @@ impl<T: tarpc::RequestName> tarpc::RequestName for Packet<T> {
 /// `#[serde(flatten)]`.
 #[track_caller]
 pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {
-    postcard::to_stdvec(message)
+    // Most messages fit, and growing from zero would copy them several times.
+    postcard::to_io(message, Vec::with_capacity(64))
         .unwrap_or_else(|why| panic!("postcard cannot serialize `{}`: {why}", std::any::type_name::<T>()))
 }
 

@@ -33,9 +33,19 @@ pub struct Incoming {
 
 tokio::task_local! {
     static INCOMING: Incoming;
-    static REPLY_STAMP: Cell<Option<Stamp>>;
-    static REFUSAL: Cell<Option<ServerError>>;
+    static REPLY: ReplyOptions;
 }
+
+/// What a handler has decided about its response.
+#[derive(Default)]
+struct ReplyOptions {
+    stamp: Cell<Option<Stamp>>,
+    refusal: Cell<Option<ServerError>>,
+    may_wait: Cell<bool>,
+}
+
+/// A response, and whether it [may wait](allow_delayed_reply).
+pub(crate) type Answered<T> = (Packet<T>, bool);
 
 /// Returns the request that the current task is handling, if any.
 pub fn incoming() -> Option<Incoming> {
@@ -45,13 +55,20 @@ pub fn incoming() -> Option<Incoming> {
 /// Sets the stamp of the response. Use this if the response was sent before the server's most recent record.
 pub fn reply_with_stamp(stamp: Stamp) {
     // Outside a call, there is no response.
-    let _ = REPLY_STAMP.try_with(|cell| cell.set(Some(stamp)));
+    let _ = REPLY.try_with(|reply| reply.stamp.set(Some(stamp)));
+}
+
+/// Allows TCP to hold the response back for a few milliseconds, until another one is sent on the same connection. That
+/// saves a packet, and a wake-up of the caller. The simulated network ignores this.
+pub fn allow_delayed_reply() {
+    // Outside a call, there is no response.
+    let _ = REPLY.try_with(|reply| reply.may_wait.set(true));
 }
 
 /// Ends the current call with an error. Never returns, because the task is dropped.
 pub async fn refuse<T>(kind: ErrorKind, why: String) -> T {
     // Outside a call, there is no caller to notify.
-    let _ = REFUSAL.try_with(|cell| cell.set(Some(ServerError::new(kind, why))));
+    let _ = REPLY.try_with(|reply| reply.refusal.set(Some(ServerError::new(kind, why))));
     std::future::pending().await
 }
 
@@ -91,7 +108,7 @@ where
     }
 
     /// Handles an already decoded request.
-    pub(crate) async fn answer(&self, request: Packet<S::Req>) -> Result<Packet<S::Resp>, ServerError> {
+    pub(crate) async fn answer(&self, request: Packet<S::Req>) -> Result<Answered<S::Resp>, ServerError> {
         if request.from.server().is_some() && self.peer.is_some_and(|peer| peer != request.from) {
             let why = format!("this connection does not belong to {}", request.from);
             return Err(ServerError::new(ErrorKind::PermissionDenied, why));
@@ -100,16 +117,16 @@ where
         let serving = async {
             let mut answer = pin!(self.service.clone().serve(context(), request.body));
             let answer = poll_fn(|cx| match answer.as_mut().poll(cx) {
-                Poll::Pending => {
-                    REFUSAL.with(Cell::take).map_or(Poll::Pending, |error| Poll::Ready(Err(error)))
-                }
+                Poll::Pending => REPLY
+                    .with(|reply| reply.refusal.take())
+                    .map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
                 answered => answered,
             });
-            Ok((answer.await?, REPLY_STAMP.with(Cell::get)))
+            Ok((answer.await?, REPLY.with(|reply| (reply.stamp.get(), reply.may_wait.get()))))
         };
-        let serving = REPLY_STAMP.scope(Cell::new(None), REFUSAL.scope(Cell::new(None), serving));
-        let (body, stamp) = INCOMING.scope(incoming, serving).await?;
-        Ok(Packet { from: self.me, stamp: stamp.or_else(|| (self.last)()), body })
+        let (body, (stamp, may_wait)) =
+            INCOMING.scope(incoming, REPLY.scope(ReplyOptions::default(), serving)).await?;
+        Ok((Packet { from: self.me, stamp: stamp.or_else(|| (self.last)()), body }, may_wait))
     }
 }
 
@@ -137,7 +154,8 @@ where
         let handler = self.clone();
         Box::pin(async move {
             let body = decode(&request.body).map_err(|why| ServerError::new(ErrorKind::InvalidData, why))?;
-            let response = handler.answer(Packet { from: request.from, stamp: request.stamp, body }).await?;
+            let (response, _) =
+                handler.answer(Packet { from: request.from, stamp: request.stamp, body }).await?;
             Ok(Packet { from: response.from, stamp: response.stamp, body: encode(&response.body) })
         })
     }

@@ -9,6 +9,7 @@ use crate::shared::{InboxItem, Shared};
 use labrpc::Host;
 use labrpc::schema::Stamp;
 use std::future::{Future, poll_fn};
+use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
@@ -37,38 +38,34 @@ pub(crate) async fn call(host: Rc<dyn Host>, shared: Rc<Shared>, peer: Peer, sta
     let Peer { server: from, end, inflight } = peer;
     let (replicates, bytes) = (req.replicates(), req.bytes());
     let rpc = req.into_rpc();
-    let mut answer = Box::pin(end.call_borrowed(stamp, &rpc));
     let reply = |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
-    if !replicates {
-        let answered = answer.await;
-        if let Ok((cause, response)) = answered {
-            reply(Req::from_rpc(rpc), Some(Rep::from_rpc(response)), cause, false);
-        }
-        return;
-    }
     let sent = host.now();
-    let (in_flight, allowed) = inflight.sent(bytes);
-    let mut timeout = host.sleep_until(sent + allowed);
-    let in_time = poll_fn(|cx| match answer.as_mut().poll(cx) {
-        Poll::Ready(answer) => Poll::Ready(Some(answer)),
-        Poll::Pending => timeout.as_mut().poll(cx).map(|()| None),
-    });
-    let (answered, late) = match in_time.await {
-        Some(answered) => (answered, false),
-        None => {
-            reply(Req::copied(&rpc), None, None, false);
-            (answer.as_mut().await, true)
+    let replication = replicates.then(|| inflight.sent(bytes));
+    let (answered, late) = {
+        let mut answer = pin!(end.call_borrowed(stamp, &rpc));
+        let mut timeout = replication.as_ref().map(|(_, allowed)| host.sleep_until(sent + *allowed));
+        let in_time = poll_fn(|cx| match (answer.as_mut().poll(cx), &mut timeout) {
+            (Poll::Pending, Some(timeout)) => timeout.as_mut().poll(cx).map(|()| None),
+            (answered, _) => answered.map(Some),
+        });
+        match in_time.await {
+            Some(answered) => (answered, false),
+            None => {
+                reply(Req::copied(&rpc), None, None, false);
+                (answer.await, true)
+            }
         }
     };
-    drop(answer);
     let took = answered.is_ok().then(|| host.now() - sent);
-    inflight.ended(&in_flight, took);
-    if let Some(took) = took {
-        shared.timed(from, took);
+    match (&replication, took) {
+        (Some((in_flight, _)), _) => inflight.ended(in_flight, took),
+        // The replies to replication messages may have been delayed on purpose.
+        (None, Some(took)) => shared.timed(from, took),
+        (None, None) => {}
     }
     match answered {
         Ok((cause, response)) => reply(Req::from_rpc(rpc), Some(Rep::from_rpc(response)), cause, late),
-        Err(_) if late => {}
+        Err(_) if late || !replicates => {}
         Err(_) => reply(Req::from_rpc(rpc), None, None, late),
     }
 }

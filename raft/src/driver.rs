@@ -8,9 +8,9 @@
 
 use crate::call::{Peer, call, confirmed, without_payload};
 use crate::core::{
-    Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap, State, Term,
-    Timer,
+    Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap, Term, Timer,
 };
+use crate::group_commit::GroupCommit;
 use crate::isolated_core::{AnyCore, StartedCore};
 use crate::observe::{Observer, Step, sent, synced};
 use crate::release::Release;
@@ -34,6 +34,8 @@ const MAX_ITERATIONS: u32 = 1_000;
 /// The delay before an election, in milliseconds, after the leader has closed its connection. Random, so that the
 /// followers do not all start an election at the same time.
 const EARLY_ELECTION_DELAY: RangeInclusive<Ms> = 1..=50;
+/// The capacity that the buffer for effects keeps between steps.
+const MAX_SPARE_EFFECTS: usize = 512;
 /// The maximum duration of a timer: ten days.
 const MAX_TIMER: Ms = 10 * 24 * 3600 * 1000;
 
@@ -80,6 +82,8 @@ pub(crate) struct Start {
 pub(crate) struct Driver {
     me: Server,
     core: Box<dyn AnyCore>,
+    /// An empty buffer for the next step.
+    effects: Vec<Effect>,
     observer: Observer,
     release: Release,
     /// The time at which each active timer fires.
@@ -92,6 +96,7 @@ pub(crate) struct Driver {
     unsynced: VecDeque<(u64, Durable)>,
     calls: BTreeMap<Call, OpenCall>,
     proposals: BTreeMap<u64, Proposer>,
+    group: GroupCommit,
     reads: BTreeMap<u64, Reader>,
     changes: BTreeMap<u64, Changer>,
     /// The ID of the next call, proposal, read or change.
@@ -123,6 +128,7 @@ impl Driver {
         let mut driver = Driver {
             me,
             core,
+            effects: Vec::new(),
             observer,
             release: Release::default(),
             timers: BTreeMap::new(),
@@ -132,6 +138,7 @@ impl Driver {
             unsynced: VecDeque::new(),
             calls: BTreeMap::new(),
             proposals: BTreeMap::new(),
+            group: GroupCommit::default(),
             reads: BTreeMap::new(),
             changes: BTreeMap::new(),
             next_id: 0,
@@ -152,6 +159,9 @@ impl Driver {
     fn run(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         for _ in 0..MAX_ITERATIONS {
             self.take_inputs();
+            if self.group.is_due(&self.shared.state.get(), || self.host.now()) {
+                self.propose_group();
+            }
             let synced = self.poll_sync(cx);
             if self.fire_timers(cx) || synced {
                 continue;
@@ -179,15 +189,20 @@ impl Driver {
                     self.step(Input::Request { from, call: id, req }, cause);
                 }
                 InboxItem::Reply { from, req, rep, cause, late } => {
-                    if let Some(rep) = &rep {
-                        self.shared.hear(from, self.host.now(), confirmed(&req, rep));
+                    let matched = rep.as_ref().map(|rep| confirmed(&req, rep));
+                    if let Some(matched) = matched {
+                        self.shared.hear(from, self.host.now(), matched);
                     }
-                    self.step(Input::Reply { from, req, rep, late }, cause);
+                    // Only the commit index is left to send to this follower, and the next group will carry it.
+                    let defers = !self.group.is_empty() && matched == Some(self.core.state().last_index);
+                    self.step_in_batch(Input::Reply { from, req, rep, late }, cause, defers);
                 }
-                InboxItem::Propose { command, proposer, is_batched } => {
+                InboxItem::Propose { command, proposer, is_batched: true } if self.changes.is_empty() => {
+                    self.group.push(command, proposer);
+                }
+                InboxItem::Propose { command, proposer, .. } => {
                     self.proposals.insert(id, proposer);
-                    let precedes_proposal = is_batched && self.shared.is_proposal_next();
-                    self.step_in_batch(Input::Propose { id, command }, None, precedes_proposal);
+                    self.step(Input::Propose { id, command }, None);
                 }
                 InboxItem::Read { reader } => {
                     self.reads.insert(id, reader);
@@ -197,10 +212,12 @@ impl Driver {
                 InboxItem::Lost { server } => self.suspect(server),
                 InboxItem::Snapshot { index, data } => self.step(Input::Snapshot { index, data }, None),
                 InboxItem::Change { members, changer } => {
+                    self.propose_group();
                     self.changes.insert(id, changer);
                     self.step(Input::Change { id, members }, None);
                 }
                 InboxItem::Transfer { to, changer } => {
+                    self.propose_group();
                     self.changes.insert(id, changer);
                     self.step(Input::Transfer { id, to }, None);
                 }
@@ -208,6 +225,17 @@ impl Driver {
                     self.peers.insert(server, Peer { server, end, inflight: Rc::default() });
                 }
             }
+        }
+    }
+
+    /// Passes the waiting proposals to the core. The last one sends the entries of all of them.
+    fn propose_group(&mut self) {
+        let mut group = self.group.take(self.core.state().last_index, self.host.now()).into_iter();
+        while let Some((command, proposer)) = group.next() {
+            let id = self.next_id;
+            self.next_id += 1;
+            self.proposals.insert(id, proposer);
+            self.step_in_batch(Input::Propose { id, command }, None, group.len() > 0);
         }
     }
 
@@ -232,57 +260,49 @@ impl Driver {
     }
 
     fn step_in_batch(&mut self, input: Input, cause: Option<Stamp>, precedes_proposal: bool) {
-        if !self.host.recorder().is_enabled() {
-            return self.step_unrecorded(input, precedes_proposal);
-        }
-        let before = self.core.state();
-        let mut effects = Vec::new();
-        if precedes_proposal {
-            self.core.step_before_proposal(input.clone(), &mut effects);
-        } else {
-            self.core.step(&input, &mut effects);
-        }
-        self.check(&effects);
-        let after = self.core.state();
-        let (membership, log) = (self.core.membership(), self.core.log());
-        let step = Step { input: &input, cause, before, effects: &effects, after, membership, log };
-        self.observer.observe(step, self.host.recorder());
-        self.conclude(after, effects);
-    }
-
-    /// Like [`step`](Driver::step), but without a trace, which avoids copying and hashing its data.
-    fn step_unrecorded(&mut self, input: Input, precedes_proposal: bool) {
+        let (before, mut effects) = (self.core.state(), std::mem::take(&mut self.effects));
         let told = match &input {
             Input::Request { req: Req::Append(args), .. } => Some((args.term, args.commit)),
             _ => None,
         };
-        let mut effects = Vec::new();
-        if precedes_proposal {
+        // Without a trace, the input's data is neither copied nor hashed.
+        let recorded = if self.host.recorder().is_enabled() {
+            if precedes_proposal {
+                self.core.step_before_proposal(input.clone(), &mut effects);
+            } else {
+                self.core.step(&input, &mut effects);
+            }
+            Some(input)
+        } else if precedes_proposal {
             self.core.step_before_proposal(input, &mut effects);
+            None
         } else {
             self.core.step_with(input, &mut effects);
-        }
+            None
+        };
         self.check(&effects);
-        let after = self.core.state();
-        self.observer.pass_over(told, &after);
-        self.conclude(after, effects);
+        let (after, membership) = (self.core.state(), self.core.membership());
+        if let Some(input) = &recorded {
+            let step =
+                Step { input, cause, before, effects: &effects, after, membership, log: self.core.log() };
+            self.observer.observe(step, self.host.recorder());
+        } else {
+            self.observer.pass_over(told, &after);
+        }
+        self.shared.joined.set(self.observer.has_joined());
+        self.shared.set_state(after);
+        if *self.shared.members.borrow() != *membership {
+            *self.shared.members.borrow_mut() = membership.clone();
+        }
+        effects.drain(..).for_each(|effect| self.perform(effect));
+        effects.shrink_to(MAX_SPARE_EFFECTS);
+        self.effects = effects;
     }
 
     fn check(&self, effects: &[Effect]) {
         let asked = |call: Call| self.calls.get(&call).map(|open| &open.req);
         if let Err(what) = sanity::check(self.me, effects, |to| self.peers.contains_key(&to), asked) {
             panic!("the core of {} returned invalid output: {what}", self.me);
-        }
-    }
-
-    fn conclude(&mut self, after: State, effects: Vec<Effect>) {
-        self.shared.joined.set(self.observer.has_joined());
-        self.shared.set_state(after);
-        if *self.shared.members.borrow() != *self.core.membership() {
-            *self.shared.members.borrow_mut() = self.core.membership().clone();
-        }
-        for effect in effects {
-            self.perform(effect);
         }
     }
 
@@ -390,7 +410,7 @@ impl Driver {
             self.shared.live_bytes.set(self.store.live_bytes());
             self.shared.snapshot_index.set(durable.snap);
             self.shared.snapshot_bytes.set(self.store.snapshot_bytes());
-            self.step(Input::Written(durable), None);
+            self.step_in_batch(Input::Written(durable), None, !self.group.is_empty());
         }
         while let Some(effect) = self.release.pop() {
             self.send(effect);

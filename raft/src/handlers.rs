@@ -6,7 +6,7 @@ use crate::core::{
 };
 use crate::rpc::RaftRpc;
 use crate::shared::{InboxItem, Shared};
-use labrpc::{incoming, refuse, reply_with_stamp};
+use labrpc::{allow_delayed_reply, incoming, refuse, reply_with_stamp};
 use std::io::ErrorKind;
 use std::rc::Rc;
 use tarpc::context::Context;
@@ -56,8 +56,16 @@ impl RaftRpc for RaftService {
     }
 
     async fn append_entries(self, _: Context, args: AppendArgs) -> AppendReply {
+        let only_commits =
+            args.entries.is_empty() && !args.is_bare() && args.commit > self.0.state.get().commit_index;
         match self.ask(Req::Append(args)).await {
-            Rep::Append(rep) => rep,
+            Rep::Append(rep) => {
+                // The leader is not waiting for this reply, because its window has room for one more message.
+                if only_commits && rep.success {
+                    allow_delayed_reply();
+                }
+                rep
+            }
             other => unreachable!("unexpected reply to AppendEntries: {other:?}"),
         }
     }

@@ -20,8 +20,8 @@ pub trait AnyCore {
     fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step(&input, out);
     }
-    /// Like [`step_with`](AnyCore::step_with), when the next input is a proposal. The core may leave its messages to that
-    /// step.
+    /// Like [`step_with`](AnyCore::step_with), when a proposal is waiting. The core may leave its replication
+    /// messages to that proposal's step.
     fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step_with(input, out);
     }

@@ -27,6 +27,7 @@ mod capabilities;
 pub mod core;
 mod deprecated;
 mod driver;
+mod group_commit;
 mod handlers;
 mod inflight;
 pub mod isolated_core;

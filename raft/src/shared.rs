@@ -41,7 +41,7 @@ pub struct PeerInfo {
     pub at: Duration,
     /// The last log index that the other server acknowledged while this server was the leader.
     pub matched: Index,
-    /// The round-trip time of the last acknowledged message that carried entries or snapshot data.
+    /// The round-trip time of the last heartbeat or vote request.
     pub round_trip: Duration,
 }
 
@@ -115,10 +115,6 @@ impl Shared {
     /// Removes and returns the oldest item.
     pub(crate) fn pop(&self) -> Option<InboxItem> {
         self.inbox.borrow_mut().pop_front()
-    }
-
-    pub(crate) fn is_proposal_next(&self) -> bool {
-        matches!(self.inbox.borrow().front(), Some(InboxItem::Propose { .. }))
     }
 
     /// Returns whether the inbox is empty. If it is, the next item wakes the driver.

@@ -7,6 +7,7 @@
 use super::codec::{self, ToServer};
 use super::frames::Frames;
 use super::{MAX_FRAME_BYTES, Stream, with_nodelay};
+use crate::serve::Answered;
 use crate::{LocalBoxFuture, NotImplemented, Packet, ServiceHandler, panic_message};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -16,6 +17,7 @@ use std::future::{Future, poll_fn};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 use tarpc::ServerError;
@@ -23,9 +25,12 @@ use tarpc::server::Serve;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::sync::watch;
 use tokio::task::spawn_local;
+use tokio::time::{Sleep, sleep};
 
 /// Delay before retrying after a failed accept.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The longest time that a [delayed reply](crate::allow_delayed_reply) waits for another one.
+const MAX_REPLY_DELAY: Duration = Duration::from_millis(5);
 
 /// A bound socket. Peers can already connect, but they wait until [`serve`] is called.
 #[derive(Debug)]
@@ -162,7 +167,7 @@ async fn accept(
             // without a delay.
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -186,6 +191,8 @@ where
     let mut frames = Frames::new(stream, most);
     let mut handlers = FuturesUnordered::new();
     let mut answers = Vec::new();
+    // Runs on after the replies have been sent, because setting a timer for each one would cost as much as it saves.
+    let mut delay: Option<Pin<Box<Sleep>>> = None;
     let ended = poll_fn(|cx| {
         loop {
             // Backpressure: stop serving a peer that is not reading its replies.
@@ -199,11 +206,19 @@ where
                     Poll::Pending => break,
                 }
             }
+            let mut is_due = false;
             while let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) {
-                codec::encode_answer(id, response, most, &mut answers);
+                is_due |= !matches!(response, Ok((_, true)));
+                codec::encode_answer(id, response.map(|(packet, _)| packet), most, &mut answers);
             }
+            if !is_due && !answers.is_empty() {
+                delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));
+            }
+            is_due |= delay.take_if(|delay| delay.as_mut().poll(cx).is_ready()).is_some();
             let blocked = frames.unwritten() > most;
-            frames.enqueue(&mut answers);
+            if is_due {
+                frames.enqueue(&mut answers);
+            }
             match frames.poll_flush_frames(cx) {
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 // There is capacity for requests again.
@@ -223,7 +238,7 @@ async fn handle<S: Serve + Clone + 'static>(
     handler: ServiceHandler<S>,
     id: u64,
     request: Packet<S::Req>,
-) -> (u64, Result<Packet<S::Resp>, ServerError>) {
+) -> (u64, Result<Answered<S::Resp>, ServerError>) {
     let answer = AssertUnwindSafe(handler.answer(request)).catch_unwind().await;
     let failed = |panic| Err(ServerError::new(ErrorKind::Other, describe_panic(panic)));
     (id, answer.unwrap_or_else(failed))

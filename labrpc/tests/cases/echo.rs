@@ -35,6 +35,8 @@ pub(super) trait Echo {
     async fn refuse() -> ();
     /// Fails like a student's code would.
     async fn fail(unwritten: bool) -> ();
+    /// Allows the reply to be delayed.
+    async fn delay() -> ();
 }
 
 /// The server, with access to its state for tests.
@@ -90,6 +92,10 @@ impl Echo for EchoServer {
 
     async fn reply_with(self, _: Context, stamp: Stamp) {
         labrpc::reply_with_stamp(stamp);
+    }
+
+    async fn delay(self, _: Context) {
+        labrpc::allow_delayed_reply();
     }
 
     async fn wait(self, _: Context) -> u64 {

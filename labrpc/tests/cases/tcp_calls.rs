@@ -45,6 +45,28 @@ fn answers_are_matched_to_their_calls() {
 }
 
 #[test]
+fn a_delayed_reply_is_sent_with_the_next_one_or_after_a_few_milliseconds() {
+    run_local(async {
+        let server = EchoServer::default();
+        let running = server.start(any_port()).await;
+        let client = client(end(running.local_addr(), long_timeouts()));
+        for _ in 0..3 {
+            let start = tokio::time::Instant::now();
+            client.delay(context()).await.expect("the server answers");
+            assert!(start.elapsed().as_millis() >= 5, "{:?}", start.elapsed());
+        }
+        let next = async {
+            client.echo(context(), "now".to_owned()).await.expect("the server answers");
+        };
+        tokio::select! {
+            biased;
+            delayed = client.delay(context()) => delayed.expect("the server answers"),
+            () = next => panic!("the delayed reply was left behind"),
+        }
+    });
+}
+
+#[test]
 fn queued_calls_time_out() {
     run_local(async {
         let server = EchoServer::default();

@@ -179,7 +179,8 @@ impl Core {
         let before = self.hard();
         let led = self.role == Role::Leader;
         let base = self.log.base().0;
-        let mut effects = Vec::new();
+        // The handlers must see only this step's effects.
+        let mut effects = if out.is_empty() { std::mem::take(out) } else { Vec::new() };
         self.with_electorate(|core| core.handle(input, &mut effects));
         if self.log.base().0 != base {
             self.read_snapshot_members();
@@ -197,16 +198,19 @@ impl Core {
             Durability::Assumed => self.assume(before, changes, &mut effects),
         }
         self.tidy(&mut effects);
-        out.append(&mut effects);
+        if out.is_empty() { *out = effects } else { out.append(&mut effects) }
     }
 
-    /// Like [`step`](Core::step), but treats every in-flight window as full. Another proposal must follow, and sends the
-    /// entries of both in one message.
+    /// Like [`step`](Core::step), but treats every in-flight window as full. A proposal must follow, and sends what both
+    /// steps have to send in one message.
     pub(crate) fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
         const FULL: u8 = 1 << 7;
         self.progress.values_mut().for_each(|progress| progress.in_flight |= FULL);
         self.step(input, out);
-        self.progress.values_mut().for_each(|progress| progress.in_flight &= !FULL);
+        // The step may have reset a window, or counted a reply although nothing was in flight.
+        for progress in self.progress.values_mut().filter(|progress| progress.in_flight > FULL / 2) {
+            progress.in_flight = progress.in_flight.saturating_sub(FULL);
+        }
     }
 
     fn handle(&mut self, input: Input, out: &mut Vec<Effect>) {

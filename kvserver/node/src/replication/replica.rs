@@ -19,7 +19,7 @@ use crate::replication::error::RequestError;
 use crate::replication::log::{Execution, Log, LogEntry, Machine};
 use crate::replication::rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcClient};
 use futures::future::{Either, select};
-use labrpc::{Host, incoming};
+use labrpc::{Host, allow_delayed_reply, incoming};
 use portable_tokio::sync::{Notify, mpsc};
 use raft::core::{Index, Server, Term};
 use raft::{Deliver, Delivery, ProposeError, Raft};
@@ -356,7 +356,12 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
     }
 
     async fn propose_all(self, _: Context, entries: Vec<ByteBuf>) -> Vec<Result<(Index, Term), NotAccepted>> {
-        self.append(entries.into_iter().map(ByteBuf::into_vec).collect()).await
+        let results = self.append(entries.into_iter().map(ByteBuf::into_vec).collect()).await;
+        // The follower answers its clients when it executes the entries. It needs the results only for retries.
+        if results.iter().all(Result::is_ok) {
+            allow_delayed_reply();
+        }
+        results
     }
 
     async fn read_in_term(self, context: Context, term: Term) -> Result<Index, NotAccepted> {

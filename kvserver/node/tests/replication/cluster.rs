@@ -96,7 +96,7 @@ impl Cluster {
             .iter()
             .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, STORE, |_, _| None))))
             .collect();
-        let config = Config::new(self.servers.iter().copied(), Durability::Real);
+        let config = Config { members: true, ..Config::new(self.servers.iter().copied(), Durability::Real) };
         let machine = RecordingStore { machine: StoreMachine::default(), executed: self.executed.clone() };
         let start = |deliver| Raft::start(host.clone(), me, raft_ends, config, deliver);
         let replica = self

@@ -2,12 +2,13 @@
 
 use crate::cluster::{Cluster, RecordingStore};
 use crate::history::ms;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use kv_node::replication::{Entry, Replica, RequestError, SERVICE};
 use kv_store::{Command, Operation, Put};
 use labrpc::encode;
-use labrpc_sim::{Options, Outcome, Sim};
+use labrpc_sim::{Link, Options, Outcome, Sim};
 use raft::core::Server;
+use std::time::Duration;
 
 /// Runs a test with a new cluster, and with its servers, starting with the leader.
 fn with_cluster(seed: u64, size: u8, test: impl AsyncFnOnce(&Cluster, &[Server]) + 'static) {
@@ -55,6 +56,85 @@ fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
             assert_eq!(sent(cluster, follower, SERVICE), expected);
             // Each follower gets the entries, the commit index, and possibly a heartbeat.
             assert!(is_old || sent(cluster, leader, "raft") - before <= 6);
+        });
+    }
+}
+
+/// Sends the leader 200 writes, ten per millisecond. Returns the longest response time, and how many entries the log had
+/// when the last write arrived.
+async fn put_steadily(cluster: &Cluster, leader: Server) -> (Duration, u64) {
+    let last_index = || replica(cluster, leader).raft().state().last_index;
+    let before = last_index();
+    let timed = (0..200).map(async |number| {
+        cluster.sim.sleep(ms(number) / 10).await;
+        let (start, appended) = (cluster.sim.now(), last_index() - before);
+        assert_eq!(put(cluster, leader).await, Ok(()));
+        (cluster.sim.now() - start, appended)
+    });
+    let (times, appended): (Vec<_>, Vec<_>) = join_all(timed).await.into_iter().unzip();
+    (times.into_iter().max().unwrap_or_default(), appended[199])
+}
+
+#[test]
+fn writes_that_arrive_during_a_commit_share_the_next_message() {
+    for (seed, size) in [(1, 3), (2, 5)] {
+        with_cluster(seed, size, async move |cluster, servers| {
+            cluster.sim.links(&Link::reliable().with_fixed_delay(1));
+            let before = sent(cluster, servers[0], "raft");
+            let (longest, _) = put_steadily(cluster, servers[0]).await;
+            // A commit takes 2.5 to 4 ms, so there are at most nine groups, the last commit index, and a heartbeat.
+            let messages = (sent(cluster, servers[0], "raft") - before) / u64::from(size - 1);
+            assert!(messages <= 11, "{messages} messages");
+            assert!(longest <= ms(10), "{longest:?}");
+        });
+    }
+}
+
+#[test]
+fn replication_continues_after_a_reply_to_a_message_that_was_given_up() {
+    for delay in 1..=10 {
+        with_cluster(delay, 2, async move |cluster, servers| {
+            cluster.sim.links(&Link::reliable().with_fixed_delay(1));
+            let announce = async {
+                cluster.sim.sleep(ms(delay)).await;
+                replica(cluster, servers[0]).raft().joined(servers[1]);
+            };
+            let ((longest, _), ()) = join(put_steadily(cluster, servers[0]), announce).await;
+            assert!(longest <= ms(20), "{longest:?}");
+        });
+    }
+}
+
+#[test]
+fn writes_do_not_wait_for_each_other_on_a_slow_network() {
+    with_cluster(1, 3, async |cluster, servers| {
+        cluster.sim.links(&Link::reliable().with_fixed_delay(20));
+        assert_eq!(put(cluster, servers[0]).await, Ok(()));
+        assert_eq!(put_steadily(cluster, servers[0]).await.1, 199);
+    });
+}
+
+#[test]
+fn writes_that_wait_for_a_commit_survive_a_change_of_leader() {
+    for is_planned in [false, true] {
+        with_cluster(1, 3, async move |cluster, servers| {
+            cluster.sim.links(&Link::reliable().with_fixed_delay(1));
+            let leader = replica(cluster, servers[0]);
+            let writes = (0..20).map(async |number| {
+                cluster.sim.sleep(ms(number) / 10).await;
+                put(cluster, servers[1]).await
+            });
+            let change = async {
+                cluster.sim.sleep(ms(2)).await;
+                if is_planned {
+                    let transfer = leader.raft().transfer(Some(servers[2]));
+                    assert_eq!(cluster.sim.on(servers[0].into(), transfer).await, Ok(()));
+                } else {
+                    cluster.sim.isolate(servers[0], servers);
+                }
+            };
+            assert_eq!(join(join_all(writes), change).await.0, [Ok(()); 20]);
+            assert_eq!(cluster.executed.borrow().len(), 20);
         });
     }
 }

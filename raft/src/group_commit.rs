@@ -1,0 +1,58 @@
+//! Group commit: while a leader is replicating one group of proposals, the next ones wait and then share a single message
+//! and a single sync. That message also carries the commit index of the previous group.
+//!
+//! Only [`Raft::propose_all`](crate::Raft::propose_all) uses this, so the labs' runs are not affected.
+//!
+//! Decision: proposals wait only while commits are fast. Messages and syncs are then most of the cost, and the wait is
+//! short. With a slow disk or network, the core's pipelining is better. Rejected: a fixed delay, which would slow down a
+//! single client.
+
+use crate::core::{Index, Role, State};
+use crate::shared::Proposer;
+use std::time::Duration;
+
+/// Proposals do not wait if the last group took longer than this to commit.
+const MAX_COMMIT_TIME: Duration = Duration::from_millis(5);
+/// A group of this many proposals fills a message, and waits no longer.
+const MAX_PROPOSALS: usize = 256;
+/// The same limit in bytes.
+const MAX_BYTES: usize = 256 << 10;
+
+/// The proposals that have not been passed to the core yet.
+#[derive(Default)]
+pub(crate) struct GroupCommit {
+    waiting: Vec<(Vec<u8>, Proposer)>,
+    bytes: usize,
+    /// The last index of the group that is being timed, and when it was proposed.
+    timed: Option<(Index, Duration)>,
+    is_slow: bool,
+}
+
+impl GroupCommit {
+    pub(crate) fn push(&mut self, command: Vec<u8>, proposer: Proposer) {
+        self.bytes += command.len();
+        self.waiting.push((command, proposer));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Returns whether the waiting proposals should be passed to the core now.
+    pub(crate) fn is_due(&mut self, state: &State, now: impl FnOnce() -> Duration) -> bool {
+        let leads = state.role == Role::Leader;
+        if let Some((_, began)) = self.timed.take_if(|(index, _)| !leads || state.commit_index >= *index) {
+            self.is_slow = now().saturating_sub(began) > MAX_COMMIT_TIME;
+        }
+        let is_full = self.waiting.len() >= MAX_PROPOSALS || self.bytes >= MAX_BYTES;
+        let is_replicating = leads && state.commit_index < state.last_index;
+        !self.is_empty() && (!is_replicating || self.is_slow || is_full)
+    }
+
+    /// Removes the waiting proposals, which will follow the entry at `last_index`.
+    pub(crate) fn take(&mut self, last_index: Index, now: Duration) -> Vec<(Vec<u8>, Proposer)> {
+        self.timed.get_or_insert((last_index + self.waiting.len() as Index, now));
+        self.bytes = 0;
+        std::mem::take(&mut self.waiting)
+    }
+}
