@@ -2,8 +2,9 @@
 //! send their requests to a server that is not the coordinator. Each workload runs twice: with every event recorded and
 //! every rule checked, including linearizability, and with recording off.
 //!
-//! Run it with `cargo bench -p kvserver`. For comparison, MadRaft reports that its 19 key/value scenarios take 38 s for
-//! 100 seeds on two cores (73 CPU-s), without linearizability checks.
+//! Run it with `cargo bench -p kvserver`. A run of lab 3 takes 16 ms of CPU time in the test profile, with all rules
+//! (`RAFTLAB_SEEDS=40 cargo test -p kvserver lab3`). On the same machine, a run of MadRaft's 19 key/value scenarios takes
+//! 69 ms with one public solution and 1,030 ms with another, in the release profile and without linearizability checks.
 
 #![allow(dead_code, unused_imports, reason = "the benchmark uses only part of the lab test harness")]
 

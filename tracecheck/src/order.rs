@@ -171,7 +171,7 @@ impl Chain {
 
     /// Returns the clock at a position, by slot, without the node's own entry.
     fn clock_at(&self, position: u64) -> &[u64] {
-        let upto = self.changes.partition_point(|&(from, _)| from <= position);
+        let upto = partition_point_near_end(self.changes.len(), |index| self.changes[index].0 <= position);
         upto.checked_sub(1).map_or(&[], |index| self.clock_after(index))
     }
 
@@ -195,6 +195,21 @@ impl Chain {
         }
         self.changes.get(low).map(|(position, _)| *position)
     }
+}
+
+/// Returns how many of the indexes below `len` satisfy `is_before`, which must hold for a prefix of them. Most lookups are
+/// for recent records, so the search starts at the end.
+pub(crate) fn partition_point_near_end(len: usize, is_before: impl Fn(usize) -> bool) -> usize {
+    let (mut low, mut high, mut step) = (0, len, 1);
+    while low < high {
+        let probe = high.saturating_sub(step).max(low + (high - low) / 2);
+        if is_before(probe) {
+            low = probe + 1;
+        } else {
+            (high, step) = (probe, step * 2);
+        }
+    }
+    low
 }
 
 /// Raises one entry of a clock to `count`. Returns `false` if it was already that high.
@@ -333,5 +348,17 @@ impl Order {
         clock.push((at.node, position));
         clock.sort_unstable();
         Some(clock)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_search_from_the_end_finds_every_partition_point() {
+        for len in 0..70 {
+            for point in 0..=len {
+                assert_eq!(super::partition_point_near_end(len, |index| index < point), point, "{len}");
+            }
+        }
     }
 }

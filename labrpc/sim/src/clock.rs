@@ -35,7 +35,9 @@ impl PartialOrd for Scheduled {
 }
 impl Ord for Scheduled {
     fn cmp(&self, other: &Self) -> Ordering {
-        (self.at, self.order).cmp(&(other.at, other.order))
+        // A single number is compared without a branch.
+        let key = |one: &Scheduled| u128::from(one.at) << 64 | u128::from(one.order);
+        key(self).cmp(&key(other))
     }
 }
 
@@ -116,7 +118,15 @@ impl Future for Sleep {
         if self.0.fired.get() {
             return Poll::Ready(());
         }
-        *self.0.waker.borrow_mut() = Some(cx.waker().clone());
+        register(&self.0.waker, cx);
         Poll::Pending
+    }
+}
+
+/// Stores the task's waker, unless it is already there.
+pub(crate) fn register(waker: &RefCell<Option<Waker>>, cx: &Context<'_>) {
+    match &mut *waker.borrow_mut() {
+        Some(known) => known.clone_from(cx.waker()),
+        none => *none = Some(cx.waker().clone()),
     }
 }

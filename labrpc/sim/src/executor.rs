@@ -32,19 +32,34 @@ pub(crate) struct Executor {
     ready: Arc<ReadyQueue>,
     paused: RefCell<BTreeSet<Node>>,
     /// Tasks of paused nodes that were woken, in order.
-    woken_while_paused: RefCell<Vec<Arc<TaskWaker>>>,
+    woken_while_paused: RefCell<Vec<TaskId>>,
+}
+
+/// A task's slot, and a serial number that distinguishes it from the slot's other tasks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct TaskId {
+    slot: usize,
+    serial: u64,
 }
 
 #[derive(Default)]
 struct Slots {
     slots: Vec<Option<Task>>,
     free: Vec<usize>,
+    spawned: u64,
+}
+
+impl Slots {
+    /// Returns a task unless it has ended.
+    fn get(&mut self, id: TaskId) -> Option<&mut Task> {
+        self.slots[id.slot].as_mut().filter(|task| task.wake.id == id)
+    }
 }
 
 /// The queue of woken tasks. Wakers must be `Send`, hence the locks, although only one thread uses them.
 #[derive(Default)]
 struct ReadyQueue {
-    queue: Mutex<VecDeque<Arc<TaskWaker>>>,
+    queue: Mutex<VecDeque<TaskId>>,
     /// Whether to capture the next wake-up.
     capture: AtomicBool,
     captured: Mutex<Vec<WakeUp>>,
@@ -57,7 +72,7 @@ const MAX_CAPTURED_WAKE_UPS: usize = 20;
 type WakeUp = (Option<Node>, Backtrace);
 
 impl ReadyQueue {
-    fn queue(&self) -> MutexGuard<'_, VecDeque<Arc<TaskWaker>>> {
+    fn queue(&self) -> MutexGuard<'_, VecDeque<TaskId>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -67,19 +82,25 @@ impl ReadyQueue {
 }
 
 struct TaskWaker {
-    slot: usize,
+    id: TaskId,
     queued: AtomicBool,
     ready: Arc<ReadyQueue>,
 }
 
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
-        if !self.queued.swap(true, Ordering::Relaxed) {
-            let ready = self.ready.clone();
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        // Only one thread wakes tasks, so this needs no atomic swap.
+        if !self.queued.load(Ordering::Relaxed) {
+            self.queued.store(true, Ordering::Relaxed);
+            let ready = &self.ready;
             if ready.capture.load(Ordering::Relaxed) && ready.capture.swap(false, Ordering::Relaxed) {
                 ready.captured().push((turn::current_node(), Backtrace::force_capture()));
             }
-            ready.queue().push_back(self);
+            ready.queue().push_back(self.id);
         }
     }
 }
@@ -89,7 +110,7 @@ pub(crate) struct RunningTask {
     pub(crate) node: Node,
     pub(crate) future: LocalBoxFuture<'static, ()>,
     pub(crate) waker: Waker,
-    wake: Arc<TaskWaker>,
+    id: TaskId,
 }
 
 impl Executor {
@@ -100,33 +121,28 @@ impl Executor {
             tasks.slots.push(None);
             tasks.slots.len() - 1
         });
-        let wake = Arc::new(TaskWaker { slot, queued: AtomicBool::new(false), ready: self.ready.clone() });
-        tasks.slots[slot] =
-            Some(Task { owner, future: Some((future, wake.clone().into())), wake: wake.clone() });
-        drop(tasks);
-        wake.wake();
+        tasks.spawned += 1;
+        let id = TaskId { slot, serial: tasks.spawned };
+        let wake = Arc::new(TaskWaker { id, queued: AtomicBool::new(false), ready: self.ready.clone() });
+        wake.wake_by_ref();
+        tasks.slots[slot] = Some(Task { owner, future: Some((future, wake.clone().into())), wake });
     }
 
     /// Removes and returns the next woken task that still exists.
     pub(crate) fn next(&self) -> Option<RunningTask> {
         loop {
-            let wake = self.ready.queue().pop_front()?;
-            wake.queued.store(false, Ordering::Relaxed);
+            let id = self.ready.queue().pop_front()?;
             let mut tasks = self.tasks.borrow_mut();
-            // The task may have ended, and its slot may have been reused.
-            let Some(task) = tasks.slots[wake.slot].as_mut().filter(|task| Arc::ptr_eq(&task.wake, &wake))
-            else {
-                continue;
-            };
+            let Some(task) = tasks.get(id) else { continue };
             let node = task.owner.node;
             if self.paused.borrow().contains(&node) {
-                // Mark the task as queued, so that it is stored only once.
-                wake.queued.store(true, Ordering::Relaxed);
-                self.woken_while_paused.borrow_mut().push(wake.clone());
+                // The task stays marked as queued, so that it is stored only once.
+                self.woken_while_paused.borrow_mut().push(id);
                 continue;
             }
+            task.wake.queued.store(false, Ordering::Relaxed);
             if let Some((future, waker)) = task.future.take() {
-                return Some(RunningTask { node, future, waker, wake });
+                return Some(RunningTask { node, future, waker, id });
             }
         }
     }
@@ -149,10 +165,7 @@ impl Executor {
 
     /// Puts a pending task back, unless it was dropped while running.
     pub(crate) fn put_back(&self, running: RunningTask) {
-        let mut tasks = self.tasks.borrow_mut();
-        if let Some(task) =
-            tasks.slots[running.wake.slot].as_mut().filter(|task| Arc::ptr_eq(&task.wake, &running.wake))
-        {
+        if let Some(task) = self.tasks.borrow_mut().get(running.id) {
             task.future = Some((running.future, running.waker));
         }
     }
@@ -160,8 +173,8 @@ impl Executor {
     /// Removes a finished task.
     pub(crate) fn remove(&self, running: RunningTask) {
         let mut tasks = self.tasks.borrow_mut();
-        let slot = running.wake.slot;
-        if tasks.slots[slot].as_ref().is_some_and(|task| Arc::ptr_eq(&task.wake, &running.wake)) {
+        let slot = running.id.slot;
+        if tasks.get(running.id).is_some() {
             tasks.slots[slot] = None;
             tasks.free.push(slot);
         }

@@ -1,6 +1,6 @@
 //! The network: carries calls over links that delay, lose, duplicate and reorder messages.
 
-use crate::clock::{Action, Clock};
+use crate::clock::{Action, Clock, register};
 use crate::incarnation::Incarnation;
 use crate::link::{Link, Links};
 use crate::nodes::Nodes;
@@ -138,7 +138,7 @@ impl Wire for SimWire {
         Box::pin(poll_fn(move |cx| match slot.answer.borrow_mut().take() {
             Some(answer) => Poll::Ready(answer),
             None => {
-                *slot.waker.borrow_mut() = Some(cx.waker().clone());
+                register(&slot.waker, cx);
                 Poll::Pending
             }
         }))

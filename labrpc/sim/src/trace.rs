@@ -10,6 +10,10 @@ use std::rc::Rc;
 /// Called with each record as it is created. Returns true to stop the run.
 pub(crate) type Watcher = Box<dyn FnMut(&Record) -> bool>;
 
+/// A run that outgrows a short one gets the memory for a long one at once, because each doubling copies all records.
+const SHORT_RUN_RECORDS: usize = 512;
+const LONG_RUN_RECORDS: usize = 16_384;
+
 /// Stores the records of one run.
 pub(crate) struct Trace {
     pub(crate) clock: Rc<Clock>,
@@ -83,7 +87,11 @@ impl Sink for Trace {
         if let Some(watcher) = self.watcher.borrow_mut().as_mut() {
             self.stopped.set(watcher(&record));
         }
-        self.records.borrow_mut().push(record);
+        let mut records = self.records.borrow_mut();
+        if records.len() == SHORT_RUN_RECORDS {
+            records.reserve(LONG_RUN_RECORDS);
+        }
+        records.push(record);
     }
 
     fn keeps(&self) -> bool {

@@ -27,7 +27,8 @@ pub fn report_progress() {
 fn count(more: u64) {
     COUNTER.with_borrow(|counter| {
         if let Some(counter) = counter {
-            counter.fetch_add(more, Ordering::Relaxed);
+            // Only this thread writes to the counter.
+            counter.store(counter.load(Ordering::Relaxed) + more, Ordering::Relaxed);
         }
     });
 }

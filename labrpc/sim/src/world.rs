@@ -99,43 +99,52 @@ impl World {
             main.await;
             at_end.set(true);
         }));
-        let limit = self.limit.as_nanos() as u64;
-        loop {
-            if let Some(ended) = self.run_instant(&done) {
-                return ended;
+        let (mut polls, mut next) = (0, None);
+        // A task is found at the end of one call and polled at the start of the next, so that it gets the whole budget.
+        tokio::world::with_budgets(|| {
+            if let Some(ended) = next.take().and_then(|running| self.run_task(running, &done, &mut polls)) {
+                return Some(ended);
             }
+            self.next_task(&mut polls).map(|running| next = Some(running)).err()
+        })
+    }
+
+    /// Returns the next task that can run, and advances the clock if there is none at this instant. `polls` counts the
+    /// polls since the clock last advanced.
+    fn next_task(&self, polls: &mut u64) -> Result<RunningTask, Outcome> {
+        loop {
+            if let Some(running) = self.executor.next() {
+                return Ok(running);
+            }
+            *polls = 0;
             match self.clock.next() {
-                None => return Outcome::Aborted(self.deadlock()),
-                Some(_) if self.clock.now() > limit => return Outcome::Aborted(self.time_up()),
+                None => return Err(Outcome::Aborted(self.deadlock())),
+                Some(_) if u128::from(self.clock.now()) > self.limit.as_nanos() => {
+                    return Err(Outcome::Aborted(self.time_up()));
+                }
                 Some(Action::Wake(sleeper)) => sleeper.fire(),
                 Some(Action::Do(action)) => action(),
             }
         }
     }
 
-    /// Polls tasks until none can run at this instant.
-    fn run_instant(&self, done: &Cell<bool>) -> Option<Outcome> {
-        let mut polls = 0;
-        while let Some(running) = self.executor.next() {
-            if let Some(abort) = self.poll(running) {
-                return Some(Outcome::Aborted(abort));
-            }
-            if self.trace.stopped() {
-                return Some(Outcome::Stopped);
-            }
-            if done.get() {
-                return Some(Outcome::Completed);
-            }
-            self.nodes.drop_dead_tasks();
-            polls += 1;
-            if polls > MAX_POLLS_PER_INSTANT {
-                self.executor.capture_wake_up();
-            }
-            if polls > MAX_POLLS_PER_INSTANT + CAPTURED_POLLS {
-                return Some(Outcome::Aborted(self.livelock()));
-            }
+    /// Polls a task. Returns the outcome if that ends the run.
+    fn run_task(&self, running: RunningTask, done: &Cell<bool>, polls: &mut u64) -> Option<Outcome> {
+        if let Some(abort) = self.poll(running) {
+            return Some(Outcome::Aborted(abort));
         }
-        None
+        if self.trace.stopped() {
+            return Some(Outcome::Stopped);
+        }
+        if done.get() {
+            return Some(Outcome::Completed);
+        }
+        self.nodes.drop_dead_tasks();
+        *polls += 1;
+        if *polls > MAX_POLLS_PER_INSTANT {
+            self.executor.capture_wake_up();
+        }
+        (*polls > MAX_POLLS_PER_INSTANT + CAPTURED_POLLS).then(|| Outcome::Aborted(self.livelock()))
     }
 
     fn poll(&self, mut running: RunningTask) -> Option<Abort> {
@@ -144,7 +153,7 @@ impl World {
         let outer = tokio::world::enter(Some(self.nodes.tokio(owner)));
         turn::begin(owner, self.clock.now());
         labrpc_interpose::forbid_blocking(owner != Node::Run);
-        let polled = panics::catch(|| tokio::world::with_budget(|| running.future.as_mut().poll(&mut cx)));
+        let polled = panics::catch(|| running.future.as_mut().poll(&mut cx));
         // The test may have assigned its turn to another node, whose code then panicked.
         let node = turn::current_node().unwrap_or(owner);
         labrpc_interpose::forbid_blocking(false);

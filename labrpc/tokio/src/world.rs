@@ -9,6 +9,7 @@ use std::future::Future;
 use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
 /// A boxed future that stays on its thread.
@@ -98,9 +99,19 @@ impl Budget {
 /// Polls a task once with a new budget.
 pub fn with_budget<T>(poll: impl FnOnce() -> T) -> T {
     let mut poll = Some(poll);
-    let once = std::future::poll_fn(|_| std::task::Poll::Ready(poll.take().map(|poll| poll())));
-    let polled = BUDGET.with(|budget| budget.get_or_init(Budget::new).0.handle().block_on(once));
-    polled.expect("the closure is called")
+    with_budgets(|| poll.take().map(|poll| poll()))
+}
+
+/// Calls `poll` with a new budget each time, until it returns a result. This enters the runtime only once.
+pub fn with_budgets<T>(mut poll: impl FnMut() -> Option<T>) -> T {
+    let polling = std::future::poll_fn(|cx| match poll() {
+        Some(result) => Poll::Ready(result),
+        None => {
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }
+    });
+    BUDGET.with(|budget| budget.get_or_init(Budget::new).0.handle().block_on(polling))
 }
 
 /// Returns the branch that `select!` polls first.

@@ -6,6 +6,7 @@
 
 use super::log::last_of_each_term;
 use super::per_server::PerServer;
+use crate::order::partition_point_near_end;
 use std::collections::VecDeque;
 use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
 
@@ -117,10 +118,12 @@ impl Links {
         let Some(link) = self.0.get(from).and_then(|links| links.get(to)) else {
             return RequestLookup::Unrecorded;
         };
-        match link.sent.binary_search_by_key(&(cause.inc, cause.seq), |(sent, _)| *sent) {
-            Ok(place) => RequestLookup::Request(&link.sent[place].1),
-            Err(0) if link.has_evicted => RequestLookup::Forgotten,
-            Err(_) => RequestLookup::Unrecorded,
+        let wanted = (cause.inc, cause.seq);
+        let place = partition_point_near_end(link.sent.len(), |place| link.sent[place].0 < wanted);
+        match link.sent.get(place) {
+            Some((sent, request)) if *sent == wanted => RequestLookup::Request(request),
+            _ if place == 0 && link.has_evicted => RequestLookup::Forgotten,
+            _ => RequestLookup::Unrecorded,
         }
     }
 }

@@ -107,6 +107,8 @@ fn pair_digest(key: &str, value: &str) -> u64 {
 fn set(keys: &mut BTreeMap<String, String>, key: &str, value: &str) {
     if value.is_empty() {
         keys.remove(key);
+    } else if let Some(held) = keys.get_mut(key) {
+        value.clone_into(held);
     } else {
         keys.insert(key.to_owned(), value.to_owned());
     }

@@ -46,8 +46,8 @@ impl Rule for MonotonicTerms {
             return;
         }
         let own = self.servers.get_mut(server);
-        own.last = own.last.filter(|(_, at)| at.inc == record.at.inc);
-        own.proposed = own.proposed.filter(|(_, at)| at.inc == record.at.inc);
+        own.last.take_if(|(_, at)| at.inc != record.at.inc);
+        own.proposed.take_if(|(_, at)| at.inc != record.at.inc);
         if let Some(state) = record.state {
             if let Some((last, at)) = own.last.filter(|(last, _)| *last > state.term) {
                 let failure = Failure::new(
