@@ -7,6 +7,9 @@
 //!   different entries there and treat them as committed.
 //!
 //! Never: acknowledges a batch before it is durable.
+//!
+//! Rejected: `io_uring`, which was no faster, because the kernel also hands a sync to another thread (Linux 6.18); syncing
+//! on the server's thread, which saves a quarter of the kernel's time, but a stalled disk would stop heartbeats and reads.
 
 use crate::metadata::Summary;
 use crate::record::KeptSnapshots;
