@@ -211,7 +211,8 @@ impl Raft {
     }
 
     /// Proposes several commands, which the leader replicates together. Returns the result of
-    /// [`propose`](Raft::propose) for each one.
+    /// [`propose`](Raft::propose) for each one. Unlike `propose`, this may wait until the leader's earlier entries are
+    /// committed (group commit).
     ///
     /// # Panics
     /// Panics in the same cases as `propose`.

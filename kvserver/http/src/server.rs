@@ -304,6 +304,7 @@ impl ConnectionContext {
             }
         };
         let request = request.map(Body::new);
+        // The checks also make clients without a certificate log in, whichever route they request.
         let is_ordinary = conditions::is_ordinary(&request) && self.client.channel != Channel::NoCertificate;
         let mut routes = {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);

@@ -191,7 +191,7 @@ where
     let mut frames = Frames::new(stream, most);
     let mut handlers = FuturesUnordered::new();
     let mut answers = Vec::new();
-    // Runs on after the replies have been sent, because setting a timer for each one would cost as much as it saves.
+    // Not cancelled when the replies are sent early, so that most delayed replies need no timer of their own.
     let mut delay: Option<Pin<Box<Sleep>>> = None;
     let ended = poll_fn(|cx| {
         loop {

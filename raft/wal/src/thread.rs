@@ -8,8 +8,8 @@
 //!
 //! Never: acknowledges a batch before it is durable.
 //!
-//! Rejected: `io_uring`, which was no faster, because the kernel also hands a sync to another thread (Linux 6.18); syncing
-//! on the server's thread, which saves a quarter of the kernel's time, but a stalled disk would stop heartbeats and reads.
+//! Rejected: `io_uring`, which was no faster in a benchmark on Linux 6.18; syncing on the server's thread, which uses a
+//! quarter less kernel time but lets a stalled disk block heartbeats and reads.
 
 use crate::metadata::Summary;
 use crate::record::KeptSnapshots;
