@@ -26,6 +26,7 @@ pub use executed_requests::{ExecutedRequests, RequestId};
 pub use leases::{Leases, StoreEnd, StoreRpc, StoreRpcRequest, StoreRpcResponse};
 pub use log::{Log, LogEntry, Machine};
 pub use migration::{lab_request, migration_entry, read_migration_entry};
+pub(crate) use replica::ConfirmedBy;
 pub use replica::Replica;
 pub use rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE};
 pub(crate) use sessions::access_for;

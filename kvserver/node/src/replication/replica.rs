@@ -13,6 +13,8 @@
 mod proposals;
 mod reads;
 
+pub(crate) use reads::ConfirmedBy;
+
 use crate::replication::ExecutedRequests;
 use crate::replication::entry::EMPTY_ENTRY;
 use crate::replication::error::RequestError;

@@ -4,6 +4,7 @@ pub(crate) mod data_view;
 pub(crate) mod engine;
 pub(crate) mod health;
 pub(crate) mod meter;
+pub(crate) mod node_machine;
 pub(crate) mod node_service;
 mod on_behalf;
 pub(crate) mod operations;

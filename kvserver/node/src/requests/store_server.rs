@@ -1,24 +1,17 @@
 //! Runs the versioned store on this server's Raft, including support for clients that do not use revisions.
 
 use crate::network::peers::StoreEnds;
-use crate::replication::{
-    Entry, EntryResult, Leases, Log, LogEntry, Machine, Replica, RequestError, StoreMachine,
-    is_replica_entry, lab_request,
-};
-use crate::requests::data_view::DataView;
-use crate::requests::meter::{Meter, NextSnapshot};
-use crate::storage::disk_machine::{DiskMachine, migrate};
+use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
+use crate::requests::node_machine::NodeMachine;
 use futures::future::{Either, select};
 use kv_cluster::protocol::{self, MAX_REQUEST_BYTES, StoreResult};
-use kv_http::metrics::Kind;
 use kv_store::auth::{Access, Caller};
 use kv_store::{Answer, Command, Keys, Requirement};
 use kvclient::protocol::{KvCall, KvOutcome, Op, Refusal, Request, Response};
 use kvclient::remote::{Remote, until};
 use labrpc::schema::Event;
-use labrpc::{Host, Recorder, encode};
-use raft::core::reserved::split_snapshot;
-use raft::core::{Config, Server, Snap};
+use labrpc::{Host, encode};
+use raft::core::{Config, Server};
 use raft::storage::Store;
 use raft::{Raft, StartError};
 use raft_wal::Wal;
@@ -26,8 +19,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
-use xxhash_rust::xxh3::xxh3_64;
+use std::time::Duration;
 
 /// How long a request waits for a leader with a majority.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,131 +29,6 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 const MAX_WAITING: usize = 10_000;
 /// The interval between attempts to announce this server's start.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The service that has executed the log so far.
-#[derive(Default)]
-pub(crate) enum Epoch {
-    /// Neither, because there has been nothing to execute.
-    #[default]
-    New,
-    /// The lab service. The store replaces it at the migration entry.
-    Lab(kvserver::Machine),
-    Store,
-}
-
-/// The store, instrumented with metrics and restored from snapshot files.
-pub(crate) struct NodeMachine {
-    pub(crate) store: StoreMachine,
-    pub(crate) epoch: Epoch,
-    pub(crate) meter: Rc<Meter>,
-    pub(crate) ready: NextSnapshot,
-    pub(crate) recorder: Recorder,
-}
-
-impl AsMut<StoreMachine> for NodeMachine {
-    fn as_mut(&mut self) -> &mut StoreMachine {
-        &mut self.store
-    }
-}
-
-impl Machine for NodeMachine {
-    type Answer = EntryResult;
-
-    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
-        self.migrate(entry.bytes);
-        self.execute_entry(entry, Entry::decode(command))
-    }
-
-    fn skip(&mut self, entry: LogEntry<'_>) {
-        self.migrate(entry.bytes);
-        if let Epoch::Lab(machine) = &mut self.epoch {
-            kvserver::replay(machine, entry.bytes);
-        } else if let Some(request) = lab_request(entry.bytes) {
-            self.execute_entry(entry, request);
-            return;
-        }
-        if self.recorder.is_enabled() {
-            let LogEntry { index, bytes, .. } = entry;
-            self.recorder.record(Event::StoreExecuted { index, operation: xxh3_64(bytes) }, None, None);
-        }
-    }
-
-    fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
-        log.machine.meter.metrics.restores.inc();
-        // Raft strips the membership from the data before it delivers a snapshot.
-        let ready = log.machine.ready.take().filter(|(ready, _)| {
-            (ready.index, ready.term, split_snapshot(&ready.data).1) == (snap.index, snap.term, &snap.data)
-        });
-        let restored = match ready {
-            Some((_, DiskMachine::Store(restored))) => restored,
-            Some((_, DiskMachine::Lab(machine))) => {
-                log.machine.epoch = Epoch::Lab(machine);
-                return;
-            }
-            Some((_, DiskMachine::New)) => return,
-            None => panic!("no server has the snapshot at index {}", snap.index),
-        };
-        log.executed = restored.executed;
-        log.machine.epoch = Epoch::Store;
-        log.machine.store.replace_with(restored.machine);
-        log.machine.publish_auth();
-    }
-}
-
-impl NodeMachine {
-    /// Determines the service to which an entry belongs. At the migration entry, the store replaces the lab service and
-    /// converts its data.
-    fn migrate(&mut self, entry: &[u8]) {
-        match &mut self.epoch {
-            Epoch::New if is_replica_entry(entry) => self.epoch = Epoch::Store,
-            Epoch::New => self.epoch = Epoch::Lab(kvserver::Machine::default()),
-            Epoch::Lab(machine) if is_replica_entry(entry) => {
-                self.store.replace_with(migrate(std::mem::take(machine), entry));
-                self.epoch = Epoch::Store;
-            }
-            _ => {}
-        }
-    }
-
-    /// Tells the listeners whether clients can log in without a certificate.
-    fn publish_auth(&self) {
-        self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
-    }
-
-    /// Returns read access to the keys and values.
-    pub(crate) fn view(&self) -> &dyn DataView {
-        match &self.epoch {
-            Epoch::Lab(machine) => machine,
-            _ => &self.store,
-        }
-    }
-
-    fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
-        let began = Instant::now();
-        let kind = match entry.request() {
-            Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
-            Entry::Asked(_) | Entry::Ended { .. } | Entry::As(..) => Kind::Store,
-        };
-        let traced = match entry.request() {
-            Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
-            _ => None,
-        };
-        let answer = self.store.execute_entry(term, entry);
-        self.publish_auth();
-        if self.recorder.is_enabled() {
-            let operation = xxh3_64(bytes);
-            let event = match (traced, &answer) {
-                (Some((op, call)), EntryResult::Call(outcome)) => {
-                    Event::Executed { index, operation, op, call, outcome: outcome.clone() }
-                }
-                _ => Event::StoreExecuted { index, operation },
-            };
-            self.recorder.record(event, None, None);
-        }
-        self.meter.record_execution(index, kind, began);
-        answer
-    }
-}
 
 /// The store as a service. Clones share the same store.
 #[derive(Clone)]
@@ -285,9 +152,10 @@ impl StoreServer {
         let (op, is_get) = self.record_arrival(&request, Some(from));
         let response = if is_get && self.replica.raft().state().leader_id == Some(self.me) {
             // The caller is unknown here. Once the other server has learned that it matters, it serves the get itself.
-            match self.read(&Caller::Anonymous, request.call.key(), self.host.now() + LEADER_TIMEOUT).await {
-                Ok(KvOutcome::Failed {}) => not_applied(Refusal::NotCoordinator),
-                read => to_response(read),
+            let end = self.host.now() + LEADER_TIMEOUT;
+            match self.read_as_leader(&Caller::Anonymous, request.call.key(), end).await {
+                None | Some(Ok(KvOutcome::Failed {})) => not_applied(Refusal::NotCoordinator),
+                Some(read) => to_response(read),
             }
         } else {
             not_applied(Refusal::NotCoordinator)
@@ -323,8 +191,19 @@ impl StoreServer {
         loop {
             let moved = self.replica.raft().moved();
             match self.replica.raft().state().leader_id {
-                Some(leader) if leader == self.me || self.with_store(|store| store.auth().enabled) => {
-                    return to_response(self.read(caller, request.call.key(), end).await);
+                Some(leader) if leader == self.me => {
+                    match self.read_as_leader(caller, request.call.key(), end).await {
+                        Some(read) => return to_response(read),
+                        None => continue,
+                    }
+                }
+                // A forwarded get does not name its caller. In a trace, a log entry proves that the response is safe.
+                Some(_) if self.with_store(|store| store.auth().enabled) => {
+                    return to_response(if self.host.recorder().is_enabled() {
+                        self.execute(caller, Entry::Numbered(request.op, request.call), end).await
+                    } else {
+                        self.read(caller, request.call.key(), end).await
+                    });
                 }
                 Some(leader) => {
                     self.record(Event::GetFwd { op: request.op, to: leader });
@@ -395,12 +274,28 @@ impl StoreServer {
     }
 
     async fn read(&self, caller: &Caller, key: &str, end: Duration) -> Result<KvOutcome, RequestError> {
-        self.replica.catch_up_traced(end).await?;
+        self.replica.catch_up(end).await.map(|()| self.value(caller, key))
+    }
+
+    /// Like `read`, but returns `None` if another server has become the leader in the meantime.
+    async fn read_as_leader(
+        &self,
+        caller: &Caller,
+        key: &str,
+        end: Duration,
+    ) -> Option<Result<KvOutcome, RequestError>> {
+        match self.replica.wait_for_confirmation(end).await {
+            Ok(ConfirmedBy::AnotherServer) => None,
+            confirmed => Some(confirmed.map(|_| self.value(caller, key))),
+        }
+    }
+
+    fn value(&self, caller: &Caller, key: &str) -> KvOutcome {
         let keys = Keys::One(key.into());
         if self.with_store(|store| store.authorize(caller, Requirement::Keys(Access::Read, &keys))).is_err() {
-            return Ok(KvOutcome::Failed {});
+            return KvOutcome::Failed {};
         }
-        Ok(KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) })
+        KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) }
     }
 
     async fn execute(&self, caller: &Caller, entry: Entry, end: Duration) -> Result<KvOutcome, RequestError> {

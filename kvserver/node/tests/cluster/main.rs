@@ -10,3 +10,4 @@ mod migration;
 mod restored;
 mod services;
 mod three;
+mod traces;

@@ -16,8 +16,15 @@ use std::time::Duration;
 pub(super) struct Read {
     end: Duration,
     /// Dropping it makes the read fail.
-    release: oneshot::Sender<()>,
-    needs_heartbeats: bool,
+    release: oneshot::Sender<ConfirmedBy>,
+}
+
+/// The leader that confirmed a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConfirmedBy {
+    ThisServer,
+    /// The trace does not show this, because it does not contain the request to the leader.
+    AnotherServer,
 }
 
 /// The reads that have arrived since the last request was sent.
@@ -30,19 +37,14 @@ impl<M: Machine> Replica<M> {
     /// # Errors
     /// Returns an error if no leader confirmed its position in time.
     pub async fn catch_up(&self, end: Duration) -> Result<(), RequestError> {
-        self.wait_for_confirmation(end, false).await
+        self.wait_for_confirmation(end).await.map(drop)
     }
 
-    /// Like [`catch_up`](Self::catch_up), for a get that appears in the trace. While a trace is being written, the leader
-    /// always confirms it with heartbeats, because the judge sees only Raft's messages.
-    pub(crate) async fn catch_up_traced(&self, end: Duration) -> Result<(), RequestError> {
-        self.wait_for_confirmation(end, self.0.host.recorder().is_enabled()).await
-    }
-
-    async fn wait_for_confirmation(&self, end: Duration, needs_heartbeats: bool) -> Result<(), RequestError> {
+    /// Like [`catch_up`](Self::catch_up). Also returns who confirmed the read; the leader may change while it waits.
+    pub(crate) async fn wait_for_confirmation(&self, end: Duration) -> Result<ConfirmedBy, RequestError> {
         let (release, released) = oneshot::channel();
         // Sending fails if the server has stopped.
-        self.0.reads.send(Read { end, release, needs_heartbeats }).map_err(|_| RequestError::NoLeader)?;
+        self.0.reads.send(Read { end, release }).map_err(|_| RequestError::NoLeader)?;
         released.await.map_err(|_| RequestError::NoLeader)
     }
 
@@ -58,10 +60,9 @@ impl<M: Machine> Replica<M> {
             };
             // A leader that has been replaced may never respond.
             let interrupted = select(Box::pin(self.raft().moved()), self.0.host.sleep_until(end));
-            let confirmed = self.confirm_batch(batch.iter().any(|read| read.needs_heartbeats));
-            if let Either::Left((true, _)) = select(pin!(confirmed), interrupted).await {
+            if let Either::Left((Some(by), _)) = select(pin!(self.confirm_batch()), interrupted).await {
                 // Sending fails if the reader has given up.
-                batch.drain(..).for_each(|read| _ = read.release.send(()));
+                batch.drain(..).for_each(|read| _ = read.release.send(by));
             } else {
                 let now = self.0.host.now();
                 batch.retain(|read| read.end > now && !read.release.is_closed());
@@ -81,10 +82,13 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a failure.
-    async fn confirm_batch(&self, needs_heartbeats: bool) -> bool {
-        let confirmed = match self.leader() {
+    async fn confirm_batch(&self) -> Option<ConfirmedBy> {
+        let leader = self.leader();
+        let by =
+            if matches!(leader, Ok(None)) { ConfirmedBy::ThisServer } else { ConfirmedBy::AnotherServer };
+        let confirmed = match leader {
             Ok(None) => self.confirm().await.map(|()| 0),
-            Ok(Some(leader)) if self.leader_has_new_calls() && !needs_heartbeats => {
+            Ok(Some(leader)) if self.leader_has_new_calls() => {
                 let term = self.raft().state().term;
                 self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
             }
@@ -95,6 +99,6 @@ impl<M: Machine> Replica<M> {
             Ok(index) => self.wait_until_executed(index).await,
             Err(_) => self.0.host.sleep_until(self.0.host.now() + RETRY_DELAY).await,
         }
-        confirmed.is_ok()
+        confirmed.is_ok().then_some(by)
     }
 }

@@ -1,0 +1,145 @@
+//! The state machine of a real server: the store, or the lab service until the store replaces it.
+
+use crate::replication::{
+    Entry, EntryResult, Log, LogEntry, Machine, StoreMachine, is_replica_entry, lab_request,
+};
+use crate::requests::data_view::DataView;
+use crate::requests::meter::{Meter, NextSnapshot};
+use crate::storage::disk_machine::{DiskMachine, migrate};
+use kv_http::metrics::Kind;
+use kvclient::protocol::KvOutcome;
+use labrpc::Recorder;
+use labrpc::schema::Event;
+use raft::core::Snap;
+use raft::core::reserved::split_snapshot;
+use std::rc::Rc;
+use std::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The service that has executed the log so far.
+#[derive(Default)]
+pub(crate) enum Epoch {
+    /// Neither, because there has been nothing to execute.
+    #[default]
+    New,
+    /// The lab service. The store replaces it at the migration entry.
+    Lab(kvserver::Machine),
+    Store,
+}
+
+/// The store, instrumented with metrics and restored from snapshot files.
+pub(crate) struct NodeMachine {
+    pub(crate) store: StoreMachine,
+    pub(crate) epoch: Epoch,
+    pub(crate) meter: Rc<Meter>,
+    pub(crate) ready: NextSnapshot,
+    pub(crate) recorder: Recorder,
+}
+
+impl AsMut<StoreMachine> for NodeMachine {
+    fn as_mut(&mut self) -> &mut StoreMachine {
+        &mut self.store
+    }
+}
+
+impl Machine for NodeMachine {
+    type Answer = EntryResult;
+
+    fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> EntryResult {
+        self.migrate(entry.bytes);
+        self.execute_entry(entry, Entry::decode(command))
+    }
+
+    fn skip(&mut self, entry: LogEntry<'_>) {
+        self.migrate(entry.bytes);
+        if let Epoch::Lab(machine) = &mut self.epoch {
+            kvserver::replay(machine, entry.bytes);
+        } else if let Some(request) = lab_request(entry.bytes) {
+            self.execute_entry(entry, request);
+            return;
+        }
+        if self.recorder.is_enabled() {
+            let LogEntry { index, bytes, .. } = entry;
+            self.recorder.record(Event::StoreExecuted { index, operation: xxh3_64(bytes) }, None, None);
+        }
+    }
+
+    fn restore(log: &mut Log<NodeMachine>, snap: &Snap) {
+        log.machine.meter.metrics.restores.inc();
+        // Raft strips the membership from the data before it delivers a snapshot.
+        let ready = log.machine.ready.take().filter(|(ready, _)| {
+            (ready.index, ready.term, split_snapshot(&ready.data).1) == (snap.index, snap.term, &snap.data)
+        });
+        let restored = match ready {
+            Some((_, DiskMachine::Store(restored))) => restored,
+            Some((_, DiskMachine::Lab(machine))) => {
+                log.machine.epoch = Epoch::Lab(machine);
+                return;
+            }
+            Some((_, DiskMachine::New)) => return,
+            None => panic!("no server has the snapshot at index {}", snap.index),
+        };
+        log.executed = restored.executed;
+        log.machine.epoch = Epoch::Store;
+        log.machine.store.replace_with(restored.machine);
+        log.machine.publish_auth();
+    }
+}
+
+impl NodeMachine {
+    /// Determines the service to which an entry belongs. At the migration entry, the store replaces the lab service and
+    /// converts its data.
+    fn migrate(&mut self, entry: &[u8]) {
+        match &mut self.epoch {
+            Epoch::New if is_replica_entry(entry) => self.epoch = Epoch::Store,
+            Epoch::New => self.epoch = Epoch::Lab(kvserver::Machine::default()),
+            Epoch::Lab(machine) if is_replica_entry(entry) => {
+                self.store.replace_with(migrate(std::mem::take(machine), entry));
+                self.epoch = Epoch::Store;
+            }
+            _ => {}
+        }
+    }
+
+    /// Tells the listeners whether clients can log in without a certificate.
+    fn publish_auth(&self) {
+        self.meter.metrics.auth_enabled.set(self.store.store.auth().enabled.into());
+    }
+
+    /// Returns read access to the keys and values.
+    pub(crate) fn view(&self) -> &dyn DataView {
+        match &self.epoch {
+            Epoch::Lab(machine) => machine,
+            _ => &self.store,
+        }
+    }
+
+    fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
+        let began = Instant::now();
+        let kind = match entry.request() {
+            Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
+            Entry::Asked(_) | Entry::Ended { .. } | Entry::As(..) => Kind::Store,
+        };
+        let traced = match entry.request() {
+            Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
+            _ => None,
+        };
+        let answer = self.store.execute_entry(term, entry);
+        self.publish_auth();
+        if self.recorder.is_enabled() {
+            let operation = xxh3_64(bytes);
+            // The judge knows nothing about permissions. A request that was denied has no effect.
+            let is_denied = self.store.store.auth().enabled
+                && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
+            let event = match (traced, &answer) {
+                (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
+                    Event::Executed { index, operation, op, call, outcome: outcome.clone() }
+                }
+                _ => Event::StoreExecuted { index, operation },
+            };
+            self.recorder.record(event, None, None);
+        }
+        self.meter.record_execution(index, kind, began);
+        answer
+    }
+}

@@ -1,0 +1,109 @@
+//! The servers' traces show why each get was safe, however it was served. Otherwise, the judge reports a stale read.
+
+use crate::three::{Three, local};
+use futures::future::{join, join_all};
+use kv_cluster::auth::{AuthRequest, Credentials};
+use kv_cluster::protocol::Lease;
+use kv_cluster::{Cluster, Options};
+use kv_store::auth::{AuthChange, ROOT, Secret};
+use kvclient::Patience;
+use kvclient::protocol::Server;
+use labrpc::real::RealHost;
+use labrpc::schema::{Event, Node, Record, Stamp};
+use labrpc::{Sink, context};
+use std::cell::{Cell, RefCell};
+use std::fs;
+use std::rc::Rc;
+use std::time::{Duration, UNIX_EPOCH};
+use tracecheck::read::Reader;
+use tracecheck::{Offline, Verdict};
+
+/// The clients' records.
+#[derive(Default)]
+struct Records(RefCell<Vec<Record>>);
+
+impl Sink for Records {
+    fn now_ns(&self) -> u64 {
+        UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as u64
+    }
+
+    fn take(&self, record: Record) {
+        self.0.borrow_mut().push(record);
+    }
+
+    fn keeps(&self) -> bool {
+        true
+    }
+}
+
+/// Sends gets to every server while `meanwhile` runs, and asserts that the judge finds all responses safe.
+fn assert_gets_are_proven(credentials: Option<Credentials>, meanwhile: impl AsyncFnOnce(&Cluster)) {
+    let mut three = Three::start_new_with(|_, settings| {
+        settings.trace = Some(settings.data.with_extension("trace"));
+    });
+    let (records, is_done) = (Rc::new(Records::default()), Cell::new(false));
+    local(async {
+        let options = Options { credentials, ..Options::default() };
+        let cluster = Cluster::new(three.members.values().cloned().collect(), options);
+        let clients = (1..=9).map(async |client_id| {
+            let host = RealHost::recording_to(records.clone(), Node::Client(client_id), 1).expect("a host");
+            let server = three.members.iter().nth(client_id as usize % 3);
+            let lease = Lease { client_id, last_op: 0 };
+            let mut client = cluster.client_on(host, lease, server, Patience::default());
+            while !is_done.get() {
+                let _ = client.get("key").await;
+            }
+            for _ in 0..30 {
+                while client.get("key").await.is_err() {}
+            }
+        });
+        let other = async {
+            meanwhile(&cluster).await;
+            is_done.set(true);
+        };
+        join(join_all(clients), other).await;
+    });
+    let (mut records, mut header) = (records.0.take(), None);
+    for server in 1..=3 {
+        three.stop(server);
+        let trace = fs::read(three.folder.path().join(format!("{server}.trace-1.jsonl"))).expect("a trace");
+        let (own, mut reader) = Reader::open(&trace[..]).expect("a header");
+        header = Some(own);
+        records.extend(std::iter::from_fn(|| reader.next_record()).map(|next| next.expect("a record").1));
+    }
+    records.retain(|record| !matches!(record.event, Event::RunEnd { .. }));
+    records.sort_by_key(|record| (record.t_ns, record.at));
+    let (at, t_ns) = (Stamp { node: Node::Run, inc: 1, seq: 1 }, records[records.len() - 1].t_ns);
+    let event = Event::RunEnd { records: records.len() as u64, completed: true };
+    records.push(Record { at, t_ns, event, state: None, cause: None, clock: None });
+    let mut judge = Offline::merging(&header.expect("three traces"));
+    (1..).zip(records).for_each(|(line, record)| judge.push(line, record));
+    let (verdicts, _) = judge.finish(false);
+    assert_eq!(verdicts.failed().map(ToString::to_string).collect::<Vec<_>>(), [""; 0]);
+    assert!(matches!(verdicts.get("K4"), Some(Verdict::Pass(_))), "{:?}", verdicts.get("K4"));
+}
+
+#[test]
+fn gets_that_wait_on_a_leader_while_it_is_replaced_are_proven() {
+    assert_gets_are_proven(None, async |cluster| {
+        let mut transfers = 0;
+        while transfers < 20 {
+            let to = Some(Server(transfers % 3 + 1));
+            let done = cluster.request(async |node| node.transfer(context(), to).await).await;
+            transfers += u8::from(matches!(done, Ok(Ok(_))));
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    });
+}
+
+#[test]
+fn gets_of_a_user_who_has_logged_in_are_proven() {
+    let (root, password) = (|| ROOT.to_owned(), || Secret("secret".to_owned()));
+    assert_gets_are_proven(Some(Credentials::Password(root(), password())), async |cluster| {
+        let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
+        for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
+            let done = cluster.request(async |node| node.auth(context(), request.clone()).await).await;
+            done.expect("a response").expect("the request is valid");
+        }
+    });
+}
