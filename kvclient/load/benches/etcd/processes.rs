@@ -4,9 +4,12 @@ use labrpc::process::{Process, command};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 /// The number of servers in a cluster.
 pub(crate) const SERVER_COUNT: usize = 3;
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The servers of one cluster.
 pub(crate) struct Servers {
@@ -58,6 +61,16 @@ impl Servers {
     /// Kills all servers.
     pub(crate) fn stop(&mut self) {
         self.running.clear();
+    }
+
+    /// Stops servers that were started with `--until-stdin-closes`. Those that take too long are killed.
+    pub(crate) fn shut_down(&mut self) {
+        self.running.iter_mut().for_each(Process::close_stdin);
+        let end = Instant::now() + SHUTDOWN_TIMEOUT;
+        while Instant::now() < end && self.running.iter_mut().any(|server| server.exit_status().is_none()) {
+            sleep(Duration::from_millis(10));
+        }
+        self.stop();
     }
 
     /// Returns an error message if a server has exited on its own.

@@ -32,6 +32,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// All clients share one connection to each server, as in etcd's own client. This is faster for both sides.
 const CLIENTS_PER_CONNECTION: usize = usize::MAX / 8;
+/// The command that starts one of this project's servers.
+const RUN: [&str; 2] = ["run", "--until-stdin-closes"];
 
 /// A side of the comparison.
 pub(crate) trait Side {
@@ -156,7 +158,7 @@ impl RaftlabCluster {
             ["--api-listen", "off"],
             ["--storage-data", &data],
         ];
-        let arguments = [arguments(&["run"]), arguments(options.as_flattened())].concat();
+        let arguments = [arguments(&RUN), arguments(options.as_flattened())].concat();
         let started = self.servers.add((program.to_owned(), arguments));
         started.map_err(|why| format!("cannot start {id}: {why}"))?;
         self.peers.push(at.clone());
@@ -180,6 +182,13 @@ impl RaftlabCluster {
     }
 }
 
+impl Drop for RaftlabCluster {
+    /// A server that was built for profile-guided optimisation writes its profile only if it exits normally.
+    fn drop(&mut self) {
+        self.servers.shut_down();
+    }
+}
+
 impl Side for RaftlabCluster {
     type Store = Native;
     const NAME: &'static str = "raftlab";
@@ -199,7 +208,8 @@ impl Side for RaftlabCluster {
         let start = |number: usize| {
             let (file, id) = (file.display().to_string(), format!("s{number}"));
             let etcd = &etcd[number - 1];
-            (program.to_owned(), arguments(&["run", "--config", &file, "--id", &id, "--etcd-listen", etcd]))
+            let options = ["--config", &file, "--id", &id, "--etcd-listen", etcd];
+            (program.to_owned(), [arguments(&RUN), arguments(&options)].concat())
         };
         let servers = started(Servers::start((1..=SERVER_COUNT).map(start).collect(), folder))?;
         let mut ours = RaftlabCluster { servers, peers, http, etcd, token: None };
