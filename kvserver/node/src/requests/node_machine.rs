@@ -128,7 +128,7 @@ impl NodeMachine {
         self.publish_auth();
         if self.recorder.is_enabled() {
             let operation = xxh3_64(bytes);
-            // The judge knows nothing about permissions. A request that was denied has no effect.
+            // The judge does not model permissions. It can skip a denied request, which has no effect.
             let is_denied = self.store.store.auth().enabled
                 && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
             let event = match (traced, &answer) {
