@@ -317,7 +317,8 @@ impl Handlers for Session {
                 return server.refuse(&request, None, KvRefusal::NoQuorum);
             }
             Err(_) => {
-                return Response::Done(if is_get { KvOutcome::Failed {} } else { KvOutcome::Unknown {} });
+                let outcome = if is_get { KvOutcome::Failed {} } else { KvOutcome::Unknown {} };
+                return server.deny(&request, Response::Done(outcome));
             }
         };
         let action = self.audited(|| audit::describe_call(&request.call));

@@ -75,6 +75,15 @@ impl Engine {
         }
     }
 
+    /// Records the response to a request that its caller is not allowed to make.
+    pub(crate) fn deny(&self, request: &Request, response: Response) -> Response {
+        match &self.backend {
+            Backend::Store(server) => server.deny(request, response),
+            // The lab service has no users.
+            Backend::Lab(_) => response,
+        }
+    }
+
     /// Whether the leader's disk has no space for the request. Deletions are accepted, because they free space.
     fn lacks_space(&self, request: &Request) -> bool {
         let needs_space = !matches!(request.call, KvCall::Get { .. } | KvCall::Delete { .. });

@@ -140,6 +140,12 @@ impl StoreServer {
         self.record_response(op, is_get, not_applied(why))
     }
 
+    /// Records the response to a request that its caller is not allowed to make.
+    pub(crate) fn deny(&self, request: &Request, response: Response) -> Response {
+        let (op, is_get) = self.record_arrival(request, None);
+        self.record_response(op, is_get, response)
+    }
+
     /// Handles a client request, which the client may already have sent to another server.
     pub(crate) async fn request(&self, caller: &Caller, request: Request) -> Response {
         let (op, is_get) = self.record_arrival(&request, None);

@@ -2,7 +2,7 @@
 
 use crate::three::{Three, local};
 use futures::future::{join, join_all};
-use kv_cluster::auth::{AuthRequest, Credentials};
+use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
 use kv_cluster::protocol::Lease;
 use kv_cluster::{Cluster, Options};
 use kv_store::auth::{AuthChange, ROOT, Secret};
@@ -102,8 +102,14 @@ fn gets_of_a_user_who_has_logged_in_are_proven() {
     assert_gets_are_proven(Some(Credentials::Password(root(), password())), async |cluster| {
         let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
         for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
-            let done = cluster.request(async |node| node.auth(context(), request.clone()).await).await;
-            done.expect("a response").expect("the request is valid");
+            // On a busy machine, a retry may find that the first attempt has succeeded. The login checks the result.
+            while cluster.request(async |node| node.auth(context(), request.clone()).await).await.is_err() {}
+        }
+        // The clients are logging in, too, and the servers limit the number of attempts.
+        let log_in =
+            async || cluster.request(async |node| node.auth(context(), AuthRequest::Login).await).await;
+        while !matches!(log_in().await, Ok(Ok(AuthResponse::Token(_)))) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
 }
