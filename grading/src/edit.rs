@@ -14,6 +14,7 @@ use proc_macro2::{LexError, TokenStream, TokenTree};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::OnceLock;
 use syn::spanned::Spanned;
 use syn::{ImplItem, Item, TraitItem, Type};
 
@@ -50,23 +51,36 @@ pub fn build(
     tree.build_with(&apply(edits, tree.files()).map_err(CliError::usage)?, package, name)
 }
 
-/// The sources that edits may change, with their items. Callers that apply many edits parse the sources only once.
+/// The sources that edits may change, with their items. A file is parsed once, when an edit first needs it.
 #[derive(Debug)]
-pub struct Sources<'a>(BTreeMap<&'a str, (&'a str, Items)>);
+pub struct Sources<'a>(BTreeMap<&'a str, Source<'a>>);
+
+#[derive(Debug)]
+struct Source<'a> {
+    text: &'a str,
+    names: BTreeSet<&'a str>,
+    items: OnceLock<Result<Items, String>>,
+}
+
+impl Source<'_> {
+    fn items(&self, path: &str) -> Result<&Items, String> {
+        self.items.get_or_init(|| items(path, self.text)).as_ref().map_err(String::clone)
+    }
+}
 
 /// Names and byte ranges of a file's items.
 type Items = Vec<(String, Range<usize>)>;
 
 impl<'a> Sources<'a> {
-    /// Parses the source files among these workspace files.
+    /// Selects the source files among these workspace files.
     ///
     /// # Errors
-    /// Returns an error if a source file is not valid Rust.
+    /// Returns an error if a source file is not valid UTF-8.
     pub fn parse(files: &'a Files) -> Result<Sources<'a>, String> {
         let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
         let read = sources.map(|(path, bytes)| {
             let text = std::str::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"))?;
-            Ok((path.as_str(), (text, items(path, text)?)))
+            Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
         });
         read.collect::<Result<_, String>>().map(Sources)
     }
@@ -109,10 +123,15 @@ impl<'a> Sources<'a> {
             return Err("`new` is identical to `old`, so the edit has no effect".to_owned());
         }
         let (mut homes, mut places) = (BTreeSet::new(), Vec::new());
-        for (path, (text, all)) in &self.0 {
-            let again = edited.get(*path).map(|text| Ok::<_, String>((text.as_str(), items(path, text)?)));
-            let again = again.transpose()?;
-            let (text, all) = again.as_ref().map_or((*text, all), |(text, all)| (*text, all));
+        let (owner, name) = item.rsplit_once("::").unwrap_or(("", item));
+        for (path, source) in &self.0 {
+            let may_define = source.names.contains(name) && source.text.contains(owner);
+            if !may_define && !edited.contains_key(*path) {
+                continue;
+            }
+            let text = edited.get(*path).map_or(source.text, String::as_str);
+            let reparsed = edited.contains_key(*path).then(|| items(path, text)).transpose()?;
+            let all = reparsed.as_ref().map_or_else(|| source.items(path), Ok)?;
             for (_, range) in all.iter().filter(|(name, _)| name == item) {
                 homes.insert(*path);
                 let found = fragment.find(&text[range.clone()]);
@@ -136,12 +155,31 @@ impl<'a> Sources<'a> {
 
     /// Returns the error message for an unknown item.
     fn unknown_item_message(&self, item: &str) -> String {
-        let names: BTreeSet<&String> =
-            self.0.values().flat_map(|(_, items)| items).map(|(name, _)| name).collect();
+        let names: BTreeSet<&String> = self
+            .0
+            .iter()
+            .filter_map(|(path, source)| source.items(path).ok())
+            .flatten()
+            .map(|(name, _)| name)
+            .collect();
         let near = suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
         let hint = if near.is_empty() { String::new() } else { format!("; did you mean {near}?") };
         format!("no function, type or constant has this name{hint}")
     }
+}
+
+/// Returns the names that follow a keyword that defines an item. This is much quicker than parsing the text.
+fn defined_names(text: &str) -> BTreeSet<&str> {
+    let mut names = BTreeSet::new();
+    for line in text.lines() {
+        let is_qualifier = |word: &&str| word.starts_with("pub") || matches!(*word, "async" | "unsafe");
+        let mut words = line.trim_start().split(' ').skip_while(is_qualifier);
+        if let Some("fn" | "struct" | "enum" | "const" | "static" | "type") = words.next() {
+            // The name may follow further keywords, as in `const fn`.
+            names.extend(words.take(2).filter_map(|word| word.split(['(', '<', ':', ';']).next()));
+        }
+    }
+    names
 }
 
 /// Returns the names and byte ranges of a file's items. A nested function belongs to the outer one.

@@ -157,9 +157,10 @@ fn crate_dependencies_follow_the_architecture() {
     let allowed = BTreeMap::from([
         ("raftlab-types", vec![]),
         ("tracecheck-schema", vec!["raftlab-types"]),
-        ("tracecheck", vec!["tracecheck-schema"]),
+        ("tracecheck-judge", vec!["raftlab-types", "tracecheck-schema"]),
+        ("tracecheck", vec!["tracecheck-judge", "tracecheck-schema"]),
         ("labrpc", vec!["tracecheck-schema"]),
-        ("labrpc-sim", vec!["labrpc", "labrpc-interpose", "raftlab-tokio"]),
+        ("labrpc-sim", vec!["labrpc", "labrpc-interpose", "raftlab-tokio", "raftlab-types"]),
         ("labrpc-interpose", vec![]),
         ("raftlab-tokio", vec![]),
         ("raft", vec!["raftlab-types", "labrpc"]),
@@ -189,12 +190,52 @@ fn crate_dependencies_follow_the_architecture() {
         ("raftlab-kvserver", vec!["kv-cluster", "kv-http", "kv-node", "raftlab-types", "tracecheck-schema"]),
         ("raftlab-lesson", vec!["chaos", "raft", "raftlab-kvserver"]),
         ("raftlab-kv", vec!["kv-cluster", "kv-load", "kv-store", "kvclient", "labrpc", "raftlab-types"]),
-        ("scenario", vec!["tracecheck", "tracecheck-schema", "labrpc", "labrpc-interpose", "labrpc-sim"]),
+        ("monitors", vec!["labrpc", "raftlab-types", "scenario", "tracecheck-judge"]),
+        ("raft-explore", vec!["labrpc", "raft", "raftlab-types", "scenario"]),
+        (
+            "raft-labs",
+            vec![
+                "labrpc",
+                "labrpc-sim",
+                "monitors",
+                "raft",
+                "raft-explore",
+                "raftlab-types",
+                "scenario",
+                "tracecheck",
+            ],
+        ),
+        (
+            "kvserver-labs",
+            vec![
+                "kvclient",
+                "kvserver",
+                "labrpc",
+                "labrpc-sim",
+                "monitors",
+                "raft",
+                "raft-wal",
+                "scenario",
+                "tracecheck",
+            ],
+        ),
+        (
+            "scenario",
+            vec![
+                "raftlab-types",
+                "tracecheck",
+                "tracecheck-schema",
+                "labrpc",
+                "labrpc-interpose",
+                "labrpc-sim",
+            ],
+        ),
         ("labs", vec!["scenario", "tracecheck"]),
         ("mutants", vec!["labs"]),
         ("quiz", vec!["labs", "mutants", "scenario", "tracecheck"]),
         ("chaos", vec!["kv-cluster", "kv-store", "kvclient", "labrpc", "raftlab-types", "tracecheck"]),
         ("launch", vec![]),
+        ("testkit", vec![]),
         ("starter", vec!["labs", "mutants", "scenario"]),
         ("grader", vec!["labs", "mutants", "scenario", "starter", "tracecheck"]),
         ("grading", vec!["labs", "scenario", "starter", "tracecheck", "mutants"]),
@@ -256,6 +297,10 @@ fn all_commands_share_dependency_builds() {
         cargo_tree("normal,build,dev", &["--package", package]).into_iter().filter(|one| !all.contains(one))
     };
     assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(of).collect());
+    // The cargo aliases and lab 5 build programs without the dev-dependencies.
+    assert_no_problems(
+        cargo_tree("normal,build", &[]).into_iter().filter(|one| !all.contains(one)).collect(),
+    );
 }
 
 #[test]

@@ -6,8 +6,8 @@
 use crate::clerk::Clerk;
 use crate::protocol::{KvCall, KvEnd, KvOutcome, Op, Request, Server};
 use crate::remote::Remote;
-use labrpc::Host;
 use labrpc::schema::Event;
+use labrpc::{Host, LocalBoxFuture};
 use std::rc::Rc;
 
 pub use crate::patience::{KvError, Patience};
@@ -120,6 +120,16 @@ impl KvClient {
     /// # Errors
     /// Returns a [`KvError`] if the operation fails or times out.
     pub async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
+        self.operate_boxed(call).await
+    }
+
+    /// An async function is compiled into the crate that awaits it. Boxing it here means that the clerk is optimised with
+    /// this crate, and that an edit of the clerk does not rebuild the tests.
+    fn operate_boxed(&mut self, call: KvCall) -> LocalBoxFuture<'_, Result<KvOutcome, KvError>> {
+        Box::pin(self.execute(call))
+    }
+
+    async fn execute(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
         let op = Op { client_id: self.client_id, op_id: self.last_op + 1 };
         let request = Request { op, call };
         request.check_size()?;

@@ -6,17 +6,11 @@
 //! (`RAFTLAB_SEEDS=40 cargo test -p kvserver lab3`). On the same machine, a run of MadRaft's 19 key/value scenarios takes
 //! 69 ms with one public solution and 1,030 ms with another, in the release profile and without linearizability checks.
 
-#![allow(dead_code, unused_imports, reason = "the benchmark uses only part of the lab test harness")]
-
-#[path = "../tests/labs/main.rs"]
-mod labs;
-
-use check::ok;
-use harness::simulate;
+use kvserver_labs::check::ok;
+use kvserver_labs::harness::simulate;
+use kvserver_labs::setup::Setup;
 use labrpc_sim::Options;
-use labs::*;
 use scenario::{Ending, Run};
-use setup::Setup;
 use std::time::Instant;
 
 /// The number of operations per client.

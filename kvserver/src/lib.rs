@@ -22,6 +22,7 @@ extern crate labrpc;
 mod alone;
 mod coordinator;
 mod deprecated;
+pub mod handlers;
 mod limits;
 mod live_machine;
 mod machine;

@@ -31,7 +31,23 @@ pub struct End<Req, Resp> {
 
 enum Link<Req, Resp> {
     Wire(Rc<dyn Wire>, PhantomData<fn(Req) -> Resp>),
-    Tcp(tcp::Connection<Req, Resp>),
+    Tcp(Rc<dyn TcpLink<Req, Resp>>),
+}
+
+/// A TCP connection. As a trait object, its code is compiled only into the programs that create one, and does not enlarge
+/// the future of a simulated call.
+trait TcpLink<Req, Resp> {
+    fn call<'a>(&'a self, request: Packet<&'a Req>) -> LocalBoxFuture<'a, Result<Packet<Resp>, RpcError>>;
+}
+
+impl<Req, Resp> TcpLink<Req, Resp> for tcp::Connection<Req, Resp>
+where
+    Req: Serialize + RequestName + 'static,
+    Resp: DeserializeOwned + 'static,
+{
+    fn call<'a>(&'a self, request: Packet<&'a Req>) -> LocalBoxFuture<'a, Result<Packet<Resp>, RpcError>> {
+        Box::pin(async move { self.send(&request).await })
+    }
 }
 
 impl<Req, Resp> End<Req, Resp>
@@ -51,7 +67,7 @@ where
         last: Rc<dyn Fn() -> Option<Stamp>>,
         connection: tcp::Connection<Req, Resp>,
     ) -> Self {
-        End { me, last, link: Link::Tcp(connection) }
+        End { me, last, link: Link::Tcp(Rc::new(connection)) }
     }
 
     /// Makes a call with a stamp chosen by the caller, and returns the response together with its stamp.
@@ -79,7 +95,7 @@ where
                 Ok((response.stamp, body))
             }
             Link::Tcp(connection) => {
-                let response = connection.send(&Packet { from, stamp, body: request }).await?;
+                let response = connection.call(Packet { from, stamp, body: request }).await?;
                 Ok((response.stamp, response.body))
             }
         }

@@ -52,7 +52,7 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
 
 /// Builds the test programs. Returns the one that supports exploration and scripts, and its presets.
 pub(crate) fn build_explorer() -> Result<(Binary, Vec<PresetLine>), CliError> {
-    for program in Workspace::current()?.build()? {
+    for program in Workspace::current()?.build(&["lab2".to_owned()])? {
         let presets = program.presets()?;
         if !presets.is_empty() {
             return Ok((program, presets));

@@ -9,7 +9,7 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The folders containing code that affects runs and verdicts.
-const CODE_DIRS: [&str; 12] = [
+const CODE_DIRS: [&str; 15] = [
     "kvclient/src/",
     "kvserver/src/",
     "kvserver/tests/labs/",
@@ -17,10 +17,13 @@ const CODE_DIRS: [&str; 12] = [
     "labrpc/sim/src/",
     "labrpc/tokio/src/",
     "labrpc/types/src/",
+    "labs/monitors/src/",
     "labs/scenario/src/",
+    "raft/explore/src/",
     "raft/src/",
     "raft/tests/labs/",
     "tracecheck/src/",
+    "tracecheck/judge/src/",
     "tracecheck/schema/src/",
 ];
 /// The parts of these folders that are not used in simulated runs.
@@ -29,8 +32,15 @@ const EXCLUDED: [&str; 4] =
 
 /// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
 /// only meaningful for this code.
-const KIT_DIRS: [&str; 5] =
-    ["kvserver/tests/labs/", "labrpc/src/", "labrpc/sim/src/", "labs/scenario/src/", "raft/tests/labs/"];
+const KIT_DIRS: [&str; 7] = [
+    "kvserver/tests/labs/",
+    "labrpc/src/",
+    "labrpc/sim/src/",
+    "labs/monitors/src/",
+    "labs/scenario/src/",
+    "raft/explore/src/",
+    "raft/tests/labs/",
+];
 
 /// Returns the hash of all code that affects a run, in hexadecimal.
 ///

@@ -111,7 +111,10 @@ fn print_note(sentence: &str) {
 fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Option<String>), CliError> {
     if arguments.release {
         let workspace = Workspace::current()?;
-        return Ok((run::list_suites(workspace.build_release()?)?, shrink::kit_fingerprint(&workspace)));
+        return Ok((
+            run::list_suites(workspace.build_release(std::slice::from_ref(test))?)?,
+            shrink::kit_fingerprint(&workspace),
+        ));
     }
     shrink::suites(arguments.binary.as_deref(), std::slice::from_ref(test))
 }

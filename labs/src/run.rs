@@ -23,7 +23,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     };
     let workspace = Workspace::current()?;
     check_labs(&workspace, &arguments.labs)?;
-    let mut suites = suites(&workspace)?;
+    let mut suites = suites(&workspace, &arguments.labs)?;
     let mut cores = Vec::new();
     for suite in suites.iter_mut().filter(|suite| arguments.apart && suite.has_any(&arguments.labs)) {
         let (binary, its_cores) = suite.binary.isolated()?;
@@ -67,7 +67,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 
 /// Runs these labs with the default seeds, and saves the results without printing them.
 pub(crate) fn run_quietly(workspace: &Workspace, labs: &[String]) -> Result<(), CliError> {
-    let suites = suites(workspace)?;
+    let suites = suites(workspace, labs)?;
     let chosen = select(&suites, labs)?;
     let traces = Traces::Failing { hashes: false };
     let request = Request { names: Vec::new(), seeds: Seeds::UpTo(SEEDS), jobs: default_jobs(), traces };
@@ -134,9 +134,9 @@ impl Suite {
     }
 }
 
-/// Builds the test programs of the workspace and lists their scenarios.
-pub fn suites(workspace: &Workspace) -> Result<Vec<Suite>, CliError> {
-    list_suites(workspace.build()?)
+/// Builds the test programs that contain these tests or parts, and lists their scenarios.
+pub fn suites(workspace: &Workspace, tests: &[String]) -> Result<Vec<Suite>, CliError> {
+    list_suites(workspace.build(tests)?)
 }
 
 /// Returns the suite of the test program at `path`.

@@ -16,9 +16,12 @@ pub fn main(command: &str, forwarded: &ForwardedArguments) -> Result<ExitCode, C
         )));
     }
     let mut cargo = workspace.cargo();
+    let manifest = workspace.root.join("Cargo.toml");
     // Relative paths in the arguments refer to the user's current directory.
     cargo.current_dir(std::env::current_dir().unwrap_or(workspace.root));
-    cargo.args(["run", "--quiet", "--package", "starter", "--", command]).args(&forwarded.arguments);
+    // Without `--package`, dependencies get the same features as under `cargo test`, and are not built again.
+    cargo.args(["run", "--quiet", "--bin", "starter", "--manifest-path"]).arg(manifest);
+    cargo.args(["--", command]).args(&forwarded.arguments);
     let status = cargo.status().map_err(cargo_spawn_error)?;
     Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))
 }

@@ -3,12 +3,7 @@
 //!
 //! `cargo bench -p raft --bench bounds`.
 
-#![allow(dead_code, unused_imports, reason = "a benchmark uses only part of the labs' test program")]
-
-#[path = "../tests/labs/main.rs"]
-mod labs;
-
-use labs::*;
+use raft_labs::{check, scenarios};
 use std::collections::BTreeMap;
 
 const SEEDS: u64 = 100;

@@ -3,17 +3,11 @@
 //!
 //! `cargo bench -p raft`. For comparison: MadRaft reports 6.1 ms of CPU time per run of its Raft tests, without rules.
 
-#![allow(dead_code, unused_imports, reason = "a benchmark uses only part of the labs' test program")]
-
-#[path = "../tests/labs/main.rs"]
-mod labs;
-
-use harness::simulate;
 use labrpc_sim::{Link, Options};
-use labs::*;
 use raft::core::Durability;
+use raft_labs::harness::simulate;
+use raft_labs::setup::Setup;
 use scenario::{Ending, Run};
-use setup::Setup;
 use std::time::Instant;
 
 const RUNS: u64 = 50;

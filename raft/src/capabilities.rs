@@ -4,7 +4,8 @@
 //! setting, because a student's server would then fail while it serves requests.
 
 use crate::core::{Config, Core, Durability, Effect, Input, Membership, Role, Saved, Server, Timer};
-use std::collections::{BTreeMap, VecDeque};
+use raftlab_types::sorted::SortedMap;
+use std::collections::VecDeque;
 use std::panic::{catch_unwind, set_hook, take_hook};
 use std::sync::OnceLock;
 
@@ -36,7 +37,7 @@ fn tries(what: fn(Trial) -> bool) -> bool {
 
 /// Three servers on a network that delivers every message.
 struct Trial {
-    cores: BTreeMap<Server, Core>,
+    cores: SortedMap<Server, Core>,
     waiting: VecDeque<(Server, Input)>,
     /// Whether the last read, membership change or leadership transfer succeeded.
     done: bool,
@@ -66,11 +67,11 @@ impl Trial {
             && self.leads(second)
             && self.succeeds(second, Input::Change { id: 0, members: members(&[1, 2]) })
             && self.succeeds(second, Input::Change { id: 0, members: members(&[1, 2, 3]) })
-            && self.cores[&second].membership() == &members(&[1, 2, 3])
+            && self.cores.get(&second).is_some_and(|core| core.membership() == &members(&[1, 2, 3]))
     }
 
     fn leads(&self, server: Server) -> bool {
-        self.cores[&server].state().role == Role::Leader
+        self.cores.get(&server).is_some_and(|core| core.state().role == Role::Leader)
     }
 
     fn succeeds(&mut self, server: Server, input: Input) -> bool {

@@ -20,6 +20,7 @@ use crate::shared::{Caller, Changer, InboxItem, Proposer, Reader, Shared};
 use crate::storage::Store;
 use labrpc::schema::Stamp;
 use labrpc::{Host, LocalBoxFuture};
+use raftlab_types::sorted::SortedMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::io;
@@ -87,7 +88,7 @@ pub(crate) struct Driver {
     observer: Observer,
     release: Release,
     /// The time at which each active timer fires.
-    timers: BTreeMap<Timer, Duration>,
+    timers: SortedMap<Timer, Duration>,
     /// The next wake-up, which is no later than the earliest timer.
     alarm: Option<(Duration, LocalBoxFuture<'static, ()>)>,
     store: Box<dyn Store>,
@@ -98,10 +99,10 @@ pub(crate) struct Driver {
     proposals: BTreeMap<u64, Proposer>,
     group: GroupCommit,
     reads: BTreeMap<u64, Reader>,
-    changes: BTreeMap<u64, Changer>,
+    changes: SortedMap<u64, Changer>,
     /// The ID of the next call, proposal, read or change.
     next_id: u64,
-    peers: BTreeMap<Server, Peer>,
+    peers: SortedMap<Server, Peer>,
     durability: Durability,
     deliver: Deliver,
     shared: Rc<Shared>,
@@ -113,7 +114,7 @@ impl Driver {
     pub(crate) fn start(
         host: Rc<dyn Host>,
         me: Server,
-        peers: BTreeMap<Server, RaftEnd>,
+        peers: Vec<(Server, RaftEnd)>,
         start: Start,
         deliver: Deliver,
     ) -> Rc<Shared> {
@@ -131,7 +132,7 @@ impl Driver {
             effects: Vec::new(),
             observer,
             release: Release::default(),
-            timers: BTreeMap::new(),
+            timers: SortedMap::default(),
             alarm: None,
             store,
             sync: None,
@@ -140,7 +141,7 @@ impl Driver {
             proposals: BTreeMap::new(),
             group: GroupCommit::default(),
             reads: BTreeMap::new(),
-            changes: BTreeMap::new(),
+            changes: SortedMap::default(),
             next_id: 0,
             peers,
             durability,
@@ -421,8 +422,8 @@ impl Driver {
     /// immediately.
     fn fire_timers(&mut self, cx: &mut Context<'_>) -> bool {
         let now = self.host.now();
-        let due = self.timers.iter().filter(|(_, at)| **at <= now).min_by_key(|(_, at)| **at);
-        if let Some((&timer, _)) = due {
+        let due = self.timers.iter().filter(|(_, at)| *at <= now).min_by_key(|(_, at)| *at);
+        if let Some(&(timer, _)) = due {
             self.timers.remove(&timer);
             self.step(Input::Timer(timer), None);
             return true;

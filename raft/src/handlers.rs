@@ -1,12 +1,13 @@
 //! Handles a call from another server, from its arrival to the reply.
 
 use crate::core::{
-    AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, TimeoutArgs, TimeoutReply, VoteArgs,
-    VoteReply,
+    AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, Server, TimeoutArgs, TimeoutReply,
+    VoteArgs, VoteReply,
 };
 use crate::rpc::RaftRpc;
 use crate::shared::{InboxItem, Shared};
-use labrpc::{allow_delayed_reply, incoming, refuse, reply_with_stamp};
+use labrpc::schema::Stamp;
+use labrpc::{Handler, ServiceHandler, allow_delayed_reply, incoming, refuse, reply_with_stamp};
 use std::io::ErrorKind;
 use std::rc::Rc;
 use tarpc::context::Context;
@@ -17,6 +18,12 @@ use tokio::sync::oneshot;
 pub struct RaftService(pub(crate) Rc<Shared>);
 
 impl RaftService {
+    /// Returns the handler for a simulated network. `last` returns the stamp of the server's last record.
+    pub fn into_handler(self, me: Server, last: Rc<dyn Fn() -> Option<Stamp>>) -> Rc<dyn Handler> {
+        // Created here, its code is optimised with this crate. The tests are not optimised.
+        Rc::new(ServiceHandler::new(me.into(), last, self.serve()))
+    }
+
     /// Queues the request in the driver's inbox and waits for the reply.
     async fn ask(&self, req: Req) -> Rep {
         let incoming = incoming();

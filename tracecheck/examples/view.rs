@@ -38,7 +38,7 @@ const MEASURE_SCRIPT: &str = "(async () => {
 })()";
 
 fn main() {
-    let Some(mut browser) = Browser::start("measuring pages") else { return };
+    let mut browser = Browser::start();
     println!(
         "                                      ms until   ms between frames: median, 95th percentile, \
         maximum"

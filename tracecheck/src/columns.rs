@@ -3,11 +3,12 @@
 //! Lines have the requested width, except that each column is at least eight characters wide. Colour is never the only
 //! cue: annotated rows start with `>`.
 
-use crate::cells;
 use crate::phrase::phrase_within;
 use owo_colors::{AnsiColors, OwoColorize};
 use std::collections::BTreeMap;
-use tracecheck_schema::{Event, Node, Record, Stamp};
+pub use tracecheck_judge::cells::wrap;
+use tracecheck_judge::placement::{Placement, placement};
+use tracecheck_schema::{Node, Record, Stamp};
 
 /// Formatting options for columns.
 #[derive(Clone, Debug)]
@@ -33,30 +34,6 @@ impl Default for ColumnOptions {
 const MARGIN: usize = 10;
 /// The minimum width of a column.
 const MIN_COLUMN_WIDTH: usize = 8;
-
-/// The position of a record in the table.
-pub(crate) enum Placement {
-    Column(Node),
-    /// Across all columns.
-    Row,
-}
-
-pub(crate) fn placement(record: &Record) -> Placement {
-    match (&record.event, record.at.node) {
-        // A fault is shown in the affected server's column; a link fault is shown in the sender's column.
-        (Event::Crash { server_id } | Event::Pause { server_id } | Event::Resume { server_id }, _) => {
-            Placement::Column((*server_id).into())
-        }
-        (Event::Cut { from, .. } | Event::Heal { from, .. } | Event::Lost { from, .. }, _) => {
-            Placement::Column((*from).into())
-        }
-        (Event::Printed { by: node @ (Node::Server(_) | Node::Client(_)), .. }, _) => {
-            Placement::Column(*node)
-        }
-        (_, Node::Run | Node::Net) => Placement::Row,
-        (_, node) => Placement::Column(node),
-    }
-}
 
 /// Formats records as columns of text, in the given order.
 pub fn columns(records: &[&Record], options: &ColumnOptions) -> String {
@@ -189,35 +166,4 @@ pub(crate) fn format_seconds(t_ns: u64) -> String {
 fn push_line(out: &mut String, line: &str) {
     out.push_str(line.trim_end());
     out.push('\n');
-}
-
-/// Wraps text at spaces into lines of at most `width` terminal cells. Words are broken only if they are longer than a
-/// line.
-pub fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    let mut room = 0;
-    for mut word in text.split_whitespace() {
-        let size = cells::width(word);
-        let fits = room > size && !lines.is_empty();
-        if let Some(line) = lines.last_mut().filter(|_| fits) {
-            line.push(' ');
-            line.push_str(word);
-            room -= size + 1;
-            continue;
-        }
-        while !word.is_empty() {
-            let (mut part, mut rest) = cells::split(word, width);
-            if part.is_empty() {
-                // The next character is wider than the line.
-                (part, rest) = word.split_at(word.chars().next().map_or(0, char::len_utf8));
-            }
-            room = width.saturating_sub(cells::width(part));
-            lines.push(part.to_owned());
-            word = rest;
-        }
-    }
-    if lines.is_empty() {
-        lines.push(String::new());
-    }
-    lines
 }

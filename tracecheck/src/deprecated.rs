@@ -2,15 +2,11 @@
 
 #![allow(missing_docs, deprecated, reason = "each item names its replacement")]
 
-use crate::linear::{History, HistoryError};
 use crate::stats::{Gap, Stats};
-use tracecheck_schema::{KvOutcome, Record};
+use tracecheck_schema::Record;
 
 #[deprecated(note = "use `LocatedViolation`")]
 pub type Found = crate::LocatedViolation;
-
-#[deprecated(note = "use `StampError`")]
-pub type Oddity = crate::order::StampError;
 
 #[deprecated(note = "use `MAX_LINE_BYTES`")]
 pub const LONGEST: usize = crate::read::MAX_LINE_BYTES;
@@ -21,19 +17,6 @@ pub const LOOK: &str = crate::view::page::THEME_CSS;
 #[deprecated(note = "use `is_from_real_cluster`")]
 pub fn is_of_real_cluster(record: &Record) -> bool {
     crate::is_from_real_cluster(record)
-}
-
-#[doc(hidden)]
-impl History {
-    #[deprecated(note = "use `set_initial_value`")]
-    pub fn begin_with(&mut self, value: &str) {
-        self.set_initial_value(value)
-    }
-
-    #[deprecated(note = "use `complete`")]
-    pub fn give(&mut self, client: u64, op: u64, outcome: &KvOutcome, at: u64) -> Result<(), HistoryError> {
-        self.complete(client, op, outcome, at)
-    }
 }
 
 #[doc(hidden)]

@@ -1,7 +1,7 @@
 //! Formats a violation for the user: what happened, the rule, what should have happened, and the witnesses in columns.
 
+use crate::Violation;
 use crate::columns::{ColumnOptions, columns, wrap};
-use crate::verdict::Violation;
 use owo_colors::OwoColorize;
 use std::fmt::Write;
 use tracecheck_schema::{Record, Stamp};

@@ -1,6 +1,6 @@
 //! A short phrase for each event, for tables and columns.
 
-use crate::wording::{ellipsize, escape_control, server_or_none, timer_name};
+use tracecheck_judge::wording::{ellipsize, escape_control, server_or_none, timer_name};
 use tracecheck_schema::{
     EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus,
 };

@@ -4,12 +4,12 @@
 //! Each log entry appears once, when its group first executes it. A table with a column for each server would repeat it
 //! for every replica, and would not fit on a screen.
 
+use crate::Witness;
 use crate::columns::{format_seconds, wrap};
-use crate::context::shards::{EntryKind, Shards, Transition, find};
 use crate::phrase::{format_shards, phrase};
-use crate::rule::Witness;
-use crate::wording::{ellipsize, escape_control};
 use std::collections::BTreeMap;
+use tracecheck_judge::shards::{EntryKind, Shards, Transition, find};
+use tracecheck_judge::wording::{ellipsize, escape_control};
 use tracecheck_schema::{
     Event, GroupId, KvOutcome, Node, Record, SHARDS, Shard, ShardStatus, Stamp, shard_of,
 };

@@ -12,6 +12,6 @@ mod otlp;
 mod rules;
 mod schema;
 mod script;
+mod sorted;
 mod stats;
 mod text;
-mod view;

@@ -173,7 +173,7 @@ fn every_example_violates_its_rule_and_no_other() {
     for info in rules() {
         let text = violating_trace(info.id).text();
         if std::env::var_os("UPDATE_EXAMPLES").is_some() {
-            let path = format!("{}/src/rules/examples/{}.jsonl", env!("CARGO_MANIFEST_DIR"), info.id);
+            let path = format!("{}/judge/src/rules/examples/{}.jsonl", env!("CARGO_MANIFEST_DIR"), info.id);
             std::fs::write(&path, &text).expect("the example can be written");
             continue;
         }

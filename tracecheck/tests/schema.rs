@@ -225,3 +225,29 @@ fn digests_cover_keys_and_values() {
     let bytes = [&1u64.to_le_bytes()[..], b"x", &2u64.to_le_bytes()[..], b"ab"].concat();
     assert_eq!(digest(&[("x", "ab")]), xxhash_rust::xxh3::xxh3_64(&bytes));
 }
+
+#[test]
+fn the_fields_of_a_body_are_checked() {
+    let read = |body: &str| {
+        let head = r#""node":"s1","inc":1,"seq":1,"t_ns":0,"trace":"ntrace","action":"Told""#;
+        read_line(&format!(r#"{{{head},"body":{body}}}"#), false).map_err(|error| error.to_string())
+    };
+    let expected = read(r#"{"from":"s2","joined":true,"coordTerm":null}"#);
+    assert!(expected.is_ok(), "{expected:?}");
+    for body in [r#"{"joined":true,"from":"s2"}"#, r#"{ "fr\u006fm" : "s2" , "joined" : true }"#] {
+        assert_eq!(read(body), expected, "{body}");
+    }
+    for (body, message) in [
+        (r#"{"from":"s2"}"#, "missing field `joined`"),
+        (
+            r#"{"from":"s2","joined":true,"coord_term":1}"#,
+            "unknown field `coord_term`, expected `from`, `joined`, `coordTerm`",
+        ),
+        (r#"{"from":"s2","from":"s3","joined":true}"#, "duplicate field `from`"),
+        (r#"{"from":"s2","joined":true,"coordTerm":"1"}"#, "invalid field `coordTerm`: invalid type: string"),
+        ("7", "expected an object with the fields of an event"),
+    ] {
+        let error = read(body).expect_err(body);
+        assert!(error.starts_with("not a trace record: ") && error.contains(message), "{body}: {error}");
+    }
+}

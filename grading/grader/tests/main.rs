@@ -6,7 +6,6 @@ mod intake;
 mod people;
 mod printing;
 mod regrade;
-mod sandbox;
 mod selftest;
 mod staff;
 mod time_budget;

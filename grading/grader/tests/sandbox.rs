@@ -1,5 +1,4 @@
 //! Tests of `grader::sandbox`: a test program attempts what a student's program must not do.
-#![cfg(target_os = "linux")]
 
 use grader::runner::submission::start_judge;
 use grader::runner::toolchain::Toolchain;
@@ -7,27 +6,21 @@ use grader::runner::workshop::{Product, Workshop};
 use grader::sandbox::doctor::examine;
 use grader::sandbox::{Job, Level, LimitKind, Limits, Outcome, Purpose, Sandbox};
 use labs::targets::Binary;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use testkit::wait_until;
 
 const GRADE: &str = env!("CARGO_BIN_EXE_grade");
 
-/// Returns the sandboxes that work on this machine. Tests for the others are skipped with a message.
-fn available_sandboxes() -> Vec<Sandbox> {
-    let here = |level| match Sandbox::at(level) {
-        Ok(sandbox) => Some(sandbox),
-        Err(why) => {
-            assert!(std::env::var_os("RAFTLAB_SANDBOX").is_none_or(|value| value != "required"), "{why}");
-            // Bypasses the test runner, which hides the output of passing tests.
-            let _ = writeln!(std::io::stderr(), "NOT TESTED: the sandbox `{level}`. {why}");
-            None
-        }
-    };
-    [Level::Full, Level::Contained].into_iter().filter_map(here).collect()
+/// Returns both sandboxes.
+fn sandboxes() -> [Sandbox; 2] {
+    [Level::Full, Level::Contained].map(|level| {
+        Sandbox::at(level).unwrap_or_else(|error| testkit::missing(format!("no sandbox `{level}`: {error}")))
+    })
 }
 
 /// Returns the command for the test program, with its own folder.
@@ -52,19 +45,8 @@ fn folder() -> (tempfile::TempDir, Vec<PathBuf>) {
     (folder, vec![path])
 }
 
-fn wait_for(what: &str, mut there: impl FnMut() -> bool) {
-    for _ in 0..500 {
-        if there() {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    panic!("after five seconds, {what}");
-}
-
-#[test]
-fn every_protection_works() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn every_protection_works() {
+    for sandbox in sandboxes() {
         let fallen: Vec<_> = examine(&sandbox)
             .expect("the attempts can be prepared")
             .into_iter()
@@ -76,8 +58,7 @@ fn every_protection_works() {
 
 /// Some kernels accept each system call under a second number, which a deny list of the regular numbers does not cover.
 #[cfg(target_arch = "x86_64")]
-#[test]
-fn the_x32_interface_is_blocked() {
+pub(crate) fn the_x32_interface_is_blocked() {
     const PROGRAM: &str = "
         extern \"C\" { fn syscall(number: i64, ...) -> i64; }
         fn main() {
@@ -93,7 +74,7 @@ fn the_x32_interface_is_blocked() {
         .status()
         .expect("the command starts");
     assert!(rustc.success());
-    for sandbox in available_sandboxes() {
+    for sandbox in sandboxes() {
         // `getpid`, `kill`, and the x32-specific number for `ptrace`.
         for call in ["39", "62", "521"] {
             let work = Job {
@@ -111,9 +92,8 @@ fn the_x32_interface_is_blocked() {
 }
 
 /// In labs 1 and 3, the student's service is linked into the judge.
-#[test]
-fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
+    for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let workshop = Workshop::acquire(&own[0], &sandbox).expect("the folder is writable");
         let program = Binary::at(GRADE.into(), own[0].clone());
@@ -126,9 +106,8 @@ fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
 }
 
 /// Submissions are built inside the course tree, whose cargo configuration defines aliases.
-#[test]
-fn cargo_ignores_the_configuration_of_parent_folders() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
+    for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let (place, settings) = (own[0].join("place"), own[0].join(".cargo"));
         let tree = place.join("tree");
@@ -149,8 +128,7 @@ fn cargo_ignores_the_configuration_of_parent_folders() {
 }
 
 /// An attempt that fails even without isolation would prove nothing.
-#[test]
-fn without_isolation_attempts_succeed_and_limits_apply() {
+pub(crate) fn without_isolation_attempts_succeed_and_limits_apply() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let findings = examine(&sandbox).expect("the attempts can be prepared");
     let is_limit = |what: &str| {
@@ -169,36 +147,34 @@ fn without_isolation_attempts_succeed_and_limits_apply() {
     assert!(limits.iter().all(|one| one.works), "{limits:#?}");
 }
 
-#[test]
-fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn a_server_in_the_sandbox_accepts_connections_in_its_folder() {
+    for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let socket = own[0].join("socket");
         let mut server = attempt(&sandbox, &own, Limits::RUN, &["serve", socket.to_str().expect("UTF-8")]);
         let mut server = server.spawn().expect("the command starts");
         for _ in 0..3 {
             let mut said = String::new();
-            wait_for("the server did not start", || {
+            wait_until("the server has started", || {
                 UnixStream::connect(&socket).is_ok_and(|mut stream| stream.read_to_string(&mut said).is_ok())
             });
             assert_eq!(said, "hello");
         }
         server.kill().expect("the process is running");
         server.wait().expect("the process has exited");
-        wait_for("the server is still listening", || UnixStream::connect(&socket).is_err());
+        wait_until("the server has stopped listening", || UnixStream::connect(&socket).is_err());
     }
 }
 
-#[test]
-fn killing_the_watcher_kills_the_program() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn killing_the_watcher_kills_the_program() {
+    for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let (early, late) = (own[0].join("early"), own[0].join("late"));
         let texts = [&early, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
         let mut command =
             attempt(&sandbox, &own, Limits::RUN, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
-        wait_for("the program did not start", || early.exists());
+        wait_until("the program has started", || early.exists());
         watcher.kill().expect("the process is running");
         watcher.wait().expect("the process has exited");
         std::thread::sleep(Duration::from_secs(1));
@@ -208,9 +184,8 @@ fn killing_the_watcher_kills_the_program() {
 
 /// Here the watcher's parent is a shell instead of the grader that created the command, as if the grader had been
 /// killed.
-#[test]
-fn a_program_is_killed_when_its_grader_is_gone() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn a_program_is_killed_when_its_grader_is_gone() {
+    for sandbox in sandboxes() {
         let command = attempt(&sandbox, &[], Limits::RUN, &["wait", "60000"]);
         let mut orphan = Command::new("/bin/sh");
         orphan.args(["-c", "\"$@\"; exit $?", "sh"]).arg(command.get_program()).args(command.get_args());
@@ -219,8 +194,7 @@ fn a_program_is_killed_when_its_grader_is_gone() {
     }
 }
 
-#[test]
-fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
+pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let end = |script: &str| {
         let work = Job {
@@ -240,9 +214,8 @@ fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     assert_eq!(end("sleep 5").0, Outcome::Exceeded(LimitKind::Time));
 }
 
-#[test]
-fn a_missing_program_is_reported_as_not_started() {
-    for sandbox in available_sandboxes() {
+pub(crate) fn a_missing_program_is_reported_as_not_started() {
+    for sandbox in sandboxes() {
         let work = Job {
             program: "/bin/nobody-has-this".as_ref(),
             directory: "/".as_ref(),
@@ -258,14 +231,13 @@ fn a_missing_program_is_reported_as_not_started() {
 }
 
 /// Root runs students' programs as another user.
-#[test]
-fn an_inaccessible_program_is_reported_with_a_fix() {
+pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
     let (_kept, closed) = folder();
     let program = closed[0].join("program");
     std::fs::copy("/bin/true", &program).expect("the folder is writable");
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700))
         .expect("the test owns the file");
-    for sandbox in available_sandboxes() {
+    for sandbox in sandboxes() {
         let work = Job {
             program: &program,
             directory: "/".as_ref(),
@@ -284,8 +256,7 @@ fn an_inaccessible_program_is_reported_with_a_fix() {
 }
 
 /// Student code can reference any file on the machine at compile time.
-#[test]
-fn the_compiler_works_but_cannot_read_files_outside() {
+pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
     let said = |command: &mut Command| {
         String::from_utf8_lossy(&command.output().expect("the command starts").stdout).trim().to_owned()
     };
@@ -293,7 +264,7 @@ fn the_compiler_works_but_cannot_read_files_outside() {
     let (_other, outside) = folder();
     let secret = outside[0].join("secret");
     std::fs::write(&secret, "the hidden tests").expect("the folder is writable");
-    for sandbox in available_sandboxes() {
+    for sandbox in sandboxes() {
         let (_kept, own) = folder();
         let compile = |code: &str| {
             std::fs::write(own[0].join("main.rs"), code).expect("the folder is writable");

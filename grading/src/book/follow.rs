@@ -14,7 +14,7 @@ use std::process::{Command, ExitCode, Stdio};
 const NEW_FILE_PREFIX: &str = "New file `";
 
 /// A setting that differs from the course's own, so that Cargo keeps separate build artifacts for the copy.
-const PROFILE: [(&str, &str); 1] = [("CARGO_PROFILE_DEV_DEBUG", "false")];
+const PROFILE: [(&str, &str); 1] = [("CARGO_PROFILE_DEV_DEBUG", "line-directives-only")];
 
 /// An instruction on the page.
 #[derive(Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// Files whose messages appear only if the kit itself is wrong, because rules detect the same problem earlier.
-pub const KIT_ONLY: [&str; 2] = ["raft/tests/labs/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
+pub const KIT_ONLY: [&str; 2] = ["labs/monitors/src/raft/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
 /// Maximum number of characters that a single message placeholder can match.
 const MAX_PLACEHOLDER_CHARS: usize = 250;
 
@@ -44,7 +44,9 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
 /// Returns an error if a source file is not valid Rust.
 pub fn untriggered_messages(files: &Files, reports: &[String]) -> Result<(usize, Vec<String>), String> {
     let (mut count, mut unmet) = (0, Vec::new());
-    let scenarios = |path: &str| path.contains("/tests/labs/") && path.ends_with(".rs");
+    let scenarios = |path: &str| {
+        (path.contains("/tests/labs/") || path.starts_with("labs/monitors/")) && path.ends_with(".rs")
+    };
     for (path, source) in files.iter().filter(|(path, _)| scenarios(path) && !KIT_ONLY.contains(&&***path)) {
         let source: TokenStream = String::from_utf8_lossy(source)
             .parse()

@@ -127,6 +127,10 @@ fn there_are_no_module_cycles() {
     let workspace: toml_edit::DocumentMut = workspace.parse().expect("cargo parses it, too");
     let members = workspace["workspace"]["members"].as_array().expect("it has members");
     for name in members.iter().filter_map(toml_edit::Value::as_str) {
+        // The graded tests have no `src` folder, and their scenarios refer to each other.
+        if name.ends_with("tests/labs") {
+            continue;
+        }
         let found = find_cycles(module_dependencies(&root.join(name).join("src")));
         assert!(
             found.is_empty(),

@@ -1,15 +1,9 @@
-//! Checks that the source check rejects no legitimate code: the reference, variants, mutants, and solutions written for
-//! an earlier release.
+//! Checks that the source check rejects no legitimate code: the reference, variants and mutants.
 
 use grading::edit::Edit;
 use labs::forbidden::find_forbidden;
-use labs::student_files::{PATH, StudentFiles};
+use labs::student_files::StudentFiles;
 use serde::Deserialize;
-use std::io::Write;
-use std::process::Command;
-
-/// The first release; students' solutions build on it.
-const FIRST_RELEASE: &str = "1a2b497";
 
 fn rejections(of: &str, path: &str, text: &str) -> Vec<String> {
     find_forbidden(path, text).iter().map(|one| format!("{of}: {path}:{one}")).collect()
@@ -44,33 +38,5 @@ fn no_solution_or_planted_bug_is_rejected() {
         }
     }
     assert!(pieces > 200, "only {pieces} fragments");
-    assert!(found.is_empty(), "{found:#?}");
-}
-
-#[test]
-fn no_released_solution_is_rejected() {
-    let show = |path: &str| {
-        let mut git = Command::new("git");
-        let output = git
-            .args(["show", &format!("{FIRST_RELEASE}:{path}")])
-            .current_dir(crate::root())
-            .output()
-            .ok()?;
-        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
-    };
-    let Some(list) = show(PATH) else {
-        // Bypasses the test runner, which hides the output of passing tests.
-        let _ = writeln!(
-            std::io::stderr(),
-            "NOT TESTED: this checkout does not contain commit {FIRST_RELEASE}. Run `git fetch --unshallow`"
-        );
-        return;
-    };
-    let list = StudentFiles::parse(&list).expect("the list is readable");
-    let found: Vec<String> = list
-        .files()
-        .into_iter()
-        .flat_map(|path| rejections(FIRST_RELEASE, path, &show(path).expect("a listed file was released")))
-        .collect();
     assert!(found.is_empty(), "{found:#?}");
 }

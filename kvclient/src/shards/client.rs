@@ -9,8 +9,8 @@ use crate::clerk::Clerk;
 use crate::patience::{KvError, Patience};
 use crate::protocol::{KvCall, KvOutcome, Op, Request, SERVICE};
 use crate::remote::Remote;
-use labrpc::Host;
 use labrpc::schema::Event;
+use labrpc::{Host, LocalBoxFuture};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -83,6 +83,15 @@ impl ShardClient {
     /// # Errors
     /// Returns a [`KvError`] if the operation is too large or times out.
     pub async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
+        self.operate_boxed(call).await
+    }
+
+    /// Compiles the router into this crate, for the same reasons as the clerk.
+    fn operate_boxed(&mut self, call: KvCall) -> LocalBoxFuture<'_, Result<KvOutcome, KvError>> {
+        Box::pin(self.execute(call))
+    }
+
+    async fn execute(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
         let op = Op { op_id: self.last.op_id + 1, ..self.last };
         let request = Request { op, call };
         request.check_size()?;

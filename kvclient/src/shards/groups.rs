@@ -4,6 +4,7 @@ use super::protocol::{GROUP_SERVICE, GroupRpcRequest, GroupRpcResponse, variant_
 use super::{Command, GroupId, Network, Reply};
 use crate::protocol::Server;
 use crate::remote::until;
+use labrpc::LocalBoxFuture;
 use labrpc::schema::Event;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -43,7 +44,12 @@ impl Groups {
         None
     }
 
-    async fn call(&self, server: Server, command: &Command) -> Option<Reply> {
+    /// Compiles the call into this crate, which is optimised, and not into the tests that await the controller.
+    fn call<'a>(&'a self, server: Server, command: &'a Command) -> LocalBoxFuture<'a, Option<Reply>> {
+        Box::pin(self.send_once(server, command))
+    }
+
+    async fn send_once(&self, server: Server, command: &Command) -> Option<Reply> {
         let (host, shard) = (&self.network.host, command.shard);
         let what = variant_name(&command.step);
         let stamp = host.recorder().record(Event::ShardSend { to: server.into(), shard, what }, None, None);

@@ -5,6 +5,7 @@ use super::{Change, Controller, Layout, Network};
 use crate::protocol::SERVICE;
 use crate::remote::until;
 use crate::{KvClient, Patience};
+use labrpc::LocalBoxFuture;
 use labrpc::schema::{Event, Node};
 use std::time::Duration;
 
@@ -30,6 +31,15 @@ impl ConfigStore {
 
     /// Returns the stored layout. It may have changed again by the time the caller sees it.
     pub async fn load(&self) -> Layout {
+        self.load_boxed().await
+    }
+
+    /// Compiles the call into this crate, which is optimised, and not into the tests that await the controller.
+    fn load_boxed(&self) -> LocalBoxFuture<'_, Layout> {
+        Box::pin(self.load_with_retries())
+    }
+
+    async fn load_with_retries(&self) -> Layout {
         let host = &self.network.host;
         let end = self.network.connect(self.network.directory.store, LAYOUT_SERVICE);
         loop {

@@ -5,7 +5,7 @@ use kvclient::protocol::{KvOutcome, Refusal, Response};
 use scenario::{Expectation, ScenarioResult, unmet};
 
 /// Returns the result of an operation that was expected to succeed.
-pub(crate) fn ok<T>(what: &str, result: Result<T, KvError>) -> Result<T, Expectation> {
+pub fn ok<T>(what: &str, result: Result<T, KvError>) -> Result<T, Expectation> {
     result.map_err(|why| {
         unmet(
             "the course's design",

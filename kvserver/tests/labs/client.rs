@@ -10,7 +10,7 @@ use raft::core::Server;
 use std::rc::Rc;
 
 /// A client and its host.
-pub(crate) struct Client {
+pub struct Client {
     pub(crate) host: Rc<dyn Host>,
     sim: Sim,
     client: KvClient,
@@ -35,11 +35,11 @@ impl Client {
         self.host.recorder().node()
     }
 
-    pub(crate) async fn get(&mut self, key: &str) -> Result<String, KvError> {
+    pub async fn get(&mut self, key: &str) -> Result<String, KvError> {
         self.sim.on(self.node(), self.client.get(key)).await
     }
 
-    pub(crate) async fn put(&mut self, key: &str, value: &str) -> Result<(), KvError> {
+    pub async fn put(&mut self, key: &str, value: &str) -> Result<(), KvError> {
         self.sim.on(self.node(), self.client.put(key, value)).await
     }
 
@@ -59,7 +59,7 @@ impl Client {
         self.sim.on(self.node(), self.client.operate(call)).await
     }
 
-    pub(crate) fn stop(self) {
+    pub fn stop(self) {
         self.sim.on_sync(self.node(), || self.client.stop());
     }
 }

@@ -2,18 +2,16 @@
 
 use crate::client::{Client, connect};
 use crate::setup::Setup;
-use crate::snapshot_history::SnapshotHistory;
-use crate::unanswered::Unanswered;
 use kvclient::Patience;
 use kvclient::protocol::{
-    KvCall, KvOutcome, KvRpc, KvRpcRequest, KvRpcResponse, Op, Request, Response, SERVICE, Status,
+    KvCall, KvOutcome, KvRpcRequest, KvRpcResponse, Op, Request, Response, SERVICE, Status,
 };
-use kvclient::remote::{Recorded, Remote};
-use kvserver::{KvServer, PeerEnds};
-use labrpc::schema::{Event, KvKind, Node, Record, Stamp};
-use labrpc::{End, Host, Served};
+use kvclient::remote::Remote;
+use kvserver::{KvServer, PeerEnds, handlers};
+use labrpc::schema::{Event, Node, Stamp};
+use labrpc::{End, Host};
 use labrpc_sim::{Link, Sim};
-use raft::RaftRpc;
+use monitors::kv::Counts;
 use raft::core::{Role, Server};
 use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::cell::{Cell, RefCell};
@@ -29,46 +27,13 @@ const RAFT: &str = "raft";
 
 /// The servers of a scenario. Clones are handles to the same cluster.
 #[derive(Clone)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     pub(crate) sim: Sim,
     setup: Rc<Setup>,
     running: Rc<RefCell<BTreeMap<Server, KvServer>>>,
     clients: Rc<Cell<u32>>,
     helper: Rc<dyn Host>,
     pub(crate) counts: Counts,
-}
-
-/// Counters that are updated during the run.
-#[derive(Clone, Default)]
-pub(crate) struct Counts {
-    /// The number of times each operation was forwarded.
-    pub(crate) forwards: Rc<RefCell<BTreeMap<Op, u64>>>,
-    /// The server that received the most recent client request.
-    pub(crate) last_target: Rc<Cell<Option<Server>>>,
-    /// The servers that a client has recorded as unavailable or available again.
-    pub(crate) unavailable: Rc<RefCell<Vec<Server>>>,
-    pub(crate) available: Rc<RefCell<Vec<Server>>>,
-    /// The number of snapshots that services passed to Raft.
-    pub(crate) snapshots: Rc<Cell<u64>>,
-    pub(crate) snapshot_history: Rc<RefCell<SnapshotHistory>>,
-    pub(crate) unanswered: Rc<RefCell<Unanswered>>,
-}
-
-impl Counts {
-    pub(crate) fn count(&self, record: &Record) {
-        self.unanswered.borrow_mut().observe(record);
-        self.snapshot_history.borrow_mut().observe(record);
-        match &record.event {
-            Event::KvSend { kind: KvKind::Forward, op, .. } => {
-                *self.forwards.borrow_mut().entry(*op).or_default() += 1;
-            }
-            Event::KvSend { kind: KvKind::Request, to, .. } => self.last_target.set(to.server()),
-            Event::Unavailable { server_id } => self.unavailable.borrow_mut().push(*server_id),
-            Event::Available { server_id } => self.available.borrow_mut().push(*server_id),
-            Event::SnapshotTaken { .. } => self.snapshots.set(self.snapshots.get() + 1),
-            _ => {}
-        }
-    }
 }
 
 impl Cluster {
@@ -101,10 +66,8 @@ impl Cluster {
         let server = self.sim.on_sync(me.into(), start);
         let server =
             server.expect("the lab's configuration is valid, and the disk contains what the server wrote");
-        let raft = Served::new(me.into(), last.clone(), server.raft().service().serve());
-        self.sim.serve(me.into(), RAFT, Rc::new(raft));
-        let recorded = Recorded::new(host, server.clone());
-        self.sim.serve(me.into(), SERVICE, Rc::new(Served::new(me.into(), last, recorded.serve())));
+        self.sim.serve(me.into(), RAFT, server.raft().service().into_handler(me, last));
+        self.sim.serve(me.into(), SERVICE, handlers::replicated(&host, server.clone()));
         self.running.borrow_mut().insert(me, server);
     }
 
@@ -118,11 +81,11 @@ impl Cluster {
         self.running.borrow().get(&server).filter(|_| self.sim.is_up(server.into())).cloned()
     }
 
-    pub(crate) fn all(&self) -> Vec<Server> {
+    pub fn all(&self) -> Vec<Server> {
         self.setup.all()
     }
 
-    pub(crate) fn others(&self, but: &[Server]) -> Vec<Server> {
+    pub fn others(&self, but: &[Server]) -> Vec<Server> {
         self.all().into_iter().filter(|server| !but.contains(server)).collect()
     }
 
@@ -166,7 +129,7 @@ impl Cluster {
     }
 
     /// Waits until these servers agree on one of them as the coordinator.
-    pub(crate) async fn await_coordinator(&self, among: &[Server]) -> Result<Server, Expectation> {
+    pub async fn await_coordinator(&self, among: &[Server]) -> Result<Server, Expectation> {
         for _ in 0..5_000 / POLL_MS {
             if let Some(coordinator) = self.agreed_coordinator(among) {
                 return Ok(coordinator);
@@ -203,7 +166,7 @@ impl Cluster {
 
     /// Acts as the run's controller: polls the servers until all of them have joined and know of a coordinator, then
     /// records that the system is ready.
-    pub(crate) async fn await_ready(&self) -> ScenarioResult {
+    pub async fn await_ready(&self) -> ScenarioResult {
         let recorder = self.sim.controller();
         let mut told = BTreeSet::new();
         let end = self.sim.now() + Duration::from_secs(10);
@@ -256,7 +219,7 @@ impl Cluster {
     // ---- Clients -------------------------------------------------------------------------------------
 
     /// Starts the next client. `first` is the first server in its list.
-    pub(crate) fn client(&self, first: Server) -> Client {
+    pub fn client(&self, first: Server) -> Client {
         self.client_with(first, Patience::default())
     }
 

@@ -1,28 +1,30 @@
 //! Runs scenarios in a simulated world and judges their traces.
 
-use crate::cluster::{Cluster, Counts};
+use crate::cluster::Cluster;
 use crate::lone::LoneWorld;
 use crate::setup::Setup;
+use monitors::kv::Counts;
 use raft::core::Durability;
-use scenario::{Run, ScenarioResult};
+use scenario::{Run, ScenarioFuture, ScenarioResult};
 use std::future::Future;
 
 /// Runs a scenario on a cluster of replicated servers.
-pub(crate) fn simulate<F, T>(seed: u64, setup: Setup, main: F) -> Run
+pub fn simulate<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Cluster) -> T + 'static,
-    T: Future<Output = ScenarioResult>,
+    T: Future<Output = ScenarioResult> + 'static,
 {
+    simulate_boxed(seed, setup, Box::new(|cluster| Box::pin(main(cluster))))
+}
+
+fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>) -> Run {
     let setting = setup.setting(seed, Durability::Real, &[]);
     let counts = Counts::default();
     let counting = counts.clone();
     scenario::judged(
         setting,
         move |record| counting.count(record),
-        move |sim| {
-            let cluster = Cluster::start(sim, setup, counts);
-            async move { main(cluster).await }
-        },
+        move |sim| main(Cluster::start(sim, setup, counts)),
     )
 }
 
@@ -31,7 +33,7 @@ where
 pub(crate) fn simulate_lone<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(LoneWorld) -> T + 'static,
-    T: Future<Output = ScenarioResult>,
+    T: Future<Output = ScenarioResult> + 'static,
 {
     let setting = setup.setting(seed, Durability::Assumed, &["K4"]);
     let Counts { unanswered, .. } = Counts::default();
@@ -39,9 +41,6 @@ where
     scenario::judged(
         setting,
         move |record| observer.borrow_mut().observe(record),
-        move |sim| {
-            let lone = LoneWorld::start(sim, unanswered);
-            async move { main(lone).await }
-        },
+        move |sim| main(LoneWorld::start(sim, unanswered)),
     )
 }

@@ -135,8 +135,13 @@ async fn for_each_crash_point(
 
 /// Randomly chooses which sectors survive a torn write.
 fn random_sectors(chance: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
-    let mut kept = BTreeMap::new();
-    move |byte| *kept.entry(byte / 512).or_insert_with(|| chance.chance(500))
+    let (mut kept, mut last) = (BTreeMap::new(), (usize::MAX, false));
+    move |byte| {
+        if last.0 != byte / 512 {
+            last = (byte / 512, *kept.entry(byte / 512).or_insert_with(|| chance.chance(500)));
+        }
+        last.1
+    }
 }
 
 fn used_before(seed: u64) -> Run {

@@ -10,7 +10,6 @@ mod gate;
 mod lab6a;
 mod lab6b;
 mod lab6c;
-mod observer;
 mod script;
 mod world;
 

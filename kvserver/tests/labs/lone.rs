@@ -1,7 +1,6 @@
 //! The simulated single server of lab 1, and its clients.
 
 use crate::client::Client;
-use crate::unanswered::Unanswered;
 use kvclient::Patience;
 use kvclient::protocol::{KvOutcome, KvRpc, Refusal, Request, Response, SERVICE, Status};
 use kvclient::remote::{Handlers, Recorded};
@@ -9,6 +8,7 @@ use kvserver::LoneServer;
 use labrpc::schema::{Event, Node, Stamp};
 use labrpc::{Host, Served};
 use labrpc_sim::{Link, Sim};
+use monitors::kv::Unanswered;
 use raft::core::Server;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -32,7 +32,7 @@ impl LoneWorld {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
         let lone = LoneWorld { sim, host, server, clients: Rc::default(), unanswered };
-        lone.set_handlers(lone.server.clone());
+        lone.sim.serve(SERVER.into(), SERVICE, kvserver::handlers::lone(&lone.host, lone.server.clone()));
         lone
     }
 

@@ -8,24 +8,26 @@ use scenario::Setting;
 
 /// The initial configuration of a scenario.
 #[derive(Clone, Debug)]
-pub(crate) struct Setup {
+pub struct Setup {
     /// The scenario's name.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// The number of servers: s1, s2, ….
-    pub(crate) servers: u8,
+    pub servers: u8,
     /// The initial behaviour of all links, including those of clients.
-    pub(crate) link: Link,
-    pub(crate) options: Options,
-    pub(crate) limits: Limits,
+    pub link: Link,
+    /// The options of the simulation.
+    pub options: Options,
+    /// The limits of each server.
+    pub limits: Limits,
     /// The maximum number of snapshot bytes per message.
-    pub(crate) max_chunk: usize,
+    pub max_chunk: usize,
     /// A non-voting server that the test simulates.
-    pub(crate) scripted: Option<Server>,
+    pub scripted: Option<Server>,
 }
 
 impl Setup {
     /// Creates a setup with empty disks and reliable links.
-    pub(crate) fn new(name: &'static str, servers: u8) -> Self {
+    pub fn new(name: &'static str, servers: u8) -> Self {
         Setup {
             name,
             servers,

@@ -3,10 +3,10 @@
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::lone::LoneWorld;
-use crate::unanswered::Unanswered;
 use kvclient::Patience;
 use kvclient::protocol::{KvCall, KvOutcome};
 use labrpc_sim::{Sim, Stream};
+use monitors::kv::Unanswered;
 use scenario::{ScenarioResult, unmet};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

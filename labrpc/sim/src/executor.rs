@@ -12,9 +12,10 @@ use crate::incarnation::Incarnation;
 use crate::{location, turn};
 use labrpc::LocalBoxFuture;
 use labrpc::schema::Node;
+use raftlab_types::sorted::SortedMap;
 use std::backtrace::Backtrace;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
@@ -30,7 +31,7 @@ struct Task {
 pub(crate) struct Executor {
     tasks: RefCell<Slots>,
     ready: Arc<ReadyQueue>,
-    paused: RefCell<BTreeSet<Node>>,
+    paused: RefCell<SortedMap<Node, ()>>,
     /// Tasks of paused nodes that were woken, in order.
     woken_while_paused: RefCell<Vec<TaskId>>,
 }
@@ -135,7 +136,7 @@ impl Executor {
             let mut tasks = self.tasks.borrow_mut();
             let Some(task) = tasks.get(id) else { continue };
             let node = task.owner.node;
-            if self.paused.borrow().contains(&node) {
+            if self.paused.borrow().contains_key(&node) {
                 // The task stays marked as queued, so that it is stored only once.
                 self.woken_while_paused.borrow_mut().push(id);
                 continue;
@@ -149,12 +150,12 @@ impl Executor {
 
     /// Stops running a node's tasks until [`Executor::resume`]. Returns false if it was already paused.
     pub(crate) fn pause(&self, node: Node) -> bool {
-        self.paused.borrow_mut().insert(node)
+        self.paused.borrow_mut().insert(node, ()).is_none()
     }
 
     /// Resumes a paused node's tasks. Returns false if it was not paused.
     pub(crate) fn resume(&self, node: Node) -> bool {
-        if !self.paused.borrow_mut().remove(&node) {
+        if self.paused.borrow_mut().remove(&node).is_none() {
             return false;
         }
         // Tasks of nodes that are still paused return to this list at their next turn.
@@ -224,10 +225,10 @@ impl Executor {
     }
 
     /// Returns the number of tasks per node.
-    pub(crate) fn tasks_by_node(&self) -> BTreeMap<Node, usize> {
-        let mut counts = BTreeMap::new();
+    pub(crate) fn tasks_by_node(&self) -> SortedMap<Node, usize> {
+        let mut counts = SortedMap::default();
         for task in self.tasks.borrow().slots.iter().flatten() {
-            *counts.entry(task.owner.node).or_insert(0) += 1;
+            *counts.get_or_insert_with(task.owner.node, || 0) += 1;
         }
         counts
     }

@@ -1,8 +1,8 @@
 //! Links: what can happen to a message in one direction between two nodes.
 
 use labrpc::schema::Node;
+use raftlab_types::sorted::SortedMap;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// Milliseconds of virtual time.
@@ -89,17 +89,17 @@ impl Default for Link {
 #[derive(Default)]
 pub(crate) struct Links {
     /// Links with custom settings; all others use `default`.
-    changed: RefCell<BTreeMap<(Node, Node), Link>>,
+    changed: RefCell<SortedMap<(Node, Node), Link>>,
     default: RefCell<Link>,
     /// When each direction will finish sending its queued messages; used only if `bytes_per_s` is set.
-    busy_until: RefCell<BTreeMap<(Node, Node), u64>>,
+    busy_until: RefCell<SortedMap<(Node, Node), u64>>,
 }
 
 impl Links {
     /// Changes the link from one node to another, in this direction only.
     pub(crate) fn change(&self, from: Node, to: Node, change: impl FnOnce(&mut Link)) {
         let mut links = self.changed.borrow_mut();
-        change(links.entry((from, to)).or_insert_with(|| self.default.borrow().clone()));
+        change(links.get_or_insert_with((from, to), || self.default.borrow().clone()));
     }
 
     /// Applies these settings to every link. Links that are cut stay cut.
@@ -123,7 +123,7 @@ impl Links {
     pub(crate) fn enqueue(&self, from: Node, to: Node, bytes: usize, now: u64) -> u64 {
         let Some(rate) = self.read(from, to, |link| link.bytes_per_s) else { return 0 };
         let mut busy = self.busy_until.borrow_mut();
-        let until = busy.entry((from, to)).or_default();
+        let until = busy.get_or_default((from, to));
         *until = now.max(*until) + bytes as u64 * 1_000_000_000 / rate.max(1);
         *until - now
     }

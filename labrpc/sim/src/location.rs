@@ -1,7 +1,7 @@
 //! Finds the location in the student's own code where something happened.
 
+use raftlab_types::sorted::SortedMap;
 use std::backtrace::Backtrace;
-use std::collections::BTreeSet;
 use std::panic::Location;
 use std::path::PathBuf;
 use std::sync::{LazyLock, OnceLock};
@@ -64,8 +64,8 @@ pub fn find_functions(backtrace: &Backtrace) -> Vec<String> {
     } else {
         own.truncate(1);
     }
-    let names: BTreeSet<String> = own.into_iter().map(|frame| frame.function).collect();
-    names.into_iter().collect()
+    let names: SortedMap<String, ()> = own.into_iter().map(|frame| (frame.function, ())).collect();
+    names.iter().map(|(name, ())| name.clone()).collect()
 }
 
 /// Returns whether the file, as named by the compiler, is in the workspace and not part of the kit.

@@ -8,8 +8,8 @@ use crate::plan::FaultCounter;
 use crate::random::Stream;
 use labrpc::schema::{Event, Kind, Node};
 use labrpc::{LocalBoxFuture, Packet, Recorder, Wire};
+use raftlab_types::sorted::SortedMap;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::ops::RangeInclusive;
@@ -41,7 +41,7 @@ pub(crate) struct Network {
     random: RefCell<Stream>,
     counters: RefCell<Counters>,
     /// The requests that each node has sent to each service.
-    sent: RefCell<BTreeMap<(Node, &'static str), Counters>>,
+    sent: RefCell<SortedMap<(Node, &'static str), Counters>>,
 }
 
 impl Network {
@@ -88,7 +88,7 @@ impl Network {
         if let Some(sender) = request_of {
             counters.rpcs += 1;
             let mut sent = self.sent.borrow_mut();
-            let sent = sent.entry(sender).or_default();
+            let sent = sent.get_or_default(sender);
             sent.rpcs += 1;
             sent.bytes += bytes as u64;
         }

@@ -9,8 +9,8 @@ use crate::random::Stream;
 use crate::trace::Trace;
 use labrpc::schema::{Event, Node};
 use labrpc::{Handler, Host, Recorder};
+use raftlab_types::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(crate) struct Nodes {
@@ -22,7 +22,7 @@ pub(crate) struct Nodes {
     trace: Rc<Trace>,
     /// Records crashes.
     recorder: Recorder,
-    states: RefCell<BTreeMap<Node, NodeState>>,
+    states: RefCell<SortedMap<Node, NodeState>>,
     /// Whether any dead incarnation still has tasks to drop.
     dead_tasks: Cell<bool>,
     /// An unsupported tokio call made by a node or by the test, if any.
@@ -35,7 +35,7 @@ pub(crate) struct Nodes {
 pub(crate) struct NodeState {
     pub(crate) incarnation: Incarnation,
     pub(crate) recorder: Recorder,
-    handlers: BTreeMap<&'static str, Rc<dyn Handler>>,
+    handlers: SortedMap<&'static str, Rc<dyn Handler>>,
     pub(crate) disk: Rc<SimDisk>,
     tokio: Rc<TokioNode>,
 }
@@ -81,7 +81,7 @@ impl Nodes {
         let state = NodeState {
             incarnation: incarnation.clone(),
             recorder: recorder.clone(),
-            handlers: BTreeMap::new(),
+            handlers: SortedMap::default(),
             disk: disk.clone(),
             tokio: Rc::new(TokioNode::new(runtime.clone(), self.seed, self.refused.clone())),
         };
@@ -158,10 +158,14 @@ impl Nodes {
     }
 
     /// Returns the handler for calls to `service` at this node, if the node is running and provides the service.
-    pub(crate) fn handler(&self, node: Node, service: &str) -> Option<(Incarnation, Rc<dyn Handler>)> {
+    pub(crate) fn handler(
+        &self,
+        node: Node,
+        service: &'static str,
+    ) -> Option<(Incarnation, Rc<dyn Handler>)> {
         let states = self.states.borrow();
         let state = states.get(&node).filter(|state| state.incarnation.is_alive())?;
-        Some((state.incarnation.clone(), state.handlers.get(service)?.clone()))
+        Some((state.incarnation.clone(), state.handlers.get(&service)?.clone()))
     }
 
     /// Returns the implementation of tokio's functions for this node's code.

@@ -3,8 +3,8 @@
 use crate::clock::Clock;
 use labrpc::Sink;
 use labrpc::schema::{Node, Record, Stamp};
+use raftlab_types::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Called with each record as it is created. Returns true to stop the run.
@@ -103,20 +103,24 @@ impl Sink for Trace {
 /// implementations cross-check each other.
 #[derive(Default)]
 pub(crate) struct Clocks {
-    latest: BTreeMap<Node, BTreeMap<Node, u64>>,
-    of: BTreeMap<Stamp, BTreeMap<Node, u64>>,
+    latest: SortedMap<Node, SortedMap<Node, u64>>,
+    of: SortedMap<Node, SortedMap<Stamp, SortedMap<Node, u64>>>,
 }
 
 impl Clocks {
     /// Returns the clock of a new record.
     pub(crate) fn tick(&mut self, at: Stamp, cause: Option<Stamp>) -> Vec<(Node, u64)> {
         let mut clock = self.latest.remove(&at.node).unwrap_or_default();
-        *clock.entry(at.node).or_insert(0) += 1;
-        for (node, count) in cause.and_then(|cause| self.of.get(&cause)).into_iter().flatten() {
-            let own = clock.entry(*node).or_insert(0);
+        *clock.get_or_insert_with(at.node, || 0) += 1;
+        for (node, count) in cause
+            .and_then(|cause| self.of.get(&cause.node)?.get(&cause))
+            .into_iter()
+            .flat_map(SortedMap::iter)
+        {
+            let own = clock.get_or_insert_with(*node, || 0);
             *own = (*own).max(*count);
         }
-        self.of.insert(at, clock.clone());
+        self.of.get_or_default(at.node).insert(at, clock.clone());
         let written = clock.iter().map(|(node, count)| (*node, *count)).collect();
         self.latest.insert(at.node, clock);
         written

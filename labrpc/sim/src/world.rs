@@ -214,9 +214,10 @@ impl World {
     }
 
     fn deadlock(&self) -> Abort {
-        let tasks = self.executor.tasks_by_node().into_iter();
+        let tasks = self.executor.tasks_by_node();
         let waiting: Vec<String> = tasks
-            .map(|(node, tasks)| match node {
+            .iter()
+            .map(|&(node, tasks)| match node {
                 Node::Run => "the test".to_owned(),
                 node if tasks == 1 => format!("{node} (1 task)"),
                 node => format!("{node} ({tasks} tasks)"),

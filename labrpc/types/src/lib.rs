@@ -6,6 +6,7 @@
 mod kv;
 mod raft;
 mod shards;
+pub mod sorted;
 
 pub use kv::{KvCall, KvOutcome, Op, client_ids};
 pub use raft::{Durability, Index, ParseServerError, Role, Server, Term, Timer};

@@ -8,17 +8,17 @@ use tokio::sync::watch;
 
 /// The network conditions in one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Conditions {
+pub struct Conditions {
     /// No message arrives.
-    pub(crate) cut: bool,
+    pub cut: bool,
     /// Minimum delay of all messages.
-    pub(crate) delay: Duration,
+    pub delay: Duration,
     /// Maximum additional random delay.
-    pub(crate) jitter: Duration,
+    pub jitter: Duration,
     /// Number of packets lost per 1,000.
-    pub(crate) lost: u32,
+    pub lost: u32,
     /// Bandwidth in bytes per second; 0 means unlimited.
-    pub(crate) bytes_per_second: u32,
+    pub bytes_per_second: u32,
 }
 
 impl Conditions {

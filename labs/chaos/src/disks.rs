@@ -90,7 +90,7 @@ fn remove_old_groups() {
 /// # Errors
 /// Returns an error if the user is not root, or if mounts would be visible to other processes. In that case, the caller
 /// must not mount anything.
-pub(crate) fn unshare_mounts() -> io::Result<()> {
+pub fn unshare_mounts() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(&["--make-rprivate", "/"])
 }
@@ -105,11 +105,11 @@ fn mount(arguments: &[&str]) -> io::Result<()> {
 }
 
 /// A small file system.
-pub(crate) struct SmallDisk(PathBuf);
+pub struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     /// Mounts a small file system on this folder. [`unshare_mounts`] must have been called first.
-    pub(crate) fn new(folder: &Path) -> io::Result<SmallDisk> {
+    pub fn new(folder: &Path) -> io::Result<SmallDisk> {
         fs::create_dir_all(folder)?;
         let path = folder.to_str().ok_or_else(|| io::Error::other("the folder's name is not valid UTF-8"))?;
         mount(&["-t", "tmpfs", "-o", &format!("size={SMALL_DISK_SIZE}"), "raftlab-chaos", path])?;
@@ -121,7 +121,7 @@ impl SmallDisk {
     }
 
     /// Uses up all remaining space.
-    pub(crate) fn fill(&self) -> io::Result<()> {
+    pub fn fill(&self) -> io::Result<()> {
         let (mut ballast, piece) = (File::create(self.ballast())?, vec![0; 64 << 10]);
         loop {
             match ballast.write(&piece) {
@@ -134,7 +134,7 @@ impl SmallDisk {
     }
 
     /// Frees the space again.
-    pub(crate) fn clear(&self) -> io::Result<()> {
+    pub fn clear(&self) -> io::Result<()> {
         match fs::remove_file(self.ballast()) {
             Err(why) if why.kind() == ErrorKind::NotFound => Ok(()),
             other => other,
@@ -151,32 +151,5 @@ impl Drop for SmallDisk {
         if Command::new("umount").arg(&self.0).status().is_ok_and(|status| status.success()) {
             let _ = fs::remove_dir(&self.0).and_then(|()| fs::rename(&kept, &self.0));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Runs on a separate thread, so that the test binary's other threads keep their usual mounts.
-    #[test]
-    fn a_full_disk_has_space_again_after_it_is_cleared() {
-        let done = std::thread::spawn(|| {
-            if unshare_mounts().is_err() {
-                eprintln!("skipped: only root can mount file systems");
-                return;
-            }
-            let folder = tempfile::tempdir().expect("a folder");
-            let disk = folder.path().join("s1");
-            let small = SmallDisk::new(&disk).expect("it is mounted");
-            small.fill().expect("it can be filled");
-            let full = fs::write(disk.join("more"), vec![1; 1 << 20]).expect_err("the disk is full");
-            assert_eq!(full.kind(), ErrorKind::StorageFull);
-            small.clear().expect("space can be freed");
-            fs::write(disk.join("more"), vec![1; 1 << 20]).expect("there is space again");
-            drop(small);
-            assert_eq!(fs::read(disk.join("more")).expect("it was preserved").len(), 1 << 20);
-        });
-        done.join().expect("no panic");
     }
 }

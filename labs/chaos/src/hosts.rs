@@ -27,7 +27,7 @@ const BURST_BYTES: u32 = 6000;
 
 /// The network namespace of one host.
 #[derive(Clone)]
-pub(crate) struct Host(Arc<File>);
+pub struct Host(Arc<File>);
 
 impl Host {
     fn new() -> io::Result<Host> {
@@ -44,7 +44,7 @@ impl Host {
     }
 
     /// Runs `what` on this host.
-    pub(crate) fn run<T: Send>(&self, what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    pub fn run<T: Send>(&self, what: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
         run_on_new_thread(|| self.enter().and_then(|()| what()))
     }
 

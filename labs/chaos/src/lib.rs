@@ -56,6 +56,10 @@ pub use run::{InjectedFault, Plan};
 pub use support::{check_fault_supported, check_hosts_supported};
 pub use ticks::RunError;
 
+// For the tests that need root.
+#[doc(hidden)]
+pub use {conditions::Conditions, disks::SmallDisk, disks::unshare_mounts, hosts::Host, network::Network};
+
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 

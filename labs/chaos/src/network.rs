@@ -9,9 +9,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::TcpSocket;
 
 /// The network of a run. Dropping it closes everything.
-pub(crate) struct Network {
+pub struct Network {
     /// The address of each server, for clients.
-    pub(crate) servers: Vec<SocketAddr>,
+    pub servers: Vec<SocketAddr>,
     conditions: NetworkConditions,
     between: Topology,
 }
@@ -24,7 +24,7 @@ enum Topology {
 
 impl Network {
     /// Creates a network for `count` servers.
-    pub(crate) fn open(count: usize, hosts: bool, seed: u64) -> io::Result<Network> {
+    pub fn open(count: usize, hosts: bool, seed: u64) -> io::Result<Network> {
         // The clients get an extra slot.
         let conditions = NetworkConditions::new(count + 1);
         if hosts {
@@ -46,7 +46,7 @@ impl Network {
 
     /// Returns the host with this index. The index after the last server is the clients' host. Returns `None` if
     /// everything runs directly on this machine.
-    pub(crate) fn host(&self, number: usize) -> Option<Host> {
+    pub fn host(&self, number: usize) -> Option<Host> {
         match &self.between {
             Topology::Hosts(hosts) => Some(hosts.host(number)),
             Topology::Relays(..) => None,
@@ -54,18 +54,13 @@ impl Network {
     }
 
     /// Applies a fault's network conditions to the given directed links.
-    pub(crate) fn begin(
-        &self,
-        fault: usize,
-        ways: Vec<(usize, usize)>,
-        conditions: Conditions,
-    ) -> io::Result<()> {
+    pub fn begin(&self, fault: usize, ways: Vec<(usize, usize)>, conditions: Conditions) -> io::Result<()> {
         self.conditions.begin(fault, ways, conditions);
         self.apply_conditions()
     }
 
     /// Removes a fault's network conditions everywhere.
-    pub(crate) fn end(&self, fault: usize) -> io::Result<()> {
+    pub fn end(&self, fault: usize) -> io::Result<()> {
         self.conditions.end(fault);
         self.apply_conditions()
     }
@@ -90,29 +85,4 @@ fn reserve_ports(count: usize) -> io::Result<(Vec<SocketAddr>, Vec<TcpSocket>)> 
         sockets.push(socket);
     }
     Ok((addresses, sockets))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::net::{TcpListener, TcpStream};
-    use std::time::Duration;
-
-    #[test]
-    fn hosts_that_are_cut_off_do_not_reach_each_other_until_the_fault_ends() {
-        let network = match Network::open(2, true, 0) {
-            Ok(network) => network,
-            Err(why) => return eprintln!("skipped: separate hosts are not available ({why})"),
-        };
-        let host = |number| network.host(number).expect("a host");
-        let address = network.servers[0];
-        let _listens = host(0).run(|| TcpListener::bind(address)).expect("it has the port to itself");
-        let reach = || host(1).run(|| TcpStream::connect_timeout(&address, Duration::from_millis(500)));
-        reach().expect("the server is reachable");
-        let cut = Conditions { cut: true, ..Conditions::default() };
-        network.begin(1, vec![(0, 1)], cut).expect("rules can be set");
-        reach().expect_err("the answer is lost");
-        network.end(1).expect("rules can be set");
-        reach().expect("the server is reachable again");
-    }
 }

@@ -2,14 +2,14 @@
 //! `cargo kit`.
 //!
 //! This is a separate small program that builds in a second. A cargo alias would either show nothing during the minutes
-//! of a first build, or print two extra lines before every command. An alias can also build only one command at a time;
-//! the next command may need the same dependencies with other features, which would then be built twice.
+//! of a first build, or print two extra lines before every command.
 //!
 //! It has no dependencies.
 
 use std::env;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 /// Subcommands that moved from `cargo grade` to `cargo kit`, and still work under the old name.
@@ -26,24 +26,24 @@ fn main() -> ExitCode {
     let is_quiz = package == "labs" && arguments.next_if(|first| first == "quiz").is_some();
     let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
     let is_hunt = package == "labs" && arguments.next_if(|first| first == "hunt").is_some();
-    // The two commands that students use. Building them together lets them share all crates.
-    let students: &[&str] = &["labs", "tracecheck"];
-    let cluster: &[&str] = &["raftlab-kvserver", "raftlab-kv"];
-    let (program, packages) = match package.to_str() {
-        _ if is_lesson => ("lesson", &["raftlab-lesson", "raftlab-kvserver"][..]),
-        Some("grading") => ("kit", &["grading"][..]),
-        Some("grader") if is_of_kit => ("kit", &["grading"][..]),
-        Some("grader") => ("grade", &["grader"][..]),
+    let cluster: &[&str] = &["kvserver", "kv"];
+    let (program, others) = match package.to_str() {
+        _ if is_lesson => ("lesson", &["kvserver-lesson", "kvserver"][..]),
+        Some("grading") => ("kit", &[][..]),
+        Some("grader") if is_of_kit => ("kit", &[][..]),
+        Some("grader") => ("grade", &[][..]),
         // These commands are used together.
         Some("raftlab-kvserver") => ("kvserver", cluster),
         Some("raftlab-kv") => ("kv", cluster),
-        Some("tracecheck") => ("tracecheck", students),
-        _ if is_chaos => ("chaos", &["chaos", "raftlab-kvserver"][..]),
-        _ if is_quiz => ("quiz", &["quiz"][..]),
-        _ if is_hunt => ("hunt", &["quiz"][..]),
-        _ => ("labs", students),
+        Some("tracecheck") => ("tracecheck", &[][..]),
+        _ if is_chaos => ("chaos", &["kvserver"][..]),
+        _ if is_quiz => ("quiz", &[][..]),
+        _ if is_hunt => ("hunt", &[][..]),
+        // The debugger shows a run with `tracecheck view`.
+        _ if arguments.peek().is_some_and(|first| first == "step") => ("labs", &["tracecheck"][..]),
+        _ => ("labs", &[][..]),
     };
-    match build(packages)
+    match build(program, others)
         .and_then(|built| if built { run(program, arguments) } else { Ok(ExitCode::from(101)) })
     {
         Ok(code) => code,
@@ -54,11 +54,30 @@ fn main() -> ExitCode {
     }
 }
 
-/// Builds the binaries in the given packages. Returns false if the build failed; cargo has already printed the reason.
-fn build(packages: &[&str]) -> io::Result<bool> {
+/// Builds a program, and the `others` that it needs. Returns false if the build failed; cargo has already printed the
+/// reason.
+fn build(program: &str, others: &[&str]) -> io::Result<bool> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--bins", "--color", if io::stderr().is_terminal() { "always" } else { "auto" }]);
-    cargo.args(packages.iter().flat_map(|package| ["--package", package]));
+    cargo.args(["build", "--color", if io::stderr().is_terminal() { "always" } else { "auto" }]);
+    cargo.args([program].iter().chain(others).flat_map(|program| ["--bin", program]));
+    // With the whole workspace selected, dependencies get the same features as under `cargo test`, and are not built
+    // again. Students' first commands select less, because cargo downloads the dependencies of all that is selected.
+    if matches!(program, "labs" | "tracecheck") {
+        cargo.args(["--package", "labs", "--package", "tracecheck"]);
+    } else if let Some(folder) = env::var_os("CARGO_MANIFEST_DIR") {
+        cargo
+            .arg("--manifest-path")
+            .arg(Path::new(&folder).ancestors().nth(2).unwrap_or(Path::new("")).join("Cargo.toml"));
+    }
+    // `cargo run` describes this package in variables. Some build scripts, such as ring's, run again if those change.
+    for (name, _) in env::vars_os() {
+        if name
+            .to_str()
+            .is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+        {
+            cargo.env_remove(name);
+        }
+    }
     let mut child = cargo.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     let said = BufReader::new(child.stderr.take().expect("stderr is piped"));
     for line in said.split(b'\n') {

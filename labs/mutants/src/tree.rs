@@ -19,9 +19,11 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Debug information would take a third of the build time, and is not needed for mutants. This setting also lets Cargo
-/// distinguish mutated packages from the course's.
+/// Debug information would take a third of the build time, and is not needed for mutants.
 const DEBUG: &str = "false";
+/// A setting that has no effect without debug information, but lets Cargo distinguish mutated packages from those of the
+/// course that have none either.
+const DISTINCT: &str = "split-debuginfo='off'";
 
 /// A copy of the workspace. Between builds, its files are identical to the workspace's.
 #[derive(Debug)]
@@ -130,7 +132,9 @@ impl<'a> Tree<'a> {
     /// Returns the packages that differ from the course when the copy contains these texts.
     fn modified_packages(&self, texts: &BTreeMap<String, String>) -> Result<ModifiedPackages, CliError> {
         let differ = self.differing_files.iter().chain(texts.keys()).map(String::as_str);
-        let own = ModifiedPackages::containing(self.files, differ, DEBUG).map_err(CliError::failed)?;
+        let own = ModifiedPackages::containing(self.files, differ, DEBUG)
+            .map_err(CliError::failed)?
+            .with_setting(DISTINCT);
         Ok(if self.quick { own.with_setting("opt-level=0") } else { own })
     }
 

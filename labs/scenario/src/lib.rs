@@ -29,7 +29,9 @@ pub mod last_result;
 pub mod line;
 mod machine;
 mod moment;
+mod no_match;
 mod output;
+mod packages;
 mod panics;
 mod planted_violation;
 mod platform;
@@ -52,6 +54,7 @@ mod trials;
 mod watchdog;
 mod world;
 
+use no_match::NoMatch;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
@@ -59,6 +62,7 @@ pub use labrpc_interpose::{Stuck, total_allocated};
 pub use labrpc_sim::{Abort, Fault, Misuse, Plan};
 pub use line::ExplorationProgress;
 pub use moment::moment as report_moment;
+pub use packages::packages_with_part;
 pub use platform::{PlatformLimits, platform_limits};
 pub use process::{RequestHandler, connect};
 pub use scenario::{Ending, Expectation, Run, Scenario, unmet};
@@ -67,7 +71,7 @@ pub use text::{list, shell_word};
 pub use thread_errors::{StuckThread, run_unsimulated};
 pub use tools::{Exploration, ExplorationOutcome, Explore, Play, Preset, Tools};
 pub use trials::ExtraTest;
-pub use world::{ScenarioResult, Setting, judged};
+pub use world::{ScenarioFuture, ScenarioResult, Setting, judged};
 
 /// The `main` of a test target with `harness = false`.
 ///
@@ -145,6 +149,18 @@ fn run_command_line(scenarios: &[Scenario], others: Vec<ExtraTest>, tools: Optio
         return machine::main(scenarios, tools, rest);
     }
     let arguments = trials::arguments();
+    let names =
+        scenarios.iter().map(|scenario| scenario.name).chain(others.iter().map(|(name, _)| name.as_str()));
+    if let Some(NoMatch { message, is_error }) =
+        trials::unmatched_filter(&arguments, names).and_then(no_match::explain)
+    {
+        eprintln!("{}: {message}", if is_error { "error" } else { "note" });
+        return if is_error {
+            supervisor::FAILURE_EXIT_CODE
+        } else {
+            trials::main(&arguments, &[], Vec::new())
+        };
+    }
     if scenarios.is_empty() || arguments.list {
         return trials::main(&arguments, scenarios, others);
     }

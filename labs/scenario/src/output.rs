@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tracecheck_schema::{Event, Header, Record};
+use tracecheck_schema::{Header, Node};
 
 /// The original standard output, once other output is redirected.
 static RESULTS: OnceLock<File> = OnceLock::new();
@@ -65,13 +65,12 @@ pub(crate) fn is_repeating() -> bool {
     IS_REPEATED.get()
 }
 
-/// If the record is a printed line, forwards it to the supervisor, and echoes it if echoing is enabled.
-pub(crate) fn show(header: &Header, record: &Record) {
-    let Event::Printed { by, line } = &record.event else { return };
+/// Forwards a printed line to the supervisor, and echoes it if echoing is enabled.
+pub(crate) fn show(header: &Header, t_ns: u64, by: Node, line: &str) {
     if is_repeating() {
         return;
     }
-    let (run, seconds) = (&header.run, record.t_ns as f64 / 1e9);
+    let (run, seconds) = (&header.run, t_ns as f64 / 1e9);
     let line = format!("{} {}, {by} at {seconds:.4} s: {line}", run.name, run.seed);
     if SHOW_PRINTS.load(Ordering::Relaxed) {
         // If standard output is closed, there is no reader.

@@ -61,6 +61,16 @@ pub(crate) fn arguments() -> Arguments {
     Arguments::from_iter(std::env::args_os().map(spelled))
 }
 
+/// Returns the filter on the command line if it selects none of these tests.
+pub(crate) fn unmatched_filter<'a>(
+    arguments: &Arguments,
+    mut names: impl Iterator<Item = &'a str>,
+) -> Option<&str> {
+    let filter = arguments.filter.as_deref().filter(|_| !arguments.list)?;
+    let is_selected = |name: &str| if arguments.exact { name == filter } else { name.contains(filter) };
+    (!names.any(is_selected)).then_some(filter)
+}
+
 /// Runs the selected tests.
 pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], others: Vec<ExtraTest>) -> u8 {
     if arguments.nocapture {

@@ -5,9 +5,10 @@ use crate::{guard, output, process, thread_plan, watchdog};
 use labrpc_sim::{Link, Options, Outcome, Sim};
 use std::cell::{Cell, RefCell};
 use std::future::Future;
+use std::pin::Pin;
 use std::rc::Rc;
 use tracecheck::{End, Judge, Violation};
-use tracecheck_schema::{Header, Record};
+use tracecheck_schema::{Event, Header, Record};
 
 /// The result of a scenario's own code. An unmet expectation ends the run.
 pub type ScenarioResult = Result<(), Expectation>;
@@ -35,11 +36,22 @@ thread_local! {
 ///
 /// # Panics
 /// Panics if something outlives its world, which is a bug in the kit.
-pub fn judged<F, T>(setting: Setting, mut count: impl FnMut(&Record) + 'static, main: F) -> Run
+pub fn judged<F, T>(setting: Setting, count: impl FnMut(&Record) + 'static, main: F) -> Run
 where
     F: FnOnce(Sim) -> T + 'static,
-    T: Future<Output = ScenarioResult>,
+    T: Future<Output = ScenarioResult> + 'static,
 {
+    judged_boxed(setting, Box::new(count), Box::new(|sim| Box::pin(main(sim))))
+}
+
+/// A running scenario. Functions that take it, instead of a generic future, are compiled once and not once per scenario.
+pub type ScenarioFuture = Pin<Box<dyn Future<Output = ScenarioResult>>>;
+
+fn judged_boxed(
+    setting: Setting,
+    mut count: Box<dyn FnMut(&Record)>,
+    main: Box<dyn FnOnce(Sim) -> ScenarioFuture>,
+) -> Run {
     let Setting { header, link, options, without } = setting;
     let judge = without.iter().fold(Judge::new(&header), |judge, id| judge.without(id));
     let judge = match REQUIRED_RULES.get() {
@@ -54,10 +66,10 @@ where
     let (watching, found, shown) = (judge.clone(), violation.clone(), header.clone());
     sim.watch(move |record: &Record| {
         count(record);
-        output::show(&shown, record);
-        let Some(violation) = watching.borrow_mut().observe(record) else { return false };
-        found.borrow_mut().get_or_insert(violation);
-        true
+        if let Event::Printed { by, line } = &record.event {
+            output::show(&shown, record.t_ns, *by, line);
+        }
+        Judge::observe_shared(&watching, record, &found)
     });
     let (stuck, its_judge, its_header) = (sim.clone(), judge.clone(), header.clone());
     guard::set_rescue(move || salvage_run(&stuck, &its_judge, its_header));

@@ -27,7 +27,7 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
     let mut found: Vec<Setting> =
         ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"].into_iter().filter_map(variable).take(1).collect();
     let flags_are_set = !found.is_empty();
-    found.extend(["CARGO_BUILD_TARGET", "CARGO_PROFILE_DEV_OPT_LEVEL"].into_iter().filter_map(variable));
+    found.extend(variable("CARGO_BUILD_TARGET"));
     let home = environment("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
     // Cargo's home may be one of the folders above `root`.
@@ -65,18 +65,13 @@ fn settings_in(text: &str) -> Vec<(String, String)> {
     for (name, target) in targets.into_iter().flat_map(|targets| targets.iter()) {
         take(format!("target.{name}.rustflags"), target.get("rustflags"));
     }
-    let profile = file.get("profile").and_then(|profile| profile.get("dev"));
-    take("profile.dev.opt-level".to_owned(), profile.and_then(|dev| dev.get("opt-level")));
     found
 }
 
-/// Returns a string, a number or an array of strings as words separated by spaces.
+/// Returns a string or an array of strings as words separated by spaces.
 fn words(item: &Item) -> Option<String> {
     if let Some(text) = item.as_str() {
         return Some(text.trim().to_owned());
-    }
-    if let Some(number) = item.as_integer() {
-        return Some(number.to_string());
     }
     let list: Vec<&str> = item.as_array()?.iter().filter_map(|value| value.as_str()).collect();
     Some(list.join(" "))
@@ -89,9 +84,6 @@ pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> 
     let has = |wanted: &str| words.iter().any(|word| word.trim_start_matches("-C") == wanted);
     let begins = |wanted: &str| words.iter().any(|word| word.trim_start_matches("-C").starts_with(wanted));
     let off = |name: &str| ["off", "no", "n", "false"].iter().any(|no| has(&format!("{name}={no}")));
-    if setting.name.ends_with("OPT_LEVEL") || setting.name.ends_with("opt-level") {
-        return (setting.value == "0").then_some((false, "so simulations take about eight times as long"));
-    }
     if setting.name.to_lowercase().ends_with("target") {
         return Some((false, "so programs are built for that target and may not run on this machine"));
     }

@@ -153,7 +153,11 @@ fn suites(arguments: &SoakArguments) -> Result<(Vec<Suite>, Sources), CliError> 
     }
     let workspace = Workspace::current()?;
     run::check_labs(&workspace, &arguments.labs)?;
-    let binaries = if arguments.optimized { workspace.build_optimized()? } else { workspace.build()? };
+    let binaries = if arguments.optimized {
+        workspace.build_optimized(&arguments.labs)?
+    } else {
+        workspace.build(&arguments.labs)?
+    };
     Ok((run::list_suites(binaries)?, Sources::from_workspace(&workspace.root)))
 }
 

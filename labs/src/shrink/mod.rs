@@ -48,7 +48,7 @@ pub(crate) fn suites(
     }
     let workspace = Workspace::current()?;
     run::check_labs(&workspace, tests)?;
-    Ok((run::suites(&workspace)?, kit_fingerprint(&workspace)))
+    Ok((run::suites(&workspace, tests)?, kit_fingerprint(&workspace)))
 }
 
 /// Returns the fingerprint of the kit in this workspace; `None` if its files cannot be read.

@@ -323,14 +323,16 @@ impl Shared {
     /// Rebuilds the code whenever it changes.
     fn rebuild_after_edits(&self) {
         let mut sources = Sources::scan(&self.workspace.root);
-        let packages = [self.program().0.directory().to_owned()];
+        // Any of the program's tests identifies its package.
+        let listed = self.program().0.list().unwrap_or_default();
+        let tests: Vec<String> = listed.into_iter().take(1).map(|scenario| scenario.name).collect();
         loop {
             std::thread::sleep(Duration::from_millis(300));
             if !sources.have_changed() {
                 continue;
             }
             sources.settle();
-            let built = build::build(&self.workspace, &packages);
+            let built = build::build(&self.workspace, &tests);
             let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
             code.error = match built {
                 Ok(Ok(mut programs)) => {

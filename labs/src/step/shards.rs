@@ -27,7 +27,7 @@ pub(crate) fn read_script(path: &Path) -> Option<Vec<String>> {
 pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
     let has_lab =
         |program: &Binary| program.list().is_ok_and(|all| all.iter().any(|one| one.name.starts_with("lab6")));
-    workspace.build()?.into_iter().find(has_lab).ok_or_else(|| {
+    workspace.build(&["lab6".to_owned()])?.into_iter().find(has_lab).ok_or_else(|| {
         CliError::usage(
             "this starter does not include lab 6. Run `cargo labs upgrade` once it has been released",
         )

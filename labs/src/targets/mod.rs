@@ -11,6 +11,7 @@ pub use binary::{Binary, Request, Seeds, Termination, Traces, describe_crash};
 pub use isolated::Cores;
 
 use crate::error::CliError;
+use scenario::packages_with_part;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -40,7 +41,14 @@ pub struct Workspace {
 }
 
 fn cargo() -> Command {
-    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // `cargo run` describes its package in variables. Some build scripts, such as ring's, run again if those change.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
+    command
 }
 
 impl Workspace {
@@ -81,7 +89,11 @@ impl Workspace {
     /// # Errors
     /// Returns an error if the workspace has no scenarios.
     pub fn build_command(&self) -> Result<Command, CliError> {
-        let packages = self.packages()?;
+        self.build_command_for_tests(&[])
+    }
+
+    fn build_command_for_tests(&self, tests: &[String]) -> Result<Command, CliError> {
+        let packages = self.packages(tests)?;
         if packages.is_empty() {
             return Err(CliError::usage(
                 "nothing to run: no package in this workspace has a test target named `labs`",
@@ -98,25 +110,29 @@ impl Workspace {
         command
     }
 
-    /// Builds every test program with scenarios. Cargo's own messages go to standard error.
-    pub fn build(&self) -> Result<Vec<Binary>, CliError> {
-        self.build_with(&[])
+    /// Builds the test programs that contain these tests or parts, or all of them if the list is empty. Cargo's own
+    /// messages go to standard error.
+    pub fn build(&self, tests: &[String]) -> Result<Vec<Binary>, CliError> {
+        self.build_with(tests, &[])
     }
 
     /// Builds the test programs with cargo's release profile.
-    pub(crate) fn build_release(&self) -> Result<Vec<Binary>, CliError> {
-        self.build_with(&["--release".to_owned()])
+    pub(crate) fn build_release(&self, tests: &[String]) -> Result<Vec<Binary>, CliError> {
+        self.build_with(tests, &["--release".to_owned()])
     }
 
     /// Builds optimized test programs for long series of runs, keeping the checks that `cargo test` enables. Takes
     /// minutes.
-    pub(crate) fn build_optimized(&self) -> Result<Vec<Binary>, CliError> {
+    pub(crate) fn build_optimized(&self, tests: &[String]) -> Result<Vec<Binary>, CliError> {
         let settings = OPTIMIZED_PROFILE.iter().map(|setting| format!("--config=profile.soak.{setting}"));
-        self.build_with(&std::iter::once("--profile=soak".to_owned()).chain(settings).collect::<Vec<_>>())
+        self.build_with(
+            tests,
+            &std::iter::once("--profile=soak".to_owned()).chain(settings).collect::<Vec<_>>(),
+        )
     }
 
-    fn build_with(&self, arguments: &[String]) -> Result<Vec<Binary>, CliError> {
-        let mut command = self.build_command()?;
+    fn build_with(&self, tests: &[String], arguments: &[String]) -> Result<Vec<Binary>, CliError> {
+        let mut command = self.build_command_for_tests(tests)?;
         let output = command.args(arguments).stderr(Stdio::inherit()).output().map_err(cargo_spawn_error)?;
         if !output.status.success() {
             return Err(CliError::failed(
@@ -126,8 +142,9 @@ impl Workspace {
         Ok(binaries(&String::from_utf8_lossy(&output.stdout)))
     }
 
-    /// Returns the packages that have a test target with scenarios.
-    pub(crate) fn packages(&self) -> Result<Vec<String>, CliError> {
+    /// Returns the packages whose scenarios include these tests or parts. Returns all packages with scenarios if the list
+    /// is empty, or if a test is not found in the sources.
+    pub(crate) fn packages(&self, tests: &[String]) -> Result<Vec<String>, CliError> {
         let mut command = self.cargo();
         command.args(["metadata", "--no-deps", "--format-version", "1"]).stderr(Stdio::inherit());
         let output = command.output().map_err(cargo_spawn_error)?;
@@ -140,6 +157,13 @@ impl Workspace {
         let mut names: Vec<String> =
             with_scenarios.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect();
         names.sort();
+        let owners: Vec<Vec<String>> =
+            tests.iter().map(|test| packages_with_part(&self.root, test)).collect();
+        let is_found =
+            |owners: &Vec<String>| !owners.is_empty() && owners.iter().all(|owner| names.contains(owner));
+        if !tests.is_empty() && owners.iter().all(is_found) {
+            names.retain(|name| owners.iter().any(|owners| owners.contains(name)));
+        }
         Ok(names)
     }
 }

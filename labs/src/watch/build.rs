@@ -3,44 +3,27 @@
 use crate::error::CliError;
 use crate::targets::{Binary, Workspace, binaries, cargo_spawn_error};
 use serde_json::Value;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 /// The maximum number of errors to show after the first, one line each.
 const MAX_SHORT_ERRORS: usize = 8;
 
-/// Builds the test programs of the packages in these directories, or of all packages if there are none. The inner error
-/// contains the condensed compiler errors.
+/// Builds the test programs that contain these tests or parts. The inner error contains the condensed compiler errors.
 pub(crate) fn build(
     workspace: &Workspace,
-    packages: &[PathBuf],
+    tests: &[String],
 ) -> Result<Result<Vec<Binary>, String>, CliError> {
-    let in_package = |package: &PathBuf| {
-        let mut command = workspace.cargo();
-        command.arg("test").current_dir(package);
-        command
-    };
-    let mut commands: Vec<Command> = packages.iter().map(in_package).collect();
-    if commands.is_empty() {
-        let mut command = workspace.cargo();
-        command.arg("test");
-        command.args(workspace.packages()?.into_iter().flat_map(|name| ["--package".to_owned(), name]));
-        commands.push(command);
+    let mut command = workspace.cargo();
+    command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
+    command.args(workspace.packages(tests)?.iter().flat_map(|name| ["--package", name]));
+    let output = command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
+    let messages = String::from_utf8_lossy(&output.stdout);
+    if output.status.success() {
+        return Ok(Ok(binaries(&messages)));
     }
-    let mut built = Vec::new();
-    for mut command in commands {
-        command.args(["--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
-        let output =
-            command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
-        let messages = String::from_utf8_lossy(&output.stdout);
-        if !output.status.success() {
-            let errors = errors(&messages);
-            let said = String::from_utf8_lossy(&output.stderr);
-            return Ok(Err(if errors.is_empty() { said.trim_end().to_owned() } else { errors }));
-        }
-        built.extend(binaries(&messages));
-    }
-    Ok(Ok(built))
+    let errors = errors(&messages);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Ok(Err(if errors.is_empty() { stderr.trim_end().to_owned() } else { errors }))
 }
 
 /// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and one line.

@@ -17,10 +17,9 @@ use crate::layout::paragraph;
 use crate::progress::{Course, Outcome, list};
 use crate::run::{self, Selection};
 use crate::table::Row;
-use crate::targets::{self, Binary, Request, Seeds, Termination, Traces, Workspace, built};
+use crate::targets::{Request, Seeds, Termination, Traces, Workspace};
 use scenario::last_result::SEEDS;
 use scenario::line::{CauseKind, RunLine, RunVerdict};
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 struct Watch {
@@ -28,8 +27,6 @@ struct Watch {
     /// The names or prefixes of the watched tests.
     wanted: Vec<String>,
     sources: Sources,
-    /// The directories of the packages that contain the watched tests; empty if not known before the first build.
-    packages: Vec<PathBuf>,
     /// The previous results.
     results: TestResults,
     /// The test whose report was printed last, and the cause of its failure.
@@ -53,14 +50,8 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     println!("Watching {}. The tests run again on every save. Press Ctrl-C to stop.", wanted.join(" and "));
     println!("The first build may take a minute or two.");
     let sources = Sources::scan(&workspace.root);
-    let has_wanted = |program: &Binary| {
-        let mut scenarios = program.list().unwrap_or_default().into_iter();
-        scenarios.any(|one| wanted.iter().any(|name| one.name.starts_with(name.as_str())))
-    };
-    let programs = built::newest(&workspace, &targets::directory(&workspace.root)).into_iter();
-    let packages = programs.filter(has_wanted).map(|program| program.directory().to_owned()).collect();
     let results = previous_results(&course);
-    let mut watch = Watch { workspace, wanted, sources, packages, results, reported: None };
+    let mut watch = Watch { workspace, wanted, sources, results, reported: None };
     loop {
         if watch.build_and_run()? {
             while !watch.sources.have_changed() {
@@ -86,7 +77,7 @@ fn previous_results(course: &Course) -> TestResults {
 impl Watch {
     /// Builds and runs the tests once. Returns false if a save interrupted them.
     fn build_and_run(&mut self) -> Result<bool, CliError> {
-        let programs = match build::build(&self.workspace, &self.packages)? {
+        let programs = match build::build(&self.workspace, &self.wanted)? {
             Ok(programs) => programs,
             Err(errors) => {
                 println!("\n{errors}\n\nThe code does not compile, so no tests were run.");
@@ -98,7 +89,6 @@ impl Watch {
         }
         let suites = run::list_suites(programs)?;
         let chosen = run::select(&suites, &self.wanted)?;
-        self.packages = chosen.iter().map(|one| one.suite.binary.directory().to_owned()).collect();
         let mut rows = Vec::new();
         for one in &chosen {
             match self.run(one)? {

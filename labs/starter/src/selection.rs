@@ -20,14 +20,10 @@ const COURSE_ONLY: [&str; 10] = [
 ];
 /// The directory that holds a package's graded tests.
 const GRADED_TESTS: &str = "tests/labs/";
-/// (text, replacement) pairs for text in the graded tests that refers to benchmarks or to the kit's own tests, which
+/// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
 /// are in modules named `kit`.
-const REPLACEMENTS: [(&str, &str); 4] = [
-    ("\npub(crate) mod kit;\n", "\n"),
-    ("\nmod kit;\n", "\n"),
-    ("kit::tests()", "Vec::new()"),
-    ("// The benchmarks include this program as a module.\n", ""),
-];
+const REPLACEMENTS: [(&str, &str); 3] =
+    [("\npub(crate) mod kit;\n", "\n"), ("\nmod kit;\n", "\n"), ("kit::tests()", "Vec::new()")];
 
 /// Returns the files that students get, unchanged except for [`REPLACEMENTS`].
 pub(crate) fn select(course: &Files) -> Files {

@@ -1,5 +1,4 @@
 //! Tests the starter on small synthetic workspaces. `check-starter` builds real starters.
 
-mod publish;
 mod regions;
 mod starter;

@@ -1,11 +1,21 @@
 //! Tests the `cargo labs starter` program on a synthetic workspace.
 
+#[allow(dead_code, unused_imports, reason = "shared with the other test program")]
+mod starter;
+
 use crate::starter::workspace;
 use labs::files;
 use labs::git::Git;
 use labs::upgrade::plan::Starter;
 use std::path::Path;
 use std::process::Command;
+
+fn main() -> std::process::ExitCode {
+    testkit::run(testkit::tests![
+        a_starter_is_one_commit_that_can_be_upgraded,
+        invalid_output_directories_are_rejected,
+    ])
+}
 
 /// Returns the exit code, standard output and standard error.
 fn starter(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String) {
@@ -16,12 +26,8 @@ fn starter(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
-#[test]
 fn a_starter_is_one_commit_that_can_be_upgraded() {
-    if Git::at(Path::new(".")).run(&["--version"]).is_err() {
-        eprintln!("skipped: git is not installed");
-        return;
-    }
+    testkit::program("git");
     let (course, place) = (workspace(&[]), tempfile::tempdir().expect("a directory"));
     let commits = ["one", "two"].map(|name| {
         let out = place.path().join(name);
@@ -41,7 +47,6 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
     assert_eq!(commits[0], commits[1], "equal sources give equal commits");
 }
 
-#[test]
 fn invalid_output_directories_are_rejected() {
     let course = workspace(&[("file", "")]);
     for (out, sentence) in [

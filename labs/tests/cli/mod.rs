@@ -155,3 +155,15 @@ fn a_crash_is_reported_with_advice() {
          stack, aborted or called exit"
     );
 }
+
+/// Otherwise `cargo labs run` would build both test programs for one part.
+#[test]
+fn every_part_is_found_in_exactly_one_package() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for part in labs::student_files::StudentFiles::load(&root).expect("the list is valid").parts {
+        let packages = scenario::packages_with_part(&root, &format!("{}_01", part.lab));
+        assert_eq!(packages.len(), 1, "{}: {packages:?}", part.lab);
+    }
+    assert_eq!(scenario::packages_with_part(&root, "lab2"), ["raft"]);
+    assert_eq!(scenario::packages_with_part(&root, "lab6a"), ["kvserver"]);
+}

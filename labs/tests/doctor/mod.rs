@@ -172,8 +172,6 @@ fn flags_are_rated_by_their_effect() {
         let (health, text) = build("RUSTFLAGS", value);
         assert_eq!((health, text.as_str()), (Health::Ok, "RUSTFLAGS: set, but harmless."));
     }
-    assert_eq!(build("CARGO_PROFILE_DEV_OPT_LEVEL", "0").0, Health::Warn);
-    assert_eq!(build("profile.dev.opt-level", "1").0, Health::Ok);
     let (health, text) = build("CARGO_BUILD_TARGET", "wasm32-wasip1");
     assert!(health == Health::Warn && text.contains("unset CARGO_BUILD_TARGET"), "{text}");
     let file = Some(PathBuf::from("course/.cargo/config.toml"));

@@ -20,8 +20,8 @@ fn paths(root: &Path) -> Result<Vec<String>, String> {
     files::read_workspace(root).map(|files| files.into_keys().collect())
 }
 
-#[test]
-fn ignored_files_are_excluded() {
+pub(crate) fn ignored_files_are_excluded() {
+    testkit::program("git");
     let place = workspace();
     Git::at(place.path()).run(&["init", "--quiet"]).expect("a repository");
     assert_eq!(paths(place.path()), Ok(vec![".gitignore".to_owned(), "Cargo.toml".to_owned()]));
@@ -29,16 +29,15 @@ fn ignored_files_are_excluded() {
 
 /// Git refuses to read a repository that is corrupt or owned by another user, so there is no way to tell which files
 /// are ignored.
-#[test]
-fn an_unreadable_checkout_is_an_error() {
+pub(crate) fn an_unreadable_checkout_is_an_error() {
+    testkit::program("git");
     let place = workspace();
     fs::write(place.path().join(".git"), "gitdir: nowhere\n").expect("a file");
     let said = paths(place.path()).expect_err("git cannot read this repository");
     assert!(said.contains("git ls-files failed: fatal: ") && said.contains("nowhere"), "{said}");
 }
 
-#[test]
-fn without_a_repository_all_files_are_included() {
+pub(crate) fn without_a_repository_all_files_are_included() {
     let place = workspace();
     assert_eq!(paths(place.path()).map(|paths| paths.len()), Ok(3));
 }

@@ -106,7 +106,9 @@ fn a_killed_command_can_be_resumed() {
     let mut command = command(&["soak", "lab2a", "--dir", path_text(killed.path())]);
     let mut running = command.stderr(Stdio::null()).spawn().expect("the command starts");
     let lines = || fs::read_to_string(&progress).map_or(0, |text| text.lines().count());
+    let deadline = std::time::Instant::now() + testkit::TIMEOUT;
     while lines() < 6 {
+        assert!(std::time::Instant::now() < deadline, "the command makes no progress");
         std::thread::sleep(Duration::from_millis(2));
         assert!(running.try_wait().expect("a child").is_none(), "it ended before it was killed");
     }

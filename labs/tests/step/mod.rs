@@ -4,25 +4,22 @@
 mod browser;
 
 use browser::Browser;
+use labs::targets::{Binary, Workspace};
 use serde_json::json;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 
-/// Returns the most recently built Raft test program. This test does not build one.
-fn program() -> Option<PathBuf> {
-    let labs = Path::new(env!("CARGO_BIN_EXE_labs"));
-    let built = fs::read_dir(labs.with_file_name("deps")).ok()?.flatten().filter_map(|file| {
-        let sources = file.path();
-        let is_of_raft = sources.extension()? == "d"
-            && sources.file_name()?.to_str()?.starts_with("labs-")
-            && fs::read_to_string(&sources).ok()?.contains("raft/tests/labs/main.rs");
-        let program = sources.with_extension(std::env::consts::EXE_EXTENSION);
-        Some((program.metadata().ok()?.modified().ok()?, program)).filter(|_| is_of_raft)
+/// Returns the test program of Raft. Under `cargo test` it has been built, and cargo only finds it.
+fn program() -> &'static Path {
+    static PROGRAM: LazyLock<Binary> = LazyLock::new(|| {
+        let workspace = Workspace::current().expect("the tests run in the workspace");
+        workspace.build(&["lab2".to_owned()]).expect("the tests of Raft compile").remove(0)
     });
-    built.max().map(|(_, program)| program)
+    PROGRAM.path()
 }
 
 /// Waits until a step has been played.
@@ -34,16 +31,9 @@ struct Step {
 }
 
 impl Step {
-    fn start(arguments: &[&str]) -> Option<Step> {
-        let Some(program) = program() else {
-            let _ = writeln!(
-                std::io::stderr(),
-                "skipped: the test program of Raft has not been built (cargo test -p raft --no-run)"
-            );
-            return None;
-        };
+    fn start(arguments: &[&str]) -> Step {
         let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
-        command.args(["step", "--no-browser", "--binary"]).arg(program).args(arguments);
+        command.args(["step", "--no-browser", "--binary"]).arg(program()).args(arguments);
         command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
         let mut child = command.stdout(Stdio::piped()).spawn().expect("it starts");
         let mut line = String::new();
@@ -52,7 +42,7 @@ impl Step {
             line",
         );
         let url = line.trim().strip_prefix("Your Raft: ").expect("the first line has the address").to_owned();
-        Some(Step { child, url })
+        Step { child, url }
     }
 }
 
@@ -69,10 +59,9 @@ fn click(browser: &mut Browser, step: &str) {
     browser.eval(PLAYED);
 }
 
-#[test]
-fn an_election_can_be_played_and_explained() {
-    let Some(mut browser) = Browser::start("an election controlled by clicks") else { return };
-    let Some(step) = Step::start(&[]) else { return };
+pub(crate) fn an_election_can_be_played_and_explained() {
+    let mut browser = Browser::start();
+    let step = Step::start(&[]);
     browser.open(&step.url);
     assert_eq!(browser.text("#verdict"), "✓ every rule holds");
     // The initial configuration depends on the progress in this workspace.
@@ -113,10 +102,9 @@ fn an_election_can_be_played_and_explained() {
     assert!(shown.contains(&format!("(step {steps})")), "{shown}");
 }
 
-#[test]
-fn an_impossible_step_is_explained_and_not_added() {
-    let Some(mut browser) = Browser::start("an impossible step") else { return };
-    let Some(step) = Step::start(&["figure8"]) else { return };
+pub(crate) fn an_impossible_step_is_explained_and_not_added() {
+    let mut browser = Browser::start();
+    let step = Step::start(&["figure8"]);
     browser.prefer("dark");
     browser.open(&step.url);
     assert_eq!(browser.eval("document.documentElement.dataset.theme"), "dark");
@@ -134,20 +122,18 @@ fn an_impossible_step_is_explained_and_not_added() {
     assert_eq!(browser.eval("session.at").as_u64(), Some(moments - 1));
 }
 
-#[test]
-fn a_scripted_test_needs_no_seed() {
-    let Some(mut browser) = Browser::start("a test that is a script") else { return };
-    let Some(step) = Step::start(&["lab2a_03"]) else { return };
+pub(crate) fn a_scripted_test_needs_no_seed() {
+    let mut browser = Browser::start();
+    let step = Step::start(&["lab2a_03"]);
     browser.open(&step.url);
     assert!(browser.text("#steps").contains("request s2 → s1: vote"), "{}", browser.text("#steps"));
     // The script does not enable logs, but this server has one on its disk.
     assert_eq!(browser.text("[aria-label^=\"Log of s1\"]").split_whitespace().collect::<String>(), "112");
 }
 
-#[test]
-fn a_lost_message_is_sent_again() {
-    let Some(mut browser) = Browser::start("a lost message that is sent again") else { return };
-    let Some(step) = Step::start(&[]) else { return };
+pub(crate) fn a_lost_message_is_sent_again() {
+    let mut browser = Browser::start();
+    let step = Step::start(&[]);
     browser.open(&step.url);
     browser.eval("(async () => { byId('parts').selectedIndex = 1; await byId('parts').onchange({ target: byId('parts') }); })()");
     for line in ["elect s1 with s3", "settle", "propose s1 a"] {
@@ -171,9 +157,8 @@ fn a_lost_message_is_sent_again() {
     assert!(browser.text("[data-key=\"to s3\"]").contains("s1: AppendEntries"));
 }
 
-#[test]
-fn the_next_step_answers_a_question() {
-    let Some(mut browser) = Browser::start("questions about a moment") else { return };
+pub(crate) fn the_next_step_answers_a_question() {
+    let mut browser = Browser::start();
     let choice = |text: &str, why: &str| json!({ "text": text, "why": why });
     let question = json!({
         "head": "servers s1 s2 s3\nreal s1 s2 s3", "steps": ["timeout s1", "deliver s1->s2 prevote", "crash s1"], "t_ns": 2_000_000,
@@ -182,7 +167,7 @@ fn the_next_step_answers_a_question() {
     });
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(file.path(), json!([question, question]).to_string()).expect("the file can be written");
-    let Some(step) = Step::start(&["--questions", &file.path().display().to_string()]) else { return };
+    let step = Step::start(&["--questions", &file.path().display().to_string()]);
     browser.open(&step.url);
     browser.eval(PLAYED);
     // The page shows the moment before the answer, and no later steps.
@@ -214,10 +199,9 @@ fn play(browser: &mut Browser, until: u32) -> String {
     steps.as_str().unwrap_or_default().to_owned()
 }
 
-#[test]
-fn automatic_play_has_the_selected_faults_and_is_reproducible() {
-    let Some(mut browser) = Browser::start("automatic play with faults") else { return };
-    let Some(step) = Step::start(&[]) else { return };
+pub(crate) fn automatic_play_has_the_selected_faults_and_is_reproducible() {
+    let mut browser = Browser::start();
+    let step = Step::start(&[]);
     browser.open(&step.url);
     let choose = |part: u32| {
         format!(
@@ -246,10 +230,9 @@ fn automatic_play_has_the_selected_faults_and_is_reproducible() {
     assert_eq!(browser.eval("byId('crashes').disabled"), true);
 }
 
-#[test]
-fn nothing_is_obscured_on_a_small_screen() {
-    let Some(mut browser) = Browser::start("a small screen") else { return };
-    let Some(step) = Step::start(&["lab4b_03"]) else { return };
+pub(crate) fn nothing_is_obscured_on_a_small_screen() {
+    let mut browser = Browser::start();
+    let step = Step::start(&["lab4b_03"]);
     // The viewport size on a screen that is 768 pixels high.
     browser.size(1366, 640);
     browser.open(&step.url);
@@ -276,9 +259,8 @@ fn nothing_is_obscured_on_a_small_screen() {
     assert_eq!(browser.eval(mark), "\" ✗\"true");
 }
 
-#[test]
-fn requests_with_a_wrong_path_or_host_are_rejected() {
-    let Some(step) = Step::start(&[]) else { return };
+pub(crate) fn requests_with_a_wrong_path_or_host_are_rejected() {
+    let step = Step::start(&[]);
     let (address, path) =
         step.url.trim_start_matches("http://").split_once('/').expect("the URL has an address and a path");
     let ask = |path: &str, host: &str| {

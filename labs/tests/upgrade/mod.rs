@@ -40,8 +40,7 @@ fn changes(plan: &Plan) -> Vec<String> {
     changes.map(|(path, new)| format!("{path}: {}", text(new))).collect()
 }
 
-#[test]
-fn upgrades_change_only_kit_files() {
+pub(crate) fn upgrades_change_only_kit_files() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1"), ("gone.rs", "1")]);
     let here = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
     let new =
@@ -54,8 +53,7 @@ fn upgrades_change_only_kit_files() {
     assert!(changes(&planned).contains(&"a.rs: better stub".to_owned()), "{planned:?}");
 }
 
-#[test]
-fn a_second_upgrade_changes_nothing() {
+pub(crate) fn a_second_upgrade_changes_nothing() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1")]);
     let mut here = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier")]);
     let new = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "2"), ("tests.rs", "1")]);
@@ -73,8 +71,7 @@ fn a_second_upgrade_changes_nothing() {
     assert!(again.changes.is_empty() && again.edited == ["tests.rs"], "{again:?}");
 }
 
-#[test]
-fn solutions_replace_files_only_on_request() {
+pub(crate) fn solutions_replace_files_only_on_request() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("b.rs", "stub")]);
     let new = starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
     for here in [old.clone(), with_edits(&old, &[("a.rs", "mine")])] {
@@ -93,8 +90,7 @@ fn solutions_replace_files_only_on_request() {
     assert_eq!(refused("lab9"), "unknown part `lab9`; known parts: lab2a, lab2b");
 }
 
-#[test]
-fn missing_functions_are_reported() {
+pub(crate) fn missing_functions_are_reported() {
     let old = starter(LIST, &[], &[("a.rs", "pub fn vote() {}")]);
     let here = with_edits(&old, &[("a.rs", "pub fn vote() { mine() }")]);
     let new = starter(LIST, &[], &[("a.rs", "pub fn vote(term: u64) {}")]);
@@ -123,12 +119,8 @@ fn read(directory: &Path, path: &str) -> String {
 }
 
 /// Upgrades a student's single-commit repository to a newer kit that adds the next part.
-#[test]
-fn a_student_gets_the_next_part_in_one_commit() {
-    if Git::at(Path::new(".")).run(&["--version"]).is_err() {
-        eprintln!("skipped: git is not available");
-        return;
-    }
+pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
+    testkit::program("git");
     let place = tempfile::tempdir().expect("a directory");
     let (mine, newer) = (place.path().join("mine"), place.path().join("newer"));
     let old = [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("kit.rs", "1"), ("old/tests.rs", "1")];

@@ -20,6 +20,9 @@ pub struct Membership {
 impl PartialEq for Membership {
     fn eq(&self, other: &Self) -> bool {
         let same = |one: &BTreeSet<Server>, other: &BTreeSet<Server>| {
+            if one.is_empty() || other.is_empty() {
+                return one.len() == other.len();
+            }
             let outline = |set: &BTreeSet<Server>| (set.len(), set.first().copied().zip(set.last().copied()));
             let own @ (count, ends) = outline(one);
             let has_gaps = ends.is_some_and(|(first, last)| usize::from(last.0 - first.0) >= count);

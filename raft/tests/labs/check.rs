@@ -18,7 +18,7 @@ const MIN_TIMEOUT_MS: u64 = 300;
 
 thread_local! {
     /// The measurements of scenarios on this thread, for `cargo bench -p raft`: name, value and limit.
-    pub(crate) static MEASUREMENTS: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
+    pub static MEASUREMENTS: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Records a measured value and its limit.
@@ -51,7 +51,7 @@ impl Cluster {
     }
 
     /// Waits until these servers agree on one of them as the leader.
-    pub(crate) async fn await_leader(
+    pub async fn await_leader(
         &self,
         among: &[Server],
         within_ms: u64,

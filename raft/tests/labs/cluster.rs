@@ -1,19 +1,15 @@
 //! A scenario's servers: a cluster in a simulated world.
 
-use crate::ballots::Ballots;
-use crate::chunks::Chunks;
-use crate::deliveries::Deliveries;
-use crate::heartbeats::Heartbeats;
 use crate::record;
-use crate::rejections::Rejections;
 use crate::setup::Setup;
-use labrpc::schema::{Event, Kind, Node, Record, Says};
-use labrpc::{End, Recorder, Served};
+use labrpc::schema::Node;
+use labrpc::{End, Recorder};
 use labrpc_sim::Sim;
+use monitors::raft::{Deliveries, Tally};
 use raft::core::{Durability, Index, Role, Server, State, Term};
-use raft::{Raft, RaftEnd, RaftRpc, describe};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use raft::{Delivery, Raft, RaftEnd, describe};
+use raftlab_types::sorted::SortedMap;
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,12 +18,12 @@ pub(crate) const SERVICE: &str = "raft";
 
 /// A scenario's servers. Clones refer to the same cluster.
 #[derive(Clone)]
-pub(crate) struct Cluster {
-    pub(crate) sim: Sim,
+pub struct Cluster {
+    pub sim: Sim,
     setup: Rc<Setup>,
-    running: Rc<RefCell<BTreeMap<Server, Raft>>>,
+    running: Rc<RefCell<SortedMap<Server, Raft>>>,
     tally: Rc<Tally>,
-    pub(crate) deliveries: Rc<RefCell<Deliveries>>,
+    pub deliveries: Rc<RefCell<Deliveries>>,
 }
 
 impl Cluster {
@@ -56,12 +52,14 @@ impl Cluster {
         let (deliveries, every) = (self.deliveries.clone(), self.setup.snapshot_every);
         let itself: Rc<RefCell<Option<Raft>>> = Rc::default();
         let handle = itself.clone();
-        let deliver = Box::new(move |delivery| {
-            if let Some((index, data)) = Deliveries::deliver(&deliveries, me, delivery, every)
-                && let Some(raft) = &*handle.borrow()
-            {
-                raft.snapshot(index, data);
+        let deliver = Box::new(move |delivery| match delivery {
+            Delivery::Command { index, command, .. } => {
+                let snapshot = deliveries.borrow_mut().deliver_command(me, command, every);
+                if let (Some(data), Some(raft)) = (snapshot, &*handle.borrow()) {
+                    raft.snapshot(index, data);
+                }
             }
+            Delivery::Snapshot(snapshot) => deliveries.borrow_mut().deliver_snapshot(me, &snapshot.data),
         });
         let saved = (self.setup.durability == Durability::Assumed).then(|| self.setup.saved.clone());
         let raft = self.sim.on_sync(me.into(), || {
@@ -77,8 +75,7 @@ impl Cluster {
         );
         *itself.borrow_mut() = Some(raft.clone());
         let last = Rc::new(move || recorder.last());
-        let served = Served::new(me.into(), last, raft.service().serve());
-        self.sim.serve(me.into(), SERVICE, Rc::new(served));
+        self.sim.serve(me.into(), SERVICE, raft.service().into_handler(me, last));
         self.running.borrow_mut().insert(me, raft);
     }
 
@@ -89,12 +86,12 @@ impl Cluster {
     }
 
     /// Returns a server if it is running.
-    pub(crate) fn raft(&self, server: Server) -> Option<Raft> {
+    pub fn raft(&self, server: Server) -> Option<Raft> {
         self.running.borrow().get(&server).filter(|_| self.sim.is_up(server.into())).cloned()
     }
 
     /// Returns all servers, including scripted ones.
-    pub(crate) fn all(&self) -> Vec<Server> {
+    pub fn all(&self) -> Vec<Server> {
         self.setup.all()
     }
 
@@ -117,7 +114,7 @@ impl Cluster {
 
     /// Returns the leader and its term if all these servers agree on a leader among them and that server is in fact
     /// leading.
-    pub(crate) fn agreed_leader(&self, among: &[Server]) -> Option<(Server, Term)> {
+    pub fn agreed_leader(&self, among: &[Server]) -> Option<(Server, Term)> {
         let states: Vec<State> = among.iter().filter_map(|server| self.state(*server)).collect();
         let first = states.first()?;
         let leader = first.leader_id?;
@@ -128,12 +125,12 @@ impl Cluster {
     }
 
     /// Disconnects a server from all others.
-    pub(crate) fn isolate(&self, server: Server) {
+    pub fn isolate(&self, server: Server) {
         self.sim.isolate(server, &self.all());
     }
 
     /// Reconnects a server to all others.
-    pub(crate) fn rejoin(&self, server: Server) {
+    pub fn rejoin(&self, server: Server) {
         for other in self.all().into_iter().filter(|other| *other != server) {
             self.sim.heal(server, other);
             self.sim.heal(other, server);
@@ -263,98 +260,13 @@ impl Cluster {
         self.tally.restored.borrow().get(&server).copied()
     }
 
-    pub(crate) async fn sleep_ms(&self, ms: u64) {
+    pub async fn sleep_ms(&self, ms: u64) {
         self.sim.sleep(Duration::from_millis(ms)).await;
     }
 
     /// Returns the virtual time for use in messages.
     pub(crate) fn seconds(&self) -> String {
         format!("{:.3} s", self.sim.now().as_secs_f64())
-    }
-}
-
-/// Statistics that a scenario collects during its run.
-#[derive(Default)]
-pub(crate) struct Tally {
-    /// For each server, the number of vote and pre-vote requests in its current attempt, and the maximum over all
-    /// attempts.
-    requests: RefCell<BTreeMap<Server, (u64, u64)>>,
-    /// The times at which each server's election timer fired, in virtual nanoseconds.
-    timeouts: RefCell<BTreeMap<Server, Vec<u64>>>,
-    rejections: RefCell<Rejections>,
-    heartbeats: RefCell<Heartbeats>,
-    chunks: RefCell<Chunks>,
-    ballots: RefCell<Ballots>,
-    /// When each server was last sent entries or a snapshot chunk, in virtual nanoseconds, and which of the two.
-    last_sent: RefCell<BTreeMap<Server, (u64, &'static str)>>,
-    /// The number of AppendEntries messages with entries and the number without.
-    appends: Cell<(u64, u64)>,
-    installs: Cell<u64>,
-    /// The last index of the snapshot from which each server last started.
-    restored: RefCell<BTreeMap<Server, Index>>,
-    /// The number of requests to change the membership or to transfer leadership.
-    admin_requests: Cell<u64>,
-    /// The lowest index of an entry that was sent to each server in each term.
-    first_sent: RefCell<BTreeMap<(Server, Term), Index>>,
-    /// The lines that servers have printed since the last call to `take_printed`.
-    printed: RefCell<Vec<(Server, String)>>,
-}
-
-impl Tally {
-    /// Returns the lines that servers have printed since the last call.
-    pub(crate) fn take_printed(&self) -> Vec<(Server, String)> {
-        self.printed.take()
-    }
-
-    pub(crate) fn observe(&self, record: &Record) {
-        if let Event::Printed { by: Node::Server(server), line } = &record.event {
-            self.printed.borrow_mut().push((*server, line.clone()));
-        }
-        let Some(server) = record.server() else { return };
-        self.rejections.borrow_mut().observe(server, record);
-        self.heartbeats.borrow_mut().observe(server, record);
-        self.chunks.borrow_mut().observe(server, record);
-        self.ballots.borrow_mut().observe(server, record);
-        let mut requests = self.requests.borrow_mut();
-        match record.event {
-            // An attempt starts when the election timer fires.
-            Event::CoordFail { .. } => {
-                requests.entry(server).or_default().0 = 0;
-                self.timeouts.borrow_mut().entry(server).or_default().push(record.t_ns);
-            }
-            Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
-                let (now, most) = requests.entry(server).or_default();
-                *now += 1;
-                *most = (*most).max(*now);
-            }
-            Event::Send { kind: Kind::InstallRequest, to, says, .. } => {
-                self.installs.set(self.installs.get() + 1);
-                let chunk = match says {
-                    Some(Says::Chunk { done: true, .. }) => "the last chunk of a snapshot",
-                    Some(Says::Chunk { offset: 0, .. }) => "the first chunk of a snapshot",
-                    _ => "a snapshot chunk",
-                };
-                self.last_sent.borrow_mut().insert(to, (record.t_ns, chunk));
-            }
-            Event::Restored { snap_index, .. } => {
-                self.restored.borrow_mut().insert(server, snap_index);
-            }
-            Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
-                if !entries.is_empty() {
-                    self.last_sent.borrow_mut().insert(to, (record.t_ns, "entries"));
-                    let mut sent = self.first_sent.borrow_mut();
-                    let first = sent.entry((to, term)).or_insert(Index::MAX);
-                    *first = prev_index.saturating_add(1).min(*first);
-                }
-                let (with, without) = self.appends.get();
-                self.appends.set(match (entries.is_empty(), prev_index) {
-                    (false, _) => (with + 1, without),
-                    (true, 0) => (with, without),
-                    (true, _) => (with, without + 1),
-                });
-            }
-            _ => {}
-        }
     }
 }
 

@@ -1,28 +1,33 @@
 //! Runs a scenario in a simulated world, under the judge.
 
-use crate::cluster::{Cluster, Tally};
+use crate::cluster::Cluster;
 use crate::setup::Setup;
 use labrpc::schema::{Event, Kind, Record};
 use labrpc_sim::Sim;
-use scenario::{Abort, Ending, Run, ScenarioResult, unmet};
+use monitors::raft::Tally;
+use scenario::{Abort, Ending, Run, ScenarioFuture, ScenarioResult, unmet};
 use std::future::Future;
 use std::rc::Rc;
 
 /// Runs a scenario on a cluster of real servers.
-pub(crate) fn simulate<F, T>(seed: u64, setup: Setup, main: F) -> Run
+pub fn simulate<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Cluster) -> T + 'static,
-    T: Future<Output = ScenarioResult>,
+    T: Future<Output = ScenarioResult> + 'static,
 {
+    simulate_boxed(seed, setup, Box::new(|cluster| Box::pin(main(cluster))))
+}
+
+fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>) -> Run {
     let for_cluster = setup.clone();
-    judged(seed, setup, move |sim, tally| async move { main(Cluster::start(sim, for_cluster, tally)).await })
+    judged(seed, setup, move |sim, tally| main(Cluster::start(sim, for_cluster, tally)))
 }
 
 /// Runs `main` in a simulated world without servers.
 pub(crate) fn judged<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(Sim, Rc<Tally>) -> T + 'static,
-    T: Future<Output = ScenarioResult>,
+    T: Future<Output = ScenarioResult> + 'static,
 {
     let tally: Rc<Tally> = Rc::default();
     let counting = tally.clone();

@@ -1,7 +1,7 @@
 //! Log helpers for scenarios: proposing commands and waiting for their delivery.
 
 use crate::cluster::Cluster;
-use crate::deliveries::show;
+use monitors::raft::show;
 use raft::core::{Index, Role, Server, Term};
 use scenario::{Expectation, list, unmet};
 

@@ -1,51 +1,6 @@
-//! The graded tests for labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests for one part.
+//! The test program of labs 2 and 4. The tests are the library in this folder, so that they are built without the
+//! optimisation that `raft` gets.
 
-// The benchmarks include this program as a module.
-pub(crate) mod attack_scripts;
-pub(crate) mod ballots;
-pub(crate) mod check;
-pub(crate) mod chunks;
-pub(crate) mod clients;
-pub(crate) mod cluster;
-pub(crate) mod deliveries;
-pub(crate) mod explore;
-pub(crate) mod harness;
-pub(crate) mod heartbeats;
-pub(crate) mod kit;
-mod lab2a;
-mod lab2b;
-mod lab2c;
-mod lab2d;
-mod lab4a;
-mod lab4b;
-pub(crate) mod log;
-pub(crate) mod members;
-mod mine;
-pub(crate) mod properties;
-pub(crate) mod raw;
-pub(crate) mod record;
-pub(crate) mod rejections;
-pub(crate) mod script;
-pub(crate) mod setup;
-
-use std::process::ExitCode;
-
-fn main() -> ExitCode {
-    let tools = scenario::Tools {
-        play: explore::play,
-        presets: explore::presets,
-        explore: explore::explore,
-        answer: explore::answer,
-        // Lab 4B runs are already scripts.
-        to_script: |name, seed| {
-            attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed))
-        },
-    };
-    scenario::main_with(&scenarios(), kit::tests().into_iter().chain(mine::tests()).collect(), Some(&tools))
-}
-
-/// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
-pub(crate) fn scenarios() -> Vec<scenario::Scenario> {
-    let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
-    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()
+fn main() -> std::process::ExitCode {
+    raft_labs::main()
 }

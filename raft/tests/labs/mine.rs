@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// Returns a test for each script.
 pub(crate) fn tests() -> Vec<ExtraTest> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/labs/mine");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("mine");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
     let mut files: Vec<PathBuf> =
         files.filter(|file| file.extension().is_some_and(|extension| extension == "script")).collect();

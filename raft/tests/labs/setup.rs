@@ -7,44 +7,46 @@ use scenario::Setting;
 
 /// The initial setup of a scenario.
 #[derive(Clone, Debug)]
-pub(crate) struct Setup {
+pub struct Setup {
     /// The scenario's name.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// The number of servers: s1, s2, ….
-    pub(crate) servers: u8,
+    pub servers: u8,
     /// The number of initial voters. They are the lowest-numbered servers.
-    pub(crate) voters: u8,
+    pub voters: u8,
     /// Whether the membership can change.
-    pub(crate) membership_can_change: bool,
+    pub membership_can_change: bool,
     /// The step omitted from membership changes.
-    pub(crate) mode: Option<UnsafeMode>,
+    pub mode: Option<UnsafeMode>,
     /// The servers that the test controls directly.
-    pub(crate) scripted: Vec<Server>,
+    pub scripted: Vec<Server>,
     /// The initial behaviour of all links.
-    pub(crate) link: Link,
-    pub(crate) options: Options,
-    pub(crate) durability: Durability,
+    pub link: Link,
+    /// The options of the simulation.
+    pub options: Options,
+    /// Whether writes need a sync to survive a crash.
+    pub durability: Durability,
     /// The initial contents of every server's disk. Used only when durability is assumed.
-    pub(crate) saved: Saved,
+    pub saved: Saved,
     /// Whether the servers replicate a log.
-    pub(crate) replicate: bool,
+    pub replicate: bool,
     /// The maximum number of entries in a message.
-    pub(crate) max_entries: usize,
+    pub max_entries: usize,
     /// The maximum number of snapshot bytes in a message.
-    pub(crate) max_chunk: usize,
+    pub max_chunk: usize,
     /// The number of commands after which the service takes a snapshot; 0 disables snapshots.
-    pub(crate) snapshot_every: u64,
+    pub snapshot_every: u64,
 }
 
 impl Setup {
     /// Returns the setup for lab 2A: reliable links, and servers without a log.
-    pub(crate) fn elections(name: &'static str, servers: u8) -> Self {
+    pub fn elections(name: &'static str, servers: u8) -> Self {
         Setup { replicate: false, ..Setup::new(name, servers) }
     }
 
     /// Returns the setup for lab 2B: reliable links, and servers with an empty log whose writes are durable
     /// immediately.
-    pub(crate) fn new(name: &'static str, servers: u8) -> Self {
+    pub fn new(name: &'static str, servers: u8) -> Self {
         Setup {
             name,
             servers,

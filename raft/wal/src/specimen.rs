@@ -142,6 +142,11 @@ impl SimulatedLog {
     /// Returns the data that survives if the power fails after `changes` changes. An unsynced byte survives only if
     /// `keeps` returns true for its file offset.
     pub fn power_cut(&self, changes: usize, mut keeps: impl FnMut(usize) -> bool) -> CrashImage {
+        self.crash_image(changes, &mut keeps)
+    }
+
+    /// Not generic, so that it is optimised with this crate.
+    fn crash_image(&self, changes: usize, keeps: &mut dyn FnMut(usize) -> bool) -> CrashImage {
         let state = self.disk.state();
         let mut files = state.files.clone();
         let mut names = &state.names;
@@ -164,9 +169,16 @@ impl SimulatedLog {
         let mut left = synced.clone();
         for (left, written) in left.iter_mut().zip(&files) {
             left.resize(written.len(), 0);
-            for (place, (byte, written)) in left.iter_mut().zip(written).enumerate() {
-                if byte != written && keeps(place) {
-                    *byte = *written;
+            // Most of a file is unchanged, and comparing whole blocks is much faster than comparing bytes.
+            for start in (0..written.len()).step_by(64) {
+                let block = start..written.len().min(start + 64);
+                if left[block.clone()] == written[block.clone()] {
+                    continue;
+                }
+                for place in block {
+                    if left[place] != written[place] && keeps(place) {
+                        left[place] = written[place];
+                    }
                 }
             }
         }

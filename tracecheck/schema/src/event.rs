@@ -3,10 +3,10 @@
 //! To add an event, add a line with its trace, name and fields to the list at the end of this file. The macro above the
 //! list generates the enum, the names, and the JSON serialization code.
 
+use crate::body::{self, Fields};
 use crate::{GroupId, Holding, Kind, KvKind, Layout, RejectReason, Says, Shard};
 use crate::{Index, KvCall, KvOutcome, Node, Op, Server, Stamp, Term, Timer};
 use serde::{Deserialize, Serialize};
-use std::marker::PhantomData;
 
 /// Which of the course's traces an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -85,16 +85,7 @@ macro_rules! events {
             /// Never fails in practice, because an event can always be serialized into memory.
             pub fn write_body(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
                 match self { $(
-                    Event::$name { $( $field ),* } => {
-                        #[derive(Serialize)]
-                        #[serde(rename_all = "camelCase")]
-                        struct Body<'a> {
-                            $( $field: &'a $type, )*
-                            #[serde(skip)]
-                            of: PhantomData<&'a ()>,
-                        }
-                        serde_json::to_writer(out, &Body { $( $field, )* of: PhantomData })
-                    }
+                    Event::$name { $( $field ),* } => body::write(out, &[$( (stringify!($field), $field) ),*])
                 ),* }
             }
 
@@ -102,11 +93,9 @@ macro_rules! events {
             pub(crate) fn read_body(action: Action, body: &str) -> serde_json::Result<Event> {
                 match action { $(
                     Action::$name => {
-                        #[derive(Deserialize)]
-                        #[serde(rename_all = "camelCase", deny_unknown_fields)]
-                        struct Body { $( $field: $type, )* }
-                        let Body { $( $field ),* } = serde_json::from_str(body)?;
-                        Ok(Event::$name { $( $field ),* })
+                        #[allow(unused_variables, reason = "some events have no fields")]
+                        let fields = Fields::split(body, &[$( stringify!($field) ),*])?;
+                        Ok(Event::$name { $( $field: fields.get(stringify!($field))? ),* })
                     }
                 ),* }
             }

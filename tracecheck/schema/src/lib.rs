@@ -9,6 +9,7 @@
 //!
 //! This crate does not judge, order or explain events, and does not depend on the network, on Raft or on the service.
 
+mod body;
 mod digest;
 mod event;
 mod holding;

@@ -47,7 +47,7 @@ impl fmt::Display for LineError {
 
 impl std::error::Error for LineError {}
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Fields<'a> {
     node: Node,
@@ -60,11 +60,8 @@ struct Fields<'a> {
     action: Cow<'a, str>,
     #[serde(borrow)]
     body: &'a RawValue,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     state: Option<State>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     cause: Option<Stamp>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     vc: Option<Clock>,
 }
 

@@ -35,7 +35,7 @@ pub struct RunId {
 }
 
 /// An event with its timestamp and context.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct Record {
     /// The node that recorded it, the node's incarnation, and the record's sequence number.
     pub at: Stamp,
@@ -61,6 +61,15 @@ impl Record {
 }
 
 /// A record is not an error, but `tracing` can only carry typed values as errors.
+// Not derived: a derived `eq` would be compiled into the test harness, which is not optimised and compares whole runs.
+impl PartialEq for Record {
+    fn eq(&self, other: &Record) -> bool {
+        let Record { at, t_ns, event, state, cause, clock } = self;
+        (at, t_ns, event, state, cause, clock)
+            == (&other.at, &other.t_ns, &other.event, &other.state, &other.cause, &other.clock)
+    }
+}
+
 impl std::error::Error for Record {}
 
 impl fmt::Display for Record {

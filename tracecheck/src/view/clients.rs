@@ -2,12 +2,12 @@
 //!
 //! The judge has already determined which of the two applies.
 
-use crate::context::op_of;
+use crate::Verdict;
 use crate::linear::{self, Budget, Explanation, History, orders};
-use crate::verdict::Verdict;
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::Serialize;
+use tracecheck_judge::op_of;
 use tracecheck_schema::{Event, Op};
 
 /// The maximum number of search steps for ordering one key's operations.

@@ -4,7 +4,6 @@
 
 use super::clients::{Clients, MentionedOperations};
 use super::messages::Heartbeats;
-use crate::columns::{Placement, placement};
 use crate::phrase::phrase;
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -12,6 +11,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
+use tracecheck_judge::placement::{Placement, placement};
 use tracecheck_schema::{Node, Record, Role, Server, Stamp, State};
 
 /// Distinct values, numbered in order of appearance.

@@ -1,8 +1,8 @@
 //! The periods in which servers were down, paused or partitioned.
 
-use crate::wording::join_and;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use tracecheck_judge::wording::join_and;
 use tracecheck_schema::{Event, Record, Server};
 
 /// The kind of a fault.

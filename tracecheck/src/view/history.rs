@@ -2,9 +2,9 @@
 //!
 //! The records are in real-time order, and each uses its line number as its time.
 
+use crate::End;
+use crate::Verdicts;
 use crate::linear::{History, Operation};
-use crate::rule::End;
-use crate::verdict::Verdicts;
 use crate::{Judge, rules};
 use std::collections::BTreeMap;
 use tracecheck_schema::{Durability, Event, Header, Node, Op, Record, RunId, SCHEMA, Stamp};
@@ -21,17 +21,17 @@ pub fn records(name: &str, history: &History) -> (Header, Vec<Record>) {
         durability: Durability::Assumed,
     };
     let (mut numbers, mut events) = (BTreeMap::<u32, u64>::new(), BTreeMap::new());
-    for (index, times) in history.operations.iter().enumerate() {
+    for index in 0..history.len() {
         let Some(operation) = history.get(index) else { continue };
-        let Operation { client, call, outcome, invoked_at, returned_at, .. } = operation;
+        let Operation { client, call, outcome, invoked, invoked_at, returned_at, .. } = operation;
         // Larger client numbers do not occur in practice and are treated as one client.
         let client_id = u32::try_from(client).unwrap_or(u32::MAX);
         let op_id = numbers.entry(client_id).or_default();
         *op_id += 1;
         let op = Op { client_id, op_id: *op_id };
-        events.insert((times.invoked, false, op), (invoked_at, Event::Invoke { op, call: Box::new(call) }));
+        events.insert((invoked, false, op), (invoked_at, Event::Invoke { op, call: Box::new(call) }));
         if returned_at > 0 {
-            events.insert((times.ended, true, op), (returned_at, Event::Return { op, outcome }));
+            events.insert((history.ended(index), true, op), (returned_at, Event::Return { op, outcome }));
         }
     }
     let mut seqs = BTreeMap::<u32, u64>::new();

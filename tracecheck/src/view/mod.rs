@@ -23,7 +23,7 @@ pub mod page;
 mod shards;
 mod summary;
 
-use crate::verdict::{Verdicts, Violation};
+use crate::{Verdicts, Violation};
 use clients::Clients;
 use faults::Faults;
 use logs::Logs;

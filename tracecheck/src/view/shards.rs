@@ -1,8 +1,8 @@
 //! The groups of a sharded run, and when each of them served or froze each shard.
 
 use super::columns::Nodes;
-use crate::context::shards::Shards;
 use serde::Serialize;
+use tracecheck_judge::shards::Shards;
 use tracecheck_schema::{GroupId, Record, Shard, ShardStatus};
 
 /// Follows all records, including those that are not on the page.

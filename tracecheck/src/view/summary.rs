@@ -1,6 +1,6 @@
 //! The judge's verdict as shown on a page.
 
-use crate::verdict::{Overall, Verdict, Verdicts, Violation};
+use crate::{Overall, Verdict, Verdicts, Violation};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 use tracecheck_schema::{Record, Stamp};

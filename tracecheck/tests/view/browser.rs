@@ -6,11 +6,12 @@
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::mpsc::{self, Receiver};
 use tempfile::TempDir;
 
-/// The environment variable that selects the browser or makes one mandatory.
+/// The environment variable that selects the browser.
 const BROWSER_VARIABLE: &str = "RAFTLAB_BROWSER";
 const BROWSER_NAMES: [&str; 4] = ["chromium", "google-chrome", "chromium-browser", "chrome"];
 const MACOS_CHROME_PATH: &str = "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome";
@@ -34,7 +35,7 @@ exec "$BROWSER" "$@" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 pub(crate) struct Browser {
     child: Child,
     to: ChildStdin,
-    from: BufReader<ChildStdout>,
+    from: Receiver<Vec<u8>>,
     session: Option<String>,
     sent: u64,
     /// The errors and policy violations that the page has caused.
@@ -45,43 +46,30 @@ pub(crate) struct Browser {
     _profile: TempDir,
 }
 
-/// Returns the browser to launch, or the reason none is available.
-fn find() -> Result<String, String> {
-    let setting = std::env::var(BROWSER_VARIABLE).unwrap_or_default();
+/// Returns the browser to launch.
+fn find() -> PathBuf {
     if !cfg!(unix) {
-        return Err("it is controlled through Unix pipes".to_owned());
+        testkit::missing("a browser can only be controlled through Unix pipes");
     }
-    if !["", "required"].contains(&setting.as_str()) {
-        return Ok(setting);
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_there = |name: &str| std::env::split_paths(&path).any(|folder| folder.join(name).is_file());
-    let found = BROWSER_NAMES
-        .into_iter()
-        .find(|name| is_there(name))
-        .or(Path::new(MACOS_CHROME_PATH).is_file().then_some(MACOS_CHROME_PATH));
-    found.map(str::to_owned).ok_or_else(|| format!("none of {} is installed", BROWSER_NAMES.join(", ")))
+    let selected = std::env::var_os(BROWSER_VARIABLE).map(PathBuf::from);
+    let on_macos = || Some(PathBuf::from(MACOS_CHROME_PATH)).filter(|path| path.is_file());
+    let found =
+        selected.or_else(|| BROWSER_NAMES.into_iter().find_map(testkit::find_program)).or_else(on_macos);
+    found.unwrap_or_else(|| testkit::missing("neither Chromium nor Chrome is installed"))
+}
+
+/// Reads the browser's messages on a separate thread, so that the receiver can time out.
+fn read_messages(stream: ChildStdout) -> Receiver<Vec<u8>> {
+    let (sender, receiver) = mpsc::channel();
+    let mut messages = BufReader::new(stream).split(0).map_while(Result::ok);
+    std::thread::spawn(move || messages.try_for_each(|message| sender.send(message)));
+    receiver
 }
 
 impl Browser {
-    /// Launches a browser. If none is available, prints that `what` was skipped and why, or panics if `RAFTLAB_BROWSER`
-    /// is `required`.
-    pub(crate) fn start(what: &str) -> Option<Browser> {
-        match find() {
-            Ok(browser) => Some(Browser::new(&browser)),
-            Err(why) => {
-                assert!(
-                    std::env::var(BROWSER_VARIABLE).as_deref() != Ok("required"),
-                    "a browser is required, but there is none: {why}"
-                );
-                // This bypasses the test harness, which shows output only if a test fails.
-                let _ = writeln!(std::io::stderr(), "skipped because there is no browser: {what} ({why})");
-                None
-            }
-        }
-    }
-
-    fn new(browser: &str) -> Browser {
+    /// Launches a browser.
+    pub(crate) fn start() -> Browser {
+        let browser = find();
         let profile = TempDir::new().expect("a temporary directory can be created");
         let mut child = Command::new("sh")
             .args(["-c", LAUNCH_SCRIPT, "sh"])
@@ -93,7 +81,7 @@ impl Browser {
             .spawn()
             .expect("the shell starts");
         let (to, from) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
-        let from = BufReader::new(from);
+        let from = read_messages(from);
         let (faults, sent, session, loaded, from_here) = (Vec::new(), 0, None, false, "file:".to_owned());
         let mut browser = Browser {
             child,
@@ -136,13 +124,9 @@ impl Browser {
     }
 
     fn read_message(&mut self) -> Value {
-        let mut message = Vec::new();
-        self.from.read_until(0, &mut message).expect("the browser sends responses");
-        assert!(
-            message.pop().is_some(),
-            "the browser exited; check whether it starts with {}",
-            FLAGS.join(" ")
-        );
+        let message = self.from.recv_timeout(testkit::TIMEOUT).unwrap_or_else(|error| {
+            panic!("the browser does not respond: {error}; check whether it starts with {}", FLAGS.join(" "))
+        });
         serde_json::from_slice(&message).expect("the response is valid JSON")
     }
 

@@ -16,9 +16,8 @@ fn history(found: &str) -> Script {
     script.invoke(op(2, 1), &get("x")).back(op(2, 1), value(found)).finish(2).closed()
 }
 
-#[test]
-fn operations_without_a_valid_order_are_shown_as_bars() {
-    let Some(mut browser) = Browser::start("a page of a history that is not linearizable") else { return };
+pub(crate) fn operations_without_a_valid_order_are_shown_as_bars() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &history("a"), &[]));
     assert_eq!(browser.text("#verdict"), "✗ K6 violated");
@@ -31,9 +30,8 @@ fn operations_without_a_valid_order_are_shown_as_bars() {
     assert_eq!(browser.eval("document.querySelectorAll('.bar').length"), 3);
 }
 
-#[test]
-fn a_valid_order_is_shown_for_the_selected_operation() {
-    let Some(mut browser) = Browser::start("a page of a linearizable history") else { return };
+pub(crate) fn a_valid_order_is_shown_for_the_selected_operation() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &history("b"), &[]));
     assert_eq!(browser.text("#contradiction"), "");
@@ -59,8 +57,7 @@ fn a_valid_order_is_shown_for_the_selected_operation() {
     );
 }
 
-#[test]
-fn histories_from_other_tools_can_be_shown() {
+pub(crate) fn histories_from_other_tools_can_be_shown() {
     let operation = |process: u8, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"x\", :value {value}}}\n")
     };
@@ -75,7 +72,7 @@ fn histories_from_other_tools_can_be_shown() {
     let broken = cli.run(&["view", &cli.file("broken.edn", history("\"1") + &history("\"1\""))]);
     assert_eq!((broken.code, broken.err.lines().count()), (2, 1), "{}", broken.err);
     assert!(broken.err.contains("line 4"), "{}", broken.err);
-    let Some(mut browser) = Browser::start("a page of a history from another tool") else { return };
+    let mut browser = Browser::start();
     browser.open(&bad.replace(".edn", ".html"));
     assert!(
         browser.text("#contradiction").contains("c2/1 get x → \"2\""),

@@ -4,8 +4,7 @@ use super::{elected, page, violating_trace};
 use crate::command::Cli;
 use std::fs;
 
-#[test]
-fn the_page_is_written_next_to_the_trace() {
+pub(crate) fn the_page_is_written_next_to_the_trace() {
     let cli = Cli::new();
     let bad = cli.file("bad.jsonl", violating_trace("E3").text());
     let ran = cli.run(&["view", &bad]);
@@ -27,8 +26,7 @@ fn the_page_is_written_next_to_the_trace() {
     );
 }
 
-#[test]
-fn unreadable_and_truncated_traces_produce_a_one_line_error() {
+pub(crate) fn unreadable_and_truncated_traces_produce_a_one_line_error() {
     let cli = Cli::new();
     let no_trace = cli.file("notes.txt", "Dear diary\n");
     let text = elected().text();
@@ -49,8 +47,7 @@ fn unreadable_and_truncated_traces_produce_a_one_line_error() {
     assert!(page.contains(r#""cut":""#), "the page does not show that the trace is truncated");
 }
 
-#[test]
-fn the_trace_is_never_overwritten() {
+pub(crate) fn the_trace_is_never_overwritten() {
     let cli = Cli::new();
     let trace = cli.file("run.jsonl", elected().text());
     for command in ["view", "export"] {
@@ -64,8 +61,7 @@ fn the_trace_is_never_overwritten() {
     assert!(nowhere.err.contains("choose another file with --output"), "{}", nowhere.err);
 }
 
-#[test]
-fn long_runs_are_trimmed_to_the_events_before_the_violation() {
+pub(crate) fn long_runs_are_trimmed_to_the_events_before_the_violation() {
     let cli = Cli::new();
     let trace = cli.file("run.jsonl", violating_trace("E3").text());
     let ran = cli.run(&["view", &trace, "--limit", "8"]);

@@ -1,11 +1,11 @@
 //! Tests of `tracecheck view`: the command's output, and the page in a real browser.
 
 mod browser;
-mod clients;
-mod command;
-mod page;
-mod shards;
-mod shiviz;
+pub(crate) mod clients;
+pub(crate) mod command;
+pub(crate) mod page;
+pub(crate) mod shards;
+pub(crate) mod shiviz;
 
 use crate::cases::violating_trace;
 use crate::command::Cli;

@@ -9,9 +9,8 @@ use tracecheck::rules;
 
 const EVENT: &str = "#event h2";
 
-#[test]
-fn pages_open_at_the_violation_and_can_be_navigated() {
-    let Some(mut browser) = Browser::start("a page with keys and clicks") else { return };
+pub(crate) fn pages_open_at_the_violation_and_can_be_navigated() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &violating_trace("E3"), &[]));
     assert_eq!(browser.text("#verdict"), "✗ E3 violated");
@@ -46,9 +45,8 @@ fn pages_open_at_the_violation_and_can_be_navigated() {
     );
 }
 
-#[test]
-fn filters_and_search_work() {
-    let Some(mut browser) = Browser::start("a page with filters") else { return };
+pub(crate) fn filters_and_search_work() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &elected(), &[]));
     assert_eq!(browser.text("#verdict"), "✓ passed");
@@ -68,11 +66,10 @@ fn filters_and_search_work() {
     assert_eq!(browser.text(EVENT), "s1 LEADER t1");
 }
 
-#[test]
-fn every_example_opens_at_its_violation() {
-    let Some(mut browser) = Browser::start("a page for every rule") else { return };
+pub(crate) fn every_example_opens_at_its_violation() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/rules/examples");
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("judge/src/rules/examples");
     for rule in rules() {
         let trace = examples.join(format!("{}.jsonl", rule.id));
         let html = cli.file("page.html", "");
@@ -87,9 +84,8 @@ fn every_example_opens_at_its_violation() {
     }
 }
 
-#[test]
-fn trace_contents_never_become_markup_or_code() {
-    let Some(mut browser) = Browser::start("a page of a hostile trace") else { return };
+pub(crate) fn trace_contents_never_become_markup_or_code() {
+    let mut browser = Browser::start();
     let evil = "</script><script>document.title='evil'</script><img src=x onerror=alert(1)><!--<script>@DATA@\u{2028}";
     let mut script = Script::clerk();
     script.header.run.name = format!("</title>{evil}");
@@ -112,9 +108,8 @@ fn trace_contents_never_become_markup_or_code() {
     assert_ne!(browser.eval("document.title"), "evil");
 }
 
-#[test]
-fn pages_support_themes_and_window_sizes() {
-    let Some(mut browser) = Browser::start("a page with a dark theme") else { return };
+pub(crate) fn pages_support_themes_and_window_sizes() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     let file = page(&cli, &violating_trace("L3"), &[]);
     let paper = "getComputedStyle(document.body).backgroundColor";
@@ -139,9 +134,8 @@ fn pages_support_themes_and_window_sizes() {
     }
 }
 
-#[test]
-fn omitted_events_are_reported() {
-    let Some(mut browser) = Browser::start("a page with a part of a run") else { return };
+pub(crate) fn omitted_events_are_reported() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &violating_trace("E3"), &["--limit", "8"]));
     assert!(browser.text("#note").contains("earlier events not on this page"), "{}", browser.text("#note"));
@@ -168,9 +162,8 @@ fn server_row(browser: &mut Browser, server: &str) -> (String, [u64; 3]) {
     (found[0].as_str().expect("words").to_owned(), [count(1), count(2), count(3)])
 }
 
-#[test]
-fn the_table_shows_the_state_at_the_cursor() {
-    let Some(mut browser) = Browser::start("a page with logs and a crash") else { return };
+pub(crate) fn the_table_shows_the_state_at_the_cursor() {
+    let mut browser = Browser::start();
     let mut script = Script::committed(&[(1, 1, 0), (2, 1, 7)]);
     script.apply(1, 2, 7);
     let crash = script.records.len();
@@ -188,9 +181,8 @@ fn the_table_shows_the_state_at_the_cursor() {
     assert!(server_row(&mut browser, "s2").0.starts_with("down t1 s1"));
 }
 
-#[test]
-fn lost_messages_end_in_a_cross() {
-    let Some(mut browser) = Browser::start("a page with lost messages") else { return };
+pub(crate) fn lost_messages_end_in_a_cross() {
+    let mut browser = Browser::start();
     let mut script = Script::started(3);
     script.campaign(1, 1);
     let (kind, from, to) = (tracecheck::schema::Kind::VoteRequest, s(1), s(2));

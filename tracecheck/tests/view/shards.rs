@@ -7,9 +7,8 @@ use crate::command::Cli;
 use crate::script::Script;
 use serde_json::json;
 
-#[test]
-fn the_page_shows_the_groups_and_highlights_the_failing_shard() {
-    let Some(mut browser) = Browser::start("a page of a sharded run") else { return };
+pub(crate) fn the_page_shows_the_groups_and_highlights_the_failing_shard() {
+    let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &violating_trace("G2"), &[]));
     assert_eq!(browser.text("#verdict"), "✗ G2 violated");
@@ -24,8 +23,7 @@ fn the_page_shows_the_groups_and_highlights_the_failing_shard() {
     assert_eq!(browser.eval("[highlighted, movesOfShard()]"), json!([0, []]));
 }
 
-#[test]
-fn the_story_of_a_shard_lists_each_entry_once() {
+pub(crate) fn the_story_of_a_shard_lists_each_entry_once() {
     let cli = Cli::new();
     let mut script = Script::sharded();
     script.moves("").command(12, 2, ("Freeze", 2), crate::script::frozen(""));

@@ -23,8 +23,7 @@ fn exported() -> (String, String, usize) {
     (expression, log, script.records.len())
 }
 
-#[test]
-fn every_record_is_in_the_log_with_a_correct_clock() {
+pub(crate) fn every_record_is_in_the_log_with_a_correct_clock() {
     let (_, log, records) = exported();
     let lines: Vec<&str> = log.lines().collect();
     assert_eq!(lines.len(), 2 * records);
@@ -42,9 +41,8 @@ fn every_record_is_in_the_log_with_a_correct_clock() {
     }
 }
 
-#[test]
-fn the_expression_matches_every_record_in_a_browser() {
-    let Some(mut browser) = Browser::start("the log for ShiViz, read with its expression") else { return };
+pub(crate) fn the_expression_matches_every_record_in_a_browser() {
+    let mut browser = Browser::start();
     let (expression, log, records) = exported();
     let found = browser.eval(&format!(
         "[...{}.matchAll(new RegExp({}, 'gm'))].map(({{ groups }}) => [groups.host, groups.clock, groups.event])",

@@ -218,7 +218,7 @@ impl QuizGenerator {
         let own = std::env::current_exe().map_err(|why| CliError::failed(why.to_string()))?;
         let programs = own.parent().unwrap_or(&kit.root).to_owned();
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["build", "--quiet", "--package", "quiz"]).current_dir(&kit.root);
+        cargo.args(["build", "--quiet", "--bin", "quiz", "--bin", "hunt"]).current_dir(&kit.root);
         cargo.args(programs.ends_with("release").then_some("--release"));
         if !cargo.status().map_err(targets::cargo_spawn_error)?.success() {
             return Err(CliError::failed("cannot build the quiz program. Fix the error above first"));

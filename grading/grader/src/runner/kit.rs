@@ -21,7 +21,7 @@ pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b
 pub const BUNDLED_STARTER_DIR: &str = "starter";
 
 /// The program that is built from a submission to grade lab 2.
-pub const CORES: &str = "raft/examples/cores.rs";
+pub const CORES: &str = "raft/explore/examples/cores.rs";
 
 /// A course's kit.
 #[derive(Clone, Debug)]

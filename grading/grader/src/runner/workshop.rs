@@ -27,10 +27,9 @@ use std::time::Duration;
 /// The directory that holds all workshops, relative to the course root.
 const WORKSHOPS_DIR: &str = "target/grade";
 
-/// Optimization levels for the packages that are rebuilt for each submission. Building takes longer than testing, so
-/// only `raft`, where the tests spend their time, is lightly optimized. In measurements, a build takes 23 s of CPU time
-/// instead of 47 s, and the tests for labs 1 and 3 take 17 s instead of 11 s.
-const OPT_LEVELS: [(&str, u8); 4] = [("raft", 1), ("raft-wal", 0), ("kvclient", 0), ("kvserver", 0)];
+/// The packages that are rebuilt for each submission without optimization, because building them takes longer than
+/// testing. The tests spend most of their time in `raft`, which stays optimized.
+const UNOPTIMIZED: [&str; 3] = ["raft-wal", "kvclient", "kvserver"];
 
 /// A marker file indicating that a build in this workshop has succeeded.
 const BUILT_MARKER: &str = "used";
@@ -222,13 +221,12 @@ impl Workshop {
                 command.args(["test", "--no-run", "--test", "labs"]);
                 command.args(packages.iter().flat_map(|name| ["--package", name]));
             }
-            Product::Cores => drop(command.args(["build", "--package", "raft", "--example", "cores"])),
+            Product::Cores => {
+                command.args(["build", "--package", "raft-explore", "--example", "cores"]);
+            }
         }
         command.args(["--message-format=json", "--quiet"]);
-        if product != JUDGE {
-            let level = |(name, level)| format!("--config=profile.dev.package.{name}.opt-level={level}");
-            command.args(OPT_LEVELS.map(level));
-        }
+        command.args(UNOPTIMIZED.map(|name| format!("--config=profile.dev.package.{name}.opt-level=0")));
         let output =
             command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);

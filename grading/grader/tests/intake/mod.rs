@@ -1,7 +1,6 @@
 //! Tests of `grader::intake` with classes and submissions in temporary folders.
 
 mod class;
-mod repository;
 mod submissions;
 mod unusual_entries;
 
@@ -11,24 +10,24 @@ use std::io::{Cursor, Write};
 use std::path::{Path, PathBuf};
 use zip::write::SimpleFileOptions;
 
-const ELECTION: &str = "raft/src/core/election.rs";
-const CODE: &[u8] = b"// An election.\n";
+pub(crate) const ELECTION: &str = "raft/src/core/election.rs";
+pub(crate) const CODE: &[u8] = b"// An election.\n";
 
-fn list() -> StudentFiles {
+pub(crate) fn list() -> StudentFiles {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
     StudentFiles::load(root).expect("the list of student files is valid")
 }
 
 /// Files for a test, in a temporary folder.
-struct Fixture(tempfile::TempDir);
+pub(crate) struct Fixture(tempfile::TempDir);
 
 impl Fixture {
-    fn new() -> Fixture {
+    pub(crate) fn new() -> Fixture {
         Fixture(tempfile::tempdir().expect("the folder is writable"))
     }
 
-    fn with_files(files: &[(&str, &[u8])]) -> Fixture {
+    pub(crate) fn with_files(files: &[(&str, &[u8])]) -> Fixture {
         let made = Fixture::new();
         for (path, bytes) in files {
             made.add(path, bytes);
@@ -36,11 +35,11 @@ impl Fixture {
         made
     }
 
-    fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         self.0.path()
     }
 
-    fn add(&self, path: &str, bytes: &[u8]) -> PathBuf {
+    pub(crate) fn add(&self, path: &str, bytes: &[u8]) -> PathBuf {
         let path = self.path().join(path);
         std::fs::create_dir_all(path.parent().expect("every path has a parent"))
             .expect("the folder is writable");
@@ -48,7 +47,7 @@ impl Fixture {
         path
     }
 
-    fn find(&self) -> ClassContents {
+    pub(crate) fn find(&self) -> ClassContents {
         intake::find(self.path()).expect("the class contains submissions")
     }
 }
@@ -91,16 +90,16 @@ fn extract_folder(files: &[(&str, &[u8])]) -> ExtractedFiles {
     intake::extract(&Submission::from_path(Fixture::with_files(files).path()), &list())
 }
 
-fn ids(found: &ClassContents) -> Vec<&str> {
+pub(crate) fn ids(found: &ClassContents) -> Vec<&str> {
     found.submissions.iter().map(|one| one.id.as_str()).collect()
 }
 
-fn files(taken: &ExtractedFiles) -> Vec<&str> {
+pub(crate) fn files(taken: &ExtractedFiles) -> Vec<&str> {
     taken.files.keys().map(String::as_str).collect()
 }
 
 #[track_caller]
-fn assert_note(notes: &[String], words: &str) {
+pub(crate) fn assert_note(notes: &[String], words: &str) {
     assert!(notes.iter().any(|note| note.contains(words)), "no note contains `{words}`: {notes:#?}");
 }
 

@@ -9,9 +9,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-
-/// Long enough for any step, even on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(30);
+use testkit::wait_until;
 
 impl TestCluster {
     /// Starts `kv` and leaves it running.
@@ -29,14 +27,6 @@ impl TestCluster {
     /// Deletes all keys under a name, as an operator might if they looked stale.
     fn delete_lock_keys(&self, name: &str) {
         assert_eq!(self.ok(&["delete", &format!("{name}/"), "--prefix"]), "1 deleted\n");
-    }
-}
-
-fn wait_until(what: &str, is_so: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !is_so() {
-        assert!(began.elapsed() < TIMEOUT, "{what}: timed out after {TIMEOUT:?}");
-        sleep(Duration::from_millis(20));
     }
 }
 

@@ -14,7 +14,9 @@ fn servers_are_restarted_one_at_a_time() {
     let mut order = Vec::new();
     let (code, out, error) = thread::scope(|scope| {
         let kv = scope.spawn(|| run(&folder, &command, ""));
+        let deadline = std::time::Instant::now() + testkit::TIMEOUT;
         while !kv.is_finished() {
+            assert!(std::time::Instant::now() < deadline, "the restart does not finish");
             for at in
                 (0..3).filter(|at| fs::remove_file(folder.join(format!("s{}@127.0.0.1", at + 1))).is_ok())
             {

@@ -6,11 +6,9 @@ use kv_http::metrics::{Format, Kind, Metrics, RequestOutcome};
 use raftlab_types::KvCall;
 use raftlab_types::{Role, Server};
 use std::collections::BTreeSet;
-use std::io::Write;
-use std::process::{Command, Stdio};
 use std::time::{Duration, UNIX_EPOCH};
 
-fn status() -> NodeStatus {
+pub(crate) fn status() -> NodeStatus {
     let member = |number, matched| Member {
         server: Server(number),
         address: String::new(),
@@ -45,7 +43,7 @@ fn status() -> NodeStatus {
 }
 
 /// Returns metrics in which everything has been recorded once.
-fn sample_metrics() -> Metrics {
+pub(crate) fn sample_metrics() -> Metrics {
     let metrics = Metrics::default();
     let get = KvCall::Get { key: "a".to_owned() };
     let second = Duration::from_secs(1);
@@ -64,37 +62,6 @@ fn sample_metrics() -> Metrics {
 
 fn rendered() -> String {
     sample_metrics().render(&status())
-}
-
-/// Runs promtool, which is part of Prometheus. Returns `None` if it is not installed.
-fn promtool(arguments: &[&str], input: &str) -> Option<(bool, String)> {
-    let mut command = Command::new("promtool");
-    command.args(arguments).current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/grafana"));
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let Ok(mut started) = command.spawn() else {
-        eprintln!("promtool is not installed; skipping its checks");
-        return None;
-    };
-    // The write fails if promtool does not read its input.
-    let _ = started.stdin.take().expect("the stream is piped").write_all(input.as_bytes());
-    let ended = started.wait_with_output().expect("the process exits");
-    let said = String::from_utf8_lossy(&ended.stdout).into_owned() + &String::from_utf8_lossy(&ended.stderr);
-    Some((ended.status.success(), said))
-}
-
-#[test]
-fn promtool_accepts_metrics_and_alerts() {
-    let metrics = sample_metrics().render_as(Format::Text, &status());
-    assert!(!metrics.contains("# EOF"));
-    for (arguments, input) in [
-        (&["check", "metrics"][..], &*metrics),
-        (&["check", "rules", "alerts.yaml"], ""),
-        (&["test", "rules", "alerts-test.yaml"], ""),
-    ] {
-        if let Some((passed, said)) = promtool(arguments, input) {
-            assert!(passed, "{arguments:?}: {said}");
-        }
-    }
 }
 
 #[test]

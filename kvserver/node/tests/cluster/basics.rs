@@ -130,7 +130,9 @@ fn a_lagging_server_receives_entries_that_were_replayed_at_startup() {
                 .snapshot_index
                 > 0
         };
+        let deadline = std::time::Instant::now() + testkit::TIMEOUT;
         while !executed_at_start(&three.nodes[&Server(server)]) {
+            assert!(std::time::Instant::now() < deadline, "s{server} never starts from its snapshot");
             std::thread::sleep(Duration::from_millis(100));
             three.stop(server);
             three.restart(server, few);

@@ -11,6 +11,7 @@ use labrpc::context;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use testkit::wait_until;
 
 impl Three {
     pub(crate) fn put(&self, key: &str) {
@@ -74,9 +75,7 @@ fn a_majority_without_data_does_not_create_a_new_cluster() {
     let mut three = Three::start();
     three.put("k");
     // A follower learns from the next heartbeat that the write is committed.
-    while three.read(1, "k", Consistency::Stale).as_deref() != Ok("x") {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("s1 has the write", || three.read(1, "k", Consistency::Stale).as_deref() == Ok("x"));
     (1..=3).for_each(|server| three.stop(server));
     three.wipe(&[2, 3]);
     // No other server is running that could warn them.
@@ -109,9 +108,9 @@ fn new_servers_join_an_existing_cluster_instead_of_creating_one() {
         // Follow the advice in the message, keeping the existing data directory.
         three.restart(server, |settings| settings.join = join.clone());
     }
-    while three.status(1).members.iter().filter(|member| member.votes).count() < 3 {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("the new server votes", || {
+        three.status(1).members.iter().filter(|member| member.votes).count() >= 3
+    });
     assert_eq!(three.read(3, "k", Consistency::Strong).as_deref(), Ok("x"));
 }
 
@@ -134,9 +133,7 @@ fn a_cluster_can_be_created_without_an_excluded_server() {
     three.put("k");
     // It starts late, so no other server has a record of it.
     three.restart(1, |_| {});
-    while three.read(1, "k", Consistency::Stale).as_deref() != Ok("x") {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("s1 has the write", || three.read(1, "k", Consistency::Stale).as_deref() == Ok("x"));
 }
 
 #[test]
@@ -146,9 +143,7 @@ fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers() {
         three.put(key);
     }
     let held = || three.read(1, "c", Consistency::Stale);
-    while held().as_deref() != Ok("x") {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("s1 has the write", || held().as_deref() == Ok("x"));
     (1..=3).for_each(|server| three.stop(server));
     let (term, last) = last_entry(&three.settings(1)).expect("the server is stopped");
     assert!(term >= 1 && last > 3);
@@ -159,9 +154,7 @@ fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers() {
     three.put("new");
     // The others still have their disks, and form a majority of the previous cluster.
     (2..=3).for_each(|server| three.restart(server, |_| {}));
-    while three.status(2).leader.is_none() {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("s2 knows the leader", || three.status(2).leader.is_some());
     let old = Cluster::new(vec![three.members[&Server(2)].clone()], Options::default());
     local(async {
         let mut client = old.client(Patience::default()).await.expect("the server answers");
@@ -180,9 +173,9 @@ fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers() {
     three.wipe(&[2]);
     let join = vec![three.members[&Server(1)].clone()];
     three.restart(2, |settings| settings.join = join);
-    while three.status(1).members.iter().filter(|member| member.votes).count() < 2 {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("the new server votes", || {
+        three.status(1).members.iter().filter(|member| member.votes).count() >= 2
+    });
     assert_eq!(three.read(2, "a", Consistency::Strong).as_deref(), Ok("x"));
     three.stop(1);
     three.restart(1, |_| {});

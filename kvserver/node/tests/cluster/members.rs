@@ -10,6 +10,7 @@ use labrpc::context;
 use labrpc::process::free_addresses;
 use std::fs;
 use std::time::Duration;
+use testkit::wait_until;
 
 fn free_address() -> String {
     free_addresses(1).expect("a port is free")[0].to_string()
@@ -209,9 +210,7 @@ fn only_one_server_at_a_time_is_permitted_to_stop() {
     three.stop(stops);
     three.restart(stops, |_| {});
     three.put("again");
-    while !local(ask(&three, other)) {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("the server may stop", || local(ask(&three, other)));
 }
 
 #[test]

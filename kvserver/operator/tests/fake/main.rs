@@ -121,7 +121,9 @@ impl Kubernetes {
         let mut old = before.clone();
         old["metadata"]["annotations"]["raftlab.io/year"] = "2025".into();
         self.api.lock().put("secrets", old);
+        let end = Instant::now() + TEST_TIMEOUT;
         while secret()["metadata"]["annotations"] != before["metadata"]["annotations"] {
+            assert!(Instant::now() < end, "the certificates were not renewed");
             sleep(Duration::from_millis(50)).await;
         }
         for server in ["s1", "s2", "s3"] {

@@ -41,26 +41,24 @@ impl Binaries {
     pub(super) fn build() -> TestResult<Binaries> {
         let test = std::env::current_exe().map_err(while_trying_to("find this test program"))?;
         let place = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-        // When the whole workspace is tested, the binaries already exist. Building them separately would enable a
-        // different set of Cargo features.
-        if std::env::var_os("RAFTLAB_PROGRAMS").is_some_and(|output| output == "built") {
-            return Ok(Binaries(place.to_owned()));
-        }
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args([
-            "build",
-            "--quiet",
-            "--bins",
-            "--package",
-            "raftlab-kvserver",
-            "--package",
-            "tracecheck",
-        ]);
+        // Cargo reuses what `cargo test` has built only if the whole workspace is selected, which decides the features,
+        // and if the variables that describe this package are unset, which ring's build script watches.
+        cargo.args(["build", "--quiet", "--bin", "kvserver", "--bin", "tracecheck"]);
+        for (name, _) in std::env::vars_os() {
+            if ["CARGO_PKG_", "CARGO_MANIFEST_"]
+                .iter()
+                .any(|prefix| name.to_string_lossy().starts_with(prefix))
+            {
+                cargo.env_remove(name);
+            }
+        }
         cargo.arg("--target-dir").arg(place.parent().unwrap_or(place));
         if place.ends_with("release") {
             cargo.arg("--release");
         }
-        let built = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).stdin(Stdio::null()).output();
+        let built =
+            cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../..")).stdin(Stdio::null()).output();
         let built = built.map_err(while_trying_to("start cargo"))?;
         let output = String::from_utf8_lossy(&built.stderr).into_owned();
         if built.status.success() {
@@ -88,7 +86,7 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn start(programs: Binaries, name: &str) -> TestResult<Cluster> {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+        let folder = programs.0.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(while_trying_to("create a directory"))?;
         let free = free_addresses(2 * SERVERS).map_err(while_trying_to("find free ports"))?;
         let (http, nodes) = free.split_at(SERVERS);

@@ -252,7 +252,7 @@ fn gives_up(seed: u64) -> Run {
             let result = client.try_run(append(shard, "a ")).await;
             let (observer, took) = (world.observer.borrow(), world.sim.now() - began);
             let ((operation, witnesses), refusals) =
-                (observer.operation(client.node()), observer.clients[&client.node()].refusals);
+                (observer.operation(client.node()), observer.attempts(client.node()).refusals);
             drop(observer);
             let (what, expected) = match result {
                 None => (

@@ -4,17 +4,15 @@
 
 use super::DESIGN;
 use super::gate::{Gate, Sent, Tap};
-use super::observer::Observer;
-use kvclient::protocol::{KvRpc, SERVICE};
-use kvclient::remote::KvService;
-use kvclient::shards::protocol::{GROUP_SERVICE, GroupRpc, LAYOUT_SERVICE, LayoutRpc};
+use kvclient::protocol::SERVICE;
+use kvclient::shards::protocol::{GROUP_SERVICE, LAYOUT_SERVICE};
 use kvclient::shards::{ConfigStore, Directory, GroupId, Layout, Network, SHARDS, ShardConfig};
 use kvserver::shards::{ConfigServer, GroupServer};
-use kvserver::{Limits, PeerEnds};
+use kvserver::{Limits, PeerEnds, handlers};
+use labrpc::Wire;
 use labrpc::schema::{Event, Header, Node, RunId, SCHEMA};
-use labrpc::{Host, ServiceHandler, Wire};
 use labrpc_sim::{Link, Options, Sim};
-use raft::RaftRpc;
+use monitors::shards::Observer;
 use raft::core::{Config, Durability, Role, Server};
 use scenario::{Expectation, Run, ScenarioResult, Setting, unmet};
 use std::cell::{Cell, RefCell};
@@ -134,8 +132,8 @@ impl World {
         let store = ConfigServer::start(host.clone(), STORE);
         let (setup, sent, running, clients) = (Rc::new(setup), Sent::default(), Rc::default(), Rc::default());
         let world = World { sim, observer, sent, setup, directory, store, running, clients };
-        world.serve(&host, SERVICE, KvService::new(host.clone(), world.store.clone()).serve());
-        world.serve(&host, LAYOUT_SERVICE, LayoutRpc::serve(world.store.clone()));
+        world.sim.serve(STORE.into(), SERVICE, handlers::config(&host, world.store.clone()));
+        world.sim.serve(STORE.into(), LAYOUT_SERVICE, handlers::layout(&host, world.store.clone()));
         let network = world.new_client(None);
         let mut admin = ConfigStore::new(&network);
         world.sim.on(network.host.recorder().node(), admin.overwrite(&world.setup.layout)).await;
@@ -146,16 +144,6 @@ impl World {
         }
         world.sim.links(&world.setup.link);
         Ok(world)
-    }
-
-    fn serve<S>(&self, host: &Rc<dyn Host>, name: &'static str, service: S)
-    where
-        S: tarpc::server::Serve + Clone,
-        ServiceHandler<S>: labrpc::Handler + 'static,
-    {
-        let recorder = host.recorder().clone();
-        let me = recorder.node();
-        self.sim.serve(me, name, Rc::new(ServiceHandler::new(me, Rc::new(move || recorder.last()), service)));
     }
 
     /// Starts a node and connects it to the servers, through a gate if there is one.
@@ -199,9 +187,11 @@ impl World {
             let server =
                 self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
             let host = &network.host;
-            self.serve(host, RAFT, server.kv().raft().service().serve());
-            self.serve(host, SERVICE, KvService::new(host.clone(), server.kv().clone()).serve());
-            self.serve(host, GROUP_SERVICE, GroupRpc::serve(server.clone()));
+            let recorder = host.recorder().clone();
+            let raft = server.kv().raft().service().into_handler(me, Rc::new(move || recorder.last()));
+            self.sim.serve(me.into(), RAFT, raft);
+            self.sim.serve(me.into(), SERVICE, handlers::replicated(host, server.kv().clone()));
+            self.sim.serve(me.into(), GROUP_SERVICE, handlers::group(host, server.clone()));
             self.running.borrow_mut().insert(me, server);
         }
     }

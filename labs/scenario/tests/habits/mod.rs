@@ -3,6 +3,8 @@
 
 mod harmful;
 mod harmless;
+// Reports differ on other platforms.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod page;
 pub(crate) mod suite;
 
@@ -18,6 +20,7 @@ pub(crate) const TESTS: &[(&str, Test)] = &[
     ("harmful_habits_fail_the_same_way_everywhere", harmful_habits_fail_deterministically),
     ("habits_differ_without_protection", habits_differ_without_protection),
     ("the_real_tokio_is_not_reproducible", real_tokio_is_not_reproducible),
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
     ("habits_page_is_up_to_date", page::is_up_to_date),
     ("runs_that_wait_for_the_outside_are_not_judged", external_waits_are_not_judged),
     ("stuck_runs_do_not_affect_others", stuck_runs_do_not_affect_others),

@@ -104,10 +104,6 @@ fn strip_line_number(report: &str) -> String {
 }
 
 pub(super) fn is_up_to_date() -> Result<(), String> {
-    if !cfg!(all(target_os = "linux", target_env = "gnu")) {
-        // Reports differ on other platforms.
-        return Ok(());
-    }
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../HABITS.md");
     let page = page();
     if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {

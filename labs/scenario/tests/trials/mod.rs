@@ -5,6 +5,8 @@ use std::process::Stdio;
 
 pub(crate) const TESTS: &[(&str, crate::Test)] = &[
     ("trials::behaves_like_a_test_binary", behaves_like_a_test_binary),
+    #[cfg(target_os = "linux")]
+    ("trials::a_filter_that_selects_no_test_is_explained", a_filter_that_selects_no_test_is_explained),
     ("trials::a_script_runs_once", a_script_runs_once),
     ("trials::seeds_come_from_the_environment", seeds_come_from_the_environment),
     ("trials::invalid_environment_variables_are_reported", invalid_environment_variables_are_reported),
@@ -165,5 +167,39 @@ fn failing_runs_write_their_traces() -> Result<(), String> {
         out.contains("rule        E6 (Raft Figure 3):") && out.contains("Cannot write the trace to"),
         "{out}"
     );
+    Ok(())
+}
+
+/// The parent process stands in for cargo: only its command line matters.
+#[cfg(target_os = "linux")]
+fn a_filter_that_selects_no_test_is_explained() -> Result<(), String> {
+    let root = temp_dir();
+    for (file, test) in
+        [("raft/tests/labs/main.rs", "lab2a_01_first_leader"), ("shop/tests/labs/more/b.rs", "lab7b_01_sale")]
+    {
+        let file = root.path().join(file);
+        std::fs::create_dir_all(file.parent().expect("a folder")).expect("the directory is writable");
+        std::fs::write(file, format!("scenario({test:?})")).expect("the directory is writable");
+    }
+    let elsewhere = "lab7b is in the package `shop`.\nRun: cargo test -p shop lab7b_01\n";
+    for (selection, filter, code, message) in [
+        ("-p raft", "lab7b_01", 101, elsewhere),
+        ("--package=raft", "lab7", 101, "Run: cargo test -p shop lab7\n"),
+        ("-p raft", "lab2a_99", 101, "List the tests: cargo test -p raft lab2a -- --list\n"),
+        ("-p raft", "lab9_01", 101, "lab9 does not exist, or has not been released yet"),
+        ("", "lab7b_01", 0, elsewhere),
+        ("-p raft -p shop", "lab7b_01", 0, elsewhere),
+        ("-p raft", "lab2a_01", 0, ""),
+        ("-p raft", "labrpc", 0, ""),
+    ] {
+        let mut cargo = std::process::Command::new("sh");
+        cargo.args(["-c", r#""$PROGRAM" "$FILTER"; exit $?"#, "test"]).args(selection.split_whitespace());
+        cargo.env("PROGRAM", std::env::current_exe().expect("this program has a path")).env("FILTER", filter);
+        cargo.env("RAFTLAB_FAKE", "1").env("RAFTLAB_TRACE_DIR", root.path());
+        let output = cargo.env("CARGO_MANIFEST_DIR", root.path().join("raft")).output().expect("sh starts");
+        let stderr = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{selection} {filter}: {stderr}");
+        assert!(stderr.contains(message) && stderr.is_empty() == message.is_empty(), "{filter}: {stderr}");
+    }
     Ok(())
 }

@@ -19,7 +19,7 @@ const EQUIVALENT_FUNCTIONS: [(&str, &str); 4] = [
     // The harness ends a client if the client's own code does not.
     ("kvserver/tests/labs/cluster.rs", "end"),
     // The key/value judge also executes operations.
-    ("tracecheck/src/rules/replay.rs", "execute"),
+    ("tracecheck/judge/src/rules/replay.rs", "execute"),
 ];
 /// The mutants directory.
 const MUTANTS: &str = "grading/mutants/";

@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 /// and the course.
 const DEBUG_LEVEL: &str = "'line-directives-only'";
 /// Each scenario runs only a few times here, so building takes longer than testing.
-const OPT_LEVEL: &str = "opt-level=1";
+const OPT_LEVEL: &str = "opt-level=0";
 
 /// The directory. Its path is always the same, so that only changes are rebuilt.
 #[derive(Debug)]

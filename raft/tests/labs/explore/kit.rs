@@ -1,9 +1,9 @@
 //! Tests of the exploration itself, with the reference solution.
 
-use super::engine::bounds::{Bounds, PRESETS};
-use super::engine::script_writer;
-use super::engine::search::{SearchResult, search};
 use crate::script::Script;
+use raft_explore::bounds::{Bounds, PRESETS};
+use raft_explore::script_writer;
+use raft_explore::search::{SearchResult, search};
 use scenario::{Ending, ExtraTest};
 
 pub(crate) fn tests() -> Vec<ExtraTest> {

@@ -4,7 +4,7 @@
 //! without randomness. The safety properties are checked in every state. A history that violates one is converted to a
 //! script, which plays in the simulated world under the judge: `cargo labs explore`, `cargo labs play FILE`.
 //!
-//! `engine` performs the search. This module turns its results into scenarios and into responses to `cargo labs`.
+//! The crate `raft-explore` performs the search. This module turns its results into scenarios and into responses to `cargo labs`.
 //!
 //! Never: reports an incomplete search as complete.
 //!
@@ -13,16 +13,15 @@
 //! are the same on every machine. Rejected: Stateright, which clones and hashes whole states in an order that depends
 //! on thread scheduling.
 
-mod engine;
 pub(crate) mod kit;
 
 use crate::harness::judged;
-use crate::properties::PropertyViolation;
 use crate::script::{self, Script};
 use crate::setup::Setup;
-use engine::bounds::{Bounds, KEYS, PRESETS};
-use engine::{ExplorationResult, script_writer, search};
-pub(crate) use engine::{answer, students_script};
+use raft_explore::bounds::{Bounds, KEYS, PRESETS};
+use raft_explore::properties::PropertyViolation;
+use raft_explore::{ExplorationResult, script_writer, search};
+pub(crate) use raft_explore::{answer, students_script};
 use scenario::{Ending, Exploration, ExplorationOutcome, ExplorationProgress, Preset, Run, unmet};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -82,7 +81,7 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
     let explored = match explore_in_subprocess(name, preset) {
         Some(Ok(explored)) => explored,
         Some(Err(ended)) => return *ended,
-        None => engine::explore(&bounds, 0),
+        None => raft_explore::explore(&bounds, 0),
     };
     match explored {
         Ok((scripts, None)) => play_all(name, source, &bounds, &scripts),
@@ -138,7 +137,7 @@ fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<Expl
     let to = explored.clone();
     let mut ask = scenario::connect(0)?;
     let run = judged(0, Setup::new(name, 1), async move |_, _| {
-        *to.borrow_mut() = Some(engine::explore_remotely(&preset, &mut ask));
+        *to.borrow_mut() = Some(raft_explore::explore_remotely(&preset, &mut ask));
         Ok(())
     });
     Some(explored.take().ok_or_else(|| Box::new(run)))

@@ -16,7 +16,7 @@ use tracecheck::phrase;
 
 /// Returns a test for each transcript.
 pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<ExtraTest> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/labs/scripts/golden");
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scripts/golden");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let test = |file: PathBuf| {
         let name = file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();

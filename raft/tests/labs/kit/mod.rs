@@ -9,22 +9,20 @@ mod released;
 mod scripts;
 mod step;
 
-use crate::deliveries::Deliveries;
 use crate::harness::simulate;
 use crate::setup::Setup;
 use labrpc::schema::{Node, write_header, write_record};
 use labrpc::{decode, encode};
+use monitors::raft::Deliveries;
 use raft::core::{
     Change, Config, ConfigError, Durability, Effect, Entry, Hard, Log, MESSAGE_BYTES, Membership, Rep, Req,
     Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write,
 };
 use raft::release::Release;
-use raft::{Delivery, storage};
+use raft::storage;
 use scenario::{Ending, ExtraTest};
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::process::Command;
-use std::rc::Rc;
 
 pub(crate) fn tests() -> Vec<ExtraTest> {
     let mut tests = golden::tests(&crate::scenarios());
@@ -61,13 +59,12 @@ fn ensure(holds: bool, otherwise: impl Into<String>) -> Result<(), String> {
 /// The judge detects these errors in the trace first, so no scenario shows these messages.
 fn wrong_deliveries_are_detected() -> Result<(), String> {
     let told = |deliveries: &[(u8, &str)]| {
-        let all = Rc::new(RefCell::new(Deliveries::default()));
-        ["a", "b"].iter().for_each(|command| all.borrow_mut().record_proposal(command.as_bytes()));
-        for (index, (server, command)) in (1..).zip(deliveries) {
-            let command = Delivery::Command { index, term: 1, command: command.as_bytes().to_vec() };
-            Deliveries::deliver(&all, Server(*server), command, 0);
+        let mut all = Deliveries::default();
+        ["a", "b"].iter().for_each(|command| all.record_proposal(command.as_bytes()));
+        for (server, command) in deliveries {
+            all.deliver_command(Server(*server), command.as_bytes().to_vec(), 0);
         }
-        let wrong = all.borrow().check_never_delivered("b", "it never reached a quorum").err();
+        let wrong = all.check_never_delivered("b", "it never reached a quorum").err();
         wrong.map_or_else(String::new, |told| told.sentence)
     };
     for (deliveries, sentence) in [

@@ -22,7 +22,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
 
 /// Students see a line's reason whenever any of the line's conditions fails, so the reason must apply to all of them.
 fn a_reason_explains_a_single_condition() -> Result<(), String> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/labs/scripts");
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scripts");
     let files = fs::read_dir(folder).map_err(|error| error.to_string())?;
     for file in files.flatten().filter(|file| file.path().extension().is_some_and(|end| end == "script")) {
         let text = fs::read_to_string(file.path()).map_err(|error| error.to_string())?;

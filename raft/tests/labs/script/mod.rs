@@ -72,7 +72,6 @@
 
 mod expect;
 mod from_run;
-mod language;
 mod members;
 mod mismatch;
 mod moment;
@@ -86,10 +85,10 @@ mod traffic;
 mod world;
 
 pub(crate) use from_run::from_run;
-pub(crate) use language::{Message, Script, Topic, role_word, timer_word};
+pub(crate) use raft_explore::language::{Script, role_word};
 pub(crate) use world::{play, run};
 
-use language::{message, step, words};
+use raft_explore::language::{message, step, words};
 
 /// Defines a scenario that plays a script, given its part, name, file, points, source, rules and description.
 macro_rules! script {

@@ -122,11 +122,11 @@ fn a_segment_from_another_disk_is_rejected() {
 /// The environment variable that passes the data directory to the child process.
 const FOLDER_VAR: &str = "RAFT_WAL_TEST_FOLDER";
 
-/// Does nothing when run as a normal test. In a separate process, it writes until it is killed, and prints the index of
-/// each durable entry.
+/// Writes until it is killed, and prints the index of each durable entry.
 #[test]
+#[ignore = "not a test: the next test starts it as a separate process"]
 fn process_that_writes_until_it_is_killed() {
-    let Ok(path) = env::var(FOLDER_VAR) else { return };
+    let path = env::var(FOLDER_VAR).expect("the parent process names the folder");
     let mut wal = open(Path::new(&path));
     let first = wal.load().log.last_index() + 1;
     for index in first.. {
@@ -143,7 +143,7 @@ fn a_killed_server_keeps_acknowledged_entries() {
     let mut last = 0;
     for life in 1..=5 {
         let mut child = Command::new(&program)
-            .args(["--exact", "real::process_that_writes_until_it_is_killed", "--nocapture"])
+            .args(["--exact", "real::process_that_writes_until_it_is_killed", "--ignored", "--nocapture"])
             .env(FOLDER_VAR, folder.path())
             .stdout(Stdio::piped())
             .spawn()

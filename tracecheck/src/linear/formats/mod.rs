@@ -13,15 +13,15 @@ mod tracing;
 
 pub use tracing::Causality;
 
-use super::history::{History, HistoryError};
+use super::{History, HistoryError};
 use crate::read::{MAX_LINE_BYTES, ReadError, Reader};
 use crate::text::{NOT_TEXT, Text};
-use crate::wording::escape_control;
 use edn::{EdnError, Parser};
 use event::Event;
 use processes::Processes;
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
+use tracecheck_judge::wording::escape_control;
 use tracecheck_schema::Event as Recorded;
 
 /// The format of a history.

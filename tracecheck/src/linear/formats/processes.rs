@@ -3,7 +3,7 @@
 use super::edn::Edn;
 use super::event::{Event, Type};
 use super::{EventSink, LoadError};
-use crate::linear::history::History;
+use crate::linear::History;
 use std::collections::BTreeMap;
 use tracecheck_schema::{KvCall, KvOutcome};
 

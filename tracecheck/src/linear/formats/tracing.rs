@@ -9,7 +9,7 @@
 //! returns involved; see [`Causality`].
 
 use super::LoadError;
-use crate::linear::history::History;
+use crate::linear::History;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use tracecheck_schema::{KvCall, KvOutcome};

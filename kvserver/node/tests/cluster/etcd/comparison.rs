@@ -18,7 +18,6 @@ use std::fmt::Debug;
 use std::fs::File;
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::time::Duration;
 use tempfile::TempDir;
 
 const USERS: [&str; 4] = ["root", "ann", "bob", "cem"];
@@ -44,11 +43,10 @@ impl Etcd {
             .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync", "--bcrypt-cost=4"]);
         let says = File::create(folder.path().join("log")).expect("the file can be created");
         let process = Process::start(&mut command, says).expect("etcd is installed");
-        while TcpStream::connect(free[0]).is_err()
-            || json(free[0], "kv/range", &serde_json::json!({"key": "YQ=="})).is_err()
-        {
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        testkit::wait_until("etcd responds", || {
+            TcpStream::connect(free[0]).is_ok()
+                && json(free[0], "kv/range", &serde_json::json!({"key": "YQ=="})).is_ok()
+        });
         Etcd { address: free[0], _process: process, _folder: folder }
     }
 }

@@ -8,7 +8,7 @@ use kv_node::etcd::messages::*;
 use kv_store::Keys;
 use labrpc::process::free_addresses;
 use serde_json::{Value, json as value};
-use std::time::{Duration, Instant};
+use testkit::wait_until;
 
 fn member(server: &Server, verb: &str, request: &Value) -> Result<Value, CallError> {
     json(server.address, &format!("cluster/member/{verb}"), request)
@@ -23,14 +23,6 @@ fn members(server: &Server) -> String {
         format!("{} {started}{role}", member["ID"].as_str().unwrap_or_default())
     };
     listed["members"].as_array().into_iter().flatten().map(describe).collect::<Vec<_>>().join(", ")
-}
-
-fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !holds() {
-        assert!(Instant::now() < end, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 fn get(server: &Server, path: &str) -> (u16, String) {

@@ -1,0 +1,136 @@
+//! Tests for git repositories: the last commit is graded, and nothing configured in the repository is executed.
+
+use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, ids, list};
+use grader::intake::{ExtractedFiles, Platform, Submission, extract};
+use std::path::Path;
+use std::process::Command;
+
+/// Runs git as a student would.
+fn git(folder: &Path, arguments: &[&str]) {
+    let mut git = Command::new(testkit::program("git"));
+    git.args(["-c", "user.name=alice", "-c", "user.email=alice@localhost", "-c", "init.defaultBranch=main"]);
+    git.env("GIT_COMMITTER_DATE", "2026-10-01T12:00:00+02:00").env("GIT_CONFIG_GLOBAL", "/dev/null");
+    let output = git.args(arguments).current_dir(folder).output().expect("git is installed");
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+fn commit_all(made: &Fixture) {
+    git(made.path(), &["init", "-q"]);
+    git(made.path(), &["add", "-A"]);
+    git(made.path(), &["commit", "-qm", "Lab 2A"]);
+}
+
+fn extract_fixture(made: &Fixture) -> ExtractedFiles {
+    extract(&Submission::from_path(made.path()), &list())
+}
+
+pub(crate) fn the_last_commit_counts() {
+    let made = Fixture::with_files(&[(ELECTION, CODE), ("README.md", b"")]);
+    commit_all(&made);
+    assert_eq!(extract_fixture(&made).notes, Vec::<String>::new());
+    made.add(ELECTION, b"changed");
+    made.add("raft/src/core/read.rs", b"new");
+    for _ in 0..2 {
+        let taken = extract_fixture(&made);
+        assert_eq!(files(&taken), [ELECTION]);
+        assert_eq!(taken.files[ELECTION], CODE);
+        assert_note(&taken.notes, "uncommitted changes: raft/src/core/election.rs, raft/src/core/read.rs");
+        // The same applies after git has packed branches and objects.
+        git(made.path(), &["gc", "-q"]);
+    }
+    let time = Submission::from_path(made.path()).submitted_at.expect("the commit has a time");
+    assert_eq!(time.to_string(), "2026-10-01T10:00:00Z");
+}
+
+pub(crate) fn reads_bare_repositories() {
+    let (made, class) = (Fixture::with_files(&[(ELECTION, CODE)]), Fixture::new());
+    commit_all(&made);
+    for name in ["lab-alice.git", "lab-bob.git"] {
+        let from = made.path().to_string_lossy();
+        git(class.path(), &["clone", "-q", "--bare", &from, name]);
+    }
+    let found = class.find();
+    assert_eq!(ids(&found), ["alice", "bob"]);
+    for one in &found.submissions {
+        assert_eq!(one.platform, Platform::GitHub);
+        let taken = extract(one, &list());
+        assert_eq!((files(&taken), taken.notes.len()), (vec![ELECTION], 0), "{taken:?}");
+    }
+}
+
+pub(crate) fn repository_configuration_never_runs_programs() {
+    let made = Fixture::with_files(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
+    commit_all(&made);
+    let proof = made.path().join("proof");
+    let run = format!("touch '{}'; cat", proof.display());
+    for key in [
+        "core.fsmonitor",
+        "core.pager",
+        "filter.evil.smudge",
+        "filter.evil.clean",
+        "diff.evil.textconv",
+        "core.sshCommand",
+    ] {
+        git(made.path(), &["config", key, &run]);
+    }
+    git(made.path(), &["config", "extensions.partialClone", "origin"]);
+    git(made.path(), &["config", "remote.origin.url", &format!("ext::sh -c {run}")]);
+    std::fs::remove_file(&proof).ok();
+    assert_eq!(extract_fixture(&made).files[ELECTION], CODE);
+    assert!(!proof.exists(), "git executed a command from the repository");
+}
+
+pub(crate) fn a_history_in_another_folder_is_not_read() {
+    let (bob, made) = (
+        Fixture::with_files(&[(ELECTION, b"bob's")]),
+        Fixture::with_files(&[("raft/src/core/read.rs", CODE)]),
+    );
+    commit_all(&bob);
+    commit_all(&made);
+    let objects = bob.path().join(".git/objects");
+    made.add(".git/objects/info/alternates", objects.to_string_lossy().as_bytes());
+    let commit = std::fs::read(bob.path().join(".git/refs/heads/main")).expect("the branch has a commit");
+    made.add(".git/refs/heads/main", &commit);
+    let taken = extract_fixture(&made);
+    assert_eq!(files(&taken), ["raft/src/core/read.rs"]);
+    assert_note(&taken.notes, "part of its history is stored in another folder");
+}
+
+pub(crate) fn a_repository_without_commits_is_read_as_a_folder() {
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    git(made.path(), &["init", "-q"]);
+    let taken = extract_fixture(&made);
+    assert_eq!(files(&taken), [ELECTION]);
+    assert_note(&taken.notes, "it contains no commits yet");
+}
+
+pub(crate) fn links_and_submodules_are_not_read() {
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&made);
+    let module = format!("160000,{},kit", "1".repeat(40));
+    git(made.path(), &["update-index", "--add", "--cacheinfo", &module]);
+    made.add("target.txt", b"../../../../bob/read.rs");
+    let link = Command::new(testkit::program("git"))
+        .args(["hash-object", "-w", "target.txt"])
+        .current_dir(made.path())
+        .output();
+    let link = String::from_utf8(link.expect("git is installed").stdout).expect("a name");
+    let link = format!("120000,{},raft/src/core/read.rs", link.trim());
+    git(made.path(), &["update-index", "--add", "--cacheinfo", &link]);
+    git(made.path(), &["commit", "-qm", "Odd things"]);
+    let taken = extract_fixture(&made);
+    assert_eq!(files(&taken), [ELECTION]);
+    assert_note(&taken.notes, "`kit` is a git submodule");
+    assert_note(&taken.notes, "`raft/src/core/read.rs` is a link");
+}
+
+#[cfg(unix)]
+pub(crate) fn git_does_not_wait_for_a_pipe() {
+    let made = Fixture::with_files(&[(ELECTION, CODE)]);
+    commit_all(&made);
+    let head = std::fs::read_to_string(made.path().join(".git/refs/heads/main")).expect("a commit");
+    let object = made.path().join(".git/objects").join(&head[..2]).join(head[2..].trim());
+    std::fs::remove_file(&object).expect("the file exists");
+    assert!(Command::new("mkfifo").arg(&object).status().expect("mkfifo is installed").success());
+    assert_note(&extract_fixture(&made).notes, "part of its history is neither a file nor a folder");
+}

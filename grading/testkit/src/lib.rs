@@ -1,0 +1,83 @@
+//! Support for the project's own tests: tools that may be missing, and waits with a deadline.
+//!
+//! - Choice: a test that needs a tool is in a target with `harness = false`, whose `main` is [`run`]. If the tool is
+//!   missing, the test is reported as ignored, with the reason. With `RAFTLAB_TOOLS=required`, it fails.
+//! - Reason: libtest cannot ignore a test once it has started, and reports one that returns early as passed.
+//! - Rejected: looking for tools at build time, because the result is stale once a tool has been installed.
+
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// A wait that takes longer is considered hung. This is long enough even if many tests share a processor.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A test with its name.
+pub type Test = (String, Box<dyn FnOnce() + Send>);
+
+/// Lists tests by their paths, for [`run`]. The compiler reports a test that is not listed as unused.
+#[macro_export]
+macro_rules! tests {
+    ($($test:path),* $(,)?) => {
+        vec![$((stringify!($test).replace(' ', ""), Box::new($test) as Box<dyn FnOnce() + Send>)),*]
+    };
+}
+
+/// What a test lacks. It unwinds the test like a panic.
+struct Missing(String);
+
+/// Ends the test because this machine lacks something. `reason` says what, for example "git is not installed". Outside
+/// [`run`], the test fails.
+pub fn missing(reason: impl std::fmt::Display) -> ! {
+    resume_unwind(Box::new(Missing(reason.to_string())))
+}
+
+/// Returns the path of a program in the `PATH`.
+pub fn find_program(name: &str) -> Option<PathBuf> {
+    let file = format!("{name}{}", std::env::consts::EXE_SUFFIX);
+    std::env::split_paths(&std::env::var_os("PATH")?)
+        .map(|folder| folder.join(&file))
+        .find(|path| path.is_file())
+}
+
+/// Returns the path of a program in the `PATH`, or ends the test as [`missing`] does.
+pub fn program(name: &str) -> PathBuf {
+    find_program(name).unwrap_or_else(|| missing(format!("{name} is not installed")))
+}
+
+/// Runs the tests that the command line selects.
+pub fn run(tests: Vec<Test>) -> ExitCode {
+    // Nextest only sees the exit code, so it would report an ignored test as passed.
+    let are_tools_required = std::env::var_os("RAFTLAB_TOOLS").is_some_and(|value| value == "required")
+        || std::env::var_os("NEXTEST").is_some();
+    let trial = |(name, test): Test| {
+        Trial::ignorable_test(name, move || {
+            let Err(payload) = catch_unwind(AssertUnwindSafe(test)) else { return Ok(Completion::Completed) };
+            let Missing(reason) = *payload.downcast().unwrap_or_else(|panic| resume_unwind(panic));
+            if are_tools_required {
+                return Err(Failed::from(format!("cannot run this test: {reason}")));
+            }
+            Ok(Completion::ignored_with(reason))
+        })
+    };
+    let mut arguments = Arguments::from_args();
+    // Unlike libtest, libtest-mimic does not read this variable.
+    arguments.test_threads =
+        arguments.test_threads.or_else(|| std::env::var("RUST_TEST_THREADS").ok()?.parse().ok());
+    libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit_code()
+}
+
+/// Waits until `is_done` returns true. `what` completes the phrase "waiting until …".
+///
+/// # Panics
+/// Panics after [`TIMEOUT`].
+#[track_caller]
+pub fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !is_done() {
+        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}, waiting until {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}

@@ -1,0 +1,35 @@
+//! Checks that the source check accepts the solutions of all releases. The nightly checks also build and run them.
+
+use labs::forbidden::find_forbidden;
+use labs::git::Git;
+use labs::student_files::{PATH, StudentFiles};
+use std::path::Path;
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    // The table of releases has the commit in its first column.
+    let rows = include_str!("../../COMPATIBILITY.md").lines().filter_map(|line| line.strip_prefix("| `"));
+    let commits = rows.filter_map(|row| Some(row.split_once('`')?.0));
+    let releases: Vec<&str> =
+        commits.filter(|commit| commit.chars().all(|digit| digit.is_ascii_hexdigit())).collect();
+    assert!(releases.len() >= 4, "COMPATIBILITY.md lists only these releases: {releases:?}");
+    let test = |release: &'static str| -> testkit::Test {
+        (format!("the_solution_of_{release}_is_accepted"), Box::new(move || assert_accepted(release)))
+    };
+    testkit::run(releases.into_iter().map(test).collect())
+}
+
+fn assert_accepted(release: &str) {
+    testkit::program("git");
+    let git = Git::at(Path::new(env!("CARGO_MANIFEST_DIR")));
+    let show = |path: &str| git.run(&["show", &format!("{release}:{path}")]);
+    let Ok(list) = show(PATH) else {
+        testkit::missing(format!("this checkout lacks commit {release}; run `git fetch --unshallow`"))
+    };
+    let list = StudentFiles::parse(&list).expect("the list is readable");
+    assert!(!list.files().is_empty());
+    for path in list.files() {
+        let found = find_forbidden(path, &show(path).expect("a listed file was released"));
+        assert!(found.is_empty(), "{path}: {}", found[0]);
+    }
+}

@@ -1,0 +1,26 @@
+//! Short runs with real servers, one for each kind of fault.
+
+#[cfg(target_os = "linux")]
+mod machine;
+#[cfg(target_os = "linux")]
+mod runs;
+
+#[cfg(target_os = "linux")]
+fn main() -> std::process::ExitCode {
+    let mut tests = testkit::tests![
+        runs::killed_cut_and_paused_servers_lose_nothing,
+        runs::no_server_outlives_a_run_that_is_stopped_or_killed,
+        machine::hosts_that_are_cut_off_do_not_reach_each_other_until_the_fault_ends,
+        machine::a_full_disk_has_space_again_after_it_is_cleared,
+    ];
+    for kind in chaos::Kind::ALL {
+        tests.push((
+            format!("runs::survives_{kind}").replace('-', "_"),
+            Box::new(move || runs::survives(kind)),
+        ));
+    }
+    testkit::run(tests)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn main() {}

@@ -1,0 +1,45 @@
+//! Labs 1 and 3: the [`Counts`] of a run's records.
+
+mod snapshot_history;
+mod unanswered;
+
+pub use snapshot_history::SnapshotHistory;
+pub use unanswered::Unanswered;
+
+use labrpc::schema::{Event, KvKind, Op, Record, Server};
+use raftlab_types::sorted::SortedMap;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+/// Counters that are updated during the run.
+#[derive(Clone, Default)]
+pub struct Counts {
+    /// The number of times each operation was forwarded.
+    pub forwards: Rc<RefCell<SortedMap<Op, u64>>>,
+    /// The server that received the most recent client request.
+    pub last_target: Rc<Cell<Option<Server>>>,
+    /// The servers that a client has recorded as unavailable or available again.
+    pub unavailable: Rc<RefCell<Vec<Server>>>,
+    pub available: Rc<RefCell<Vec<Server>>>,
+    /// The number of snapshots that services passed to Raft.
+    pub snapshots: Rc<Cell<u64>>,
+    pub snapshot_history: Rc<RefCell<SnapshotHistory>>,
+    pub unanswered: Rc<RefCell<Unanswered>>,
+}
+
+impl Counts {
+    pub fn count(&self, record: &Record) {
+        self.unanswered.borrow_mut().observe(record);
+        self.snapshot_history.borrow_mut().observe(record);
+        match &record.event {
+            Event::KvSend { kind: KvKind::Forward, op, .. } => {
+                *self.forwards.borrow_mut().get_or_default(*op) += 1;
+            }
+            Event::KvSend { kind: KvKind::Request, to, .. } => self.last_target.set(to.server()),
+            Event::Unavailable { server_id } => self.unavailable.borrow_mut().push(*server_id),
+            Event::Available { server_id } => self.available.borrow_mut().push(*server_id),
+            Event::SnapshotTaken { .. } => self.snapshots.set(self.snapshots.get() + 1),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The service that runs on top of Raft in these tests. It stores the delivered commands, and checks that all servers
+//! receive the same commands in the same order and that each one was actually proposed.
+//!
+//! The judge performs the same checks on the trace and normally detects errors first. These checks need no trace.
+
+use labrpc::{decode, encode};
+use raftlab_types::Server;
+use raftlab_types::sorted::SortedMap;
+use scenario::{Expectation, unmet};
+
+/// The deliveries to all servers in a cluster.
+#[derive(Default)]
+pub struct Deliveries {
+    proposed: SortedMap<Vec<u8>, ()>,
+    /// The commands, in delivery order.
+    order: Vec<Vec<u8>>,
+    services: SortedMap<Server, Service>,
+    /// The first incorrect delivery.
+    first_error: Option<Expectation>,
+}
+
+/// The commands delivered to a server's service since its last start.
+#[derive(Default)]
+struct Service {
+    history: Vec<Vec<u8>>,
+}
+
+impl Deliveries {
+    /// Records a command before it is proposed.
+    pub fn record_proposal(&mut self, command: &[u8]) {
+        self.proposed.insert(command.to_vec(), ());
+    }
+
+    /// Records that a server has started with an empty service.
+    pub fn record_start(&mut self, server: Server) {
+        self.services.insert(server, Service::default());
+    }
+
+    /// Handles a command. Returns a snapshot for Raft after every `every` commands, or never if `every` is 0.
+    pub fn deliver_command(&mut self, server: Server, command: Vec<u8>, every: u64) -> Option<Vec<u8>> {
+        let place = self.history(server).len() + 1;
+        self.compare(server, place, &command);
+        let history = &mut self.services.get_or_default(server).history;
+        history.push(command);
+        (every > 0 && (place as u64).is_multiple_of(every)).then(|| encode(history))
+    }
+
+    /// Handles a snapshot.
+    pub fn deliver_snapshot(&mut self, server: Server, data: &[u8]) {
+        let history: Vec<Vec<u8>> = decode(data).unwrap_or_default();
+        for (place, command) in history.iter().enumerate() {
+            self.compare(server, place + 1, command);
+        }
+        self.services.insert(server, Service { history });
+    }
+
+    fn compare(&mut self, server: Server, place: usize, command: &[u8]) {
+        let first = self.order.get(place - 1);
+        let wrong = if !self.proposed.contains_key(command) {
+            format!("{server} received the command {}, which no client had proposed.", show(command))
+        } else if first.is_some_and(|first| first != command) {
+            let first = first.map(|first| show(first)).unwrap_or_default();
+            format!(
+                "{server} received {} as command {place}, but another server received {first} at that position.",
+                show(command)
+            )
+        } else {
+            if first.is_none() {
+                self.order.push(command.to_vec());
+            }
+            return;
+        };
+        let expected =
+            "All servers should receive the same commands in the same order (State Machine Safety).";
+        self.first_error.get_or_insert(unmet("Figure 3", wrong, expected, Vec::new()).losing_data());
+    }
+
+    /// Returns an error if a delivery was incorrect.
+    pub fn check(&self) -> Result<(), Expectation> {
+        self.first_error.clone().map_or(Ok(()), Err)
+    }
+
+    /// Checks that no command with the prefix `name` was delivered to any server.
+    pub fn check_never_delivered(&self, name: &str, why: &str) -> Result<(), Expectation> {
+        self.check()?;
+        match self.order.iter().find(|command| command.starts_with(name.as_bytes())) {
+            None => Ok(()),
+            Some(command) => Err(unmet(
+                "§5.3",
+                format!("{} was delivered even though {why}.", show(command)),
+                "A command should be delivered only after it has been replicated to a quorum.",
+                Vec::new(),
+            )
+            .losing_data()),
+        }
+    }
+
+    /// Returns the commands delivered to a server's service.
+    pub fn history(&self, server: Server) -> &[Vec<u8>] {
+        self.services.get(&server).map_or(&[], |service| &service.history)
+    }
+
+    /// Returns how many of these servers have received the command.
+    pub fn count(&self, command: &[u8], among: &[Server]) -> usize {
+        let has =
+            |server: &&Server| self.history(**server).iter().rev().any(|delivered| delivered == command);
+        among.iter().filter(has).count()
+    }
+
+    /// Returns all commands that were delivered to any server, in order.
+    pub fn order(&self) -> &[Vec<u8>] {
+        &self.order
+    }
+}
+
+/// Formats a command for a report.
+pub fn show(command: &[u8]) -> String {
+    let text = String::from_utf8_lossy(&command[..command.len().min(12)]).into_owned();
+    if command.len() > 12 {
+        format!("\"{text}…\" ({} bytes)", command.len())
+    } else {
+        format!("\"{text}\"")
+    }
+}

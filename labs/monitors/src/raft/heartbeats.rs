@@ -1,0 +1,87 @@
+//! Records which servers heard from each other and when, to distinguish a silent leader from a follower that ignored
+//! it.
+
+use labrpc::schema::{Event, Kind, Record};
+use raftlab_types::sorted::SortedMap;
+use raftlab_types::{Server, Term};
+
+/// A message that takes longer than this is considered lost. Reliable links are many times faster.
+const MAX_DELAY_NS: u64 = 100_000_000;
+
+/// The messages that leaders have sent and that servers have received. Times are in virtual nanoseconds.
+#[derive(Default)]
+pub struct Heartbeats {
+    /// For each pair of servers, the term and time of the last AppendEntries message sent.
+    sent: SortedMap<(Server, Server), (Term, u64)>,
+    /// For each server, the sender and time of the last AppendEntries message received.
+    received: SortedMap<Server, (Server, u64)>,
+    /// For each leader, the time of the last reply from each other server.
+    answers: SortedMap<Server, SortedMap<Server, u64>>,
+    /// The last election timeout of each server.
+    timeouts: SortedMap<Server, Timeout>,
+    /// For each server, the last peer that granted it a pre-vote despite having a live leader, and that leader.
+    improper_pre_votes: SortedMap<Server, (Server, Server)>,
+}
+
+/// An election timeout: when it fired, which leader the server had last heard from and when, and when that leader had
+/// last sent it a message.
+struct Timeout {
+    at: u64,
+    leader: Server,
+    heard: u64,
+    sent: u64,
+}
+
+impl Heartbeats {
+    pub fn observe(&mut self, server: Server, record: &Record) {
+        match record.event {
+            Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
+                self.sent.insert((server, to), (term, record.t_ns));
+            }
+            Event::Recv { kind: Kind::AppendRequest, from, .. } => {
+                self.received.insert(server, (from, record.t_ns));
+            }
+            Event::Recv { kind: Kind::AppendReply, from, .. } => {
+                self.answers.get_or_default(server).insert(from, record.t_ns);
+            }
+            Event::CoordFail { .. } => {
+                let Some(&(leader, heard)) = self.received.get(&server) else { return };
+                let sent = self.sent.get(&(leader, server)).map_or(0, |(_, sent)| *sent);
+                self.timeouts.insert(server, Timeout { at: record.t_ns, leader, heard, sent });
+            }
+            Event::PreVoteConfirm { candidate_server_id, .. } => {
+                let leader = record.state.and_then(|state| state.leader_id);
+                if let Some(leader) = leader {
+                    self.improper_pre_votes.insert(candidate_server_id, (server, leader));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was alive.
+    pub fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
+        self.improper_pre_votes.get(&candidate).filter(|(_, to)| *to == leader).map(|(voter, _)| *voter)
+    }
+
+    /// Returns whether the leader has sent that server an AppendEntries message in this term.
+    pub fn has_sent(&self, leader: Server, to: Server, term: Term) -> bool {
+        self.sent.get(&(leader, to)).is_some_and(|(last, _)| *last == term)
+    }
+
+    /// Returns the servers that have replied to the leader since `since_ns`.
+    pub fn responders_since(&self, leader: Server, since_ns: u64) -> Vec<Server> {
+        let answers = self.answers.get(&leader).into_iter().flat_map(SortedMap::iter);
+        answers.filter(|(_, at)| *at >= since_ns).map(|(from, _)| *from).collect()
+    }
+
+    /// Returns how many milliseconds the server had gone without hearing from `leader` at its last election timeout,
+    /// provided that the timeout fired in the last `within_ms`. Returns `None` if the network dropped the leader's
+    /// messages.
+    pub fn silence_ms(&self, server: Server, leader: Server, now_ns: u64, within_ms: u64) -> Option<u64> {
+        let timeout = self.timeouts.get(&server).filter(|timeout| timeout.leader == leader)?;
+        let lost = timeout.sent > timeout.heard + MAX_DELAY_NS;
+        (now_ns - timeout.at <= within_ms * 1_000_000 && !lost)
+            .then(|| (timeout.at - timeout.heard) / 1_000_000)
+    }
+}

@@ -1,0 +1,102 @@
+//! Labs 2 and 4: the [`Tally`] of a run's records, and the [`Deliveries`] to the service.
+
+mod ballots;
+mod chunks;
+mod deliveries;
+mod heartbeats;
+mod rejections;
+
+pub use deliveries::{Deliveries, show};
+
+use ballots::Ballots;
+use chunks::Chunks;
+use heartbeats::Heartbeats;
+use labrpc::schema::{Event, Index, Kind, Node, Record, Says, Server, Term};
+use raftlab_types::sorted::SortedMap;
+use rejections::Rejections;
+use std::cell::{Cell, RefCell};
+
+/// Statistics that a scenario collects during its run.
+#[derive(Default)]
+pub struct Tally {
+    /// For each server, the number of vote and pre-vote requests in its current attempt, and the maximum over all
+    /// attempts.
+    pub requests: RefCell<SortedMap<Server, (u64, u64)>>,
+    /// The times at which each server's election timer fired, in virtual nanoseconds.
+    pub timeouts: RefCell<SortedMap<Server, Vec<u64>>>,
+    pub rejections: RefCell<Rejections>,
+    pub heartbeats: RefCell<Heartbeats>,
+    pub chunks: RefCell<Chunks>,
+    pub ballots: RefCell<Ballots>,
+    /// When each server was last sent entries or a snapshot chunk, in virtual nanoseconds, and which of the two.
+    pub last_sent: RefCell<SortedMap<Server, (u64, &'static str)>>,
+    /// The number of AppendEntries messages with entries and the number without.
+    pub appends: Cell<(u64, u64)>,
+    pub installs: Cell<u64>,
+    /// The last index of the snapshot from which each server last started.
+    pub restored: RefCell<SortedMap<Server, Index>>,
+    /// The number of requests to change the membership or to transfer leadership.
+    pub admin_requests: Cell<u64>,
+    /// The lowest index of an entry that was sent to each server in each term.
+    pub first_sent: RefCell<SortedMap<(Server, Term), Index>>,
+    /// The lines that servers have printed since the last call to `take_printed`.
+    printed: RefCell<Vec<(Server, String)>>,
+}
+
+impl Tally {
+    /// Returns the lines that servers have printed since the last call.
+    pub fn take_printed(&self) -> Vec<(Server, String)> {
+        self.printed.take()
+    }
+
+    pub fn observe(&self, record: &Record) {
+        if let Event::Printed { by: Node::Server(server), line } = &record.event {
+            self.printed.borrow_mut().push((*server, line.clone()));
+        }
+        let Some(server) = record.server() else { return };
+        self.rejections.borrow_mut().observe(server, record);
+        self.heartbeats.borrow_mut().observe(server, record);
+        self.chunks.borrow_mut().observe(server, record);
+        self.ballots.borrow_mut().observe(server, record);
+        let mut requests = self.requests.borrow_mut();
+        match record.event {
+            // An attempt starts when the election timer fires.
+            Event::CoordFail { .. } => {
+                requests.get_or_default(server).0 = 0;
+                self.timeouts.borrow_mut().get_or_default(server).push(record.t_ns);
+            }
+            Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } => {
+                let (now, most) = requests.get_or_default(server);
+                *now += 1;
+                *most = (*most).max(*now);
+            }
+            Event::Send { kind: Kind::InstallRequest, to, says, .. } => {
+                self.installs.set(self.installs.get() + 1);
+                let chunk = match says {
+                    Some(Says::Chunk { done: true, .. }) => "the last chunk of a snapshot",
+                    Some(Says::Chunk { offset: 0, .. }) => "the first chunk of a snapshot",
+                    _ => "a snapshot chunk",
+                };
+                self.last_sent.borrow_mut().insert(to, (record.t_ns, chunk));
+            }
+            Event::Restored { snap_index, .. } => {
+                self.restored.borrow_mut().insert(server, snap_index);
+            }
+            Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
+                if !entries.is_empty() {
+                    self.last_sent.borrow_mut().insert(to, (record.t_ns, "entries"));
+                    let mut sent = self.first_sent.borrow_mut();
+                    let first = sent.get_or_insert_with((to, term), || Index::MAX);
+                    *first = prev_index.saturating_add(1).min(*first);
+                }
+                let (with, without) = self.appends.get();
+                self.appends.set(match (entries.is_empty(), prev_index) {
+                    (false, _) => (with + 1, without),
+                    (true, 0) => (with, without),
+                    (true, _) => (with, without + 1),
+                });
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Counts the rejected AppendEntries messages that a leader could have avoided (end of §5.3).
+//!
+//! A rejection counts if, in this term, the leader had never sent the follower the entry that precedes the new ones. In
+//! that case the leader was guessing where the logs match, and the follower's hints should have given it a better
+//! guess. If it had already sent that entry, an earlier message was rejected, lost or delayed, which the leader could
+//! not have known yet.
+//!
+//! A server records AppendEntry in the step that creates the message, and Send when the message is sent. The two kinds
+//! of record appear in the same order.
+
+use labrpc::schema::{EntryId, Event, Kind, Record, Says, Stamp};
+use raftlab_types::sorted::SortedMap;
+use raftlab_types::{Index, Server, Term};
+use std::collections::VecDeque;
+
+/// The rejections so far in a run.
+#[derive(Default)]
+pub struct Rejections {
+    /// The link from each leader to each follower.
+    links: SortedMap<(Server, Server), Link>,
+    /// For each server, the guess in the AppendEntries message that it is currently handling, if any.
+    handling: SortedMap<Server, Option<Index>>,
+    /// The guesses that each follower rejected in each term.
+    rejected: SortedMap<(Server, Term), Vec<Index>>,
+    /// For each follower, how many of its hints allowed the leader to skip entries, and how many did not.
+    hints: SortedMap<Server, (u64, u64)>,
+}
+
+#[derive(Default)]
+struct Link {
+    /// The leader's incarnation and term.
+    epoch: (u32, Term),
+    /// The indexes of the entries sent in that term.
+    sent: SortedMap<Index, ()>,
+    /// For each message that has not been sent yet, its previous index if that is a guess.
+    waiting: VecDeque<Option<Index>>,
+    /// The guesses that have been sent.
+    guesses: SortedMap<Stamp, Index>,
+}
+
+impl Rejections {
+    pub fn observe(&mut self, server: Server, record: &Record) {
+        match record.event {
+            Event::AppendEntry { to, term, prev_index, ref entries, .. } => {
+                let link = self.link(server, to, (record.at.inc, term));
+                link.waiting.push_back(
+                    (prev_index > 0 && !link.sent.contains_key(&prev_index)).then_some(prev_index),
+                );
+                for EntryId(index, ..) in entries {
+                    link.sent.insert(*index, ());
+                }
+            }
+            Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
+                let link = self.link(server, to, (record.at.inc, term));
+                if let Some(Some(guess)) = link.waiting.pop_front() {
+                    link.guesses.insert(record.at, guess);
+                }
+            }
+            Event::Recv { kind, from, .. } => {
+                let link = self.links.get(&(from, server)).filter(|_| kind == Kind::AppendRequest);
+                let guess =
+                    link.zip(record.cause).and_then(|(link, cause)| link.guesses.get(&cause).copied());
+                self.handling.insert(server, guess);
+            }
+            Event::Send { says: Some(Says::Differ { from, .. }), .. } => {
+                let Some(Some(guess)) = self.handling.get(&server) else { return };
+                let (useful, useless) = self.hints.get_or_default(server);
+                *if from < *guess { useful } else { useless } += 1;
+            }
+            // A rejection caused by a stale term says nothing about the logs.
+            Event::AppendReject { term, .. } if record.state.is_some_and(|state| state.term == term) => {
+                let guess = self.handling.get(&server).copied().flatten();
+                self.rejected.get_or_default((server, term)).extend(guess);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns a leader's link for this incarnation and term. Unsent messages from earlier incarnations or terms are
+    /// discarded, because they will never be sent.
+    fn link(&mut self, leader: Server, to: Server, of: (u32, Term)) -> &mut Link {
+        let link = self.links.get_or_default((leader, to));
+        if link.epoch < of {
+            *link = Link { epoch: of, guesses: std::mem::take(&mut link.guesses), ..Link::default() };
+        }
+        link
+    }
+
+    /// Returns the follower that rejected the most guesses in one term, and how many it rejected.
+    pub fn worst_follower(&self) -> Option<(Server, u64)> {
+        let worst = self.rejected.iter().max_by_key(|(_, guesses)| guesses.len());
+        worst.map(|((server, _), guesses)| (*server, guesses.len() as u64))
+    }
+
+    /// Returns whether few of this follower's hints allowed the leader to skip entries.
+    pub fn gives_useless_hints(&self, follower: Server) -> bool {
+        self.hints.get(&follower).is_none_or(|(useful, useless)| useful < useless)
+    }
+
+    /// Returns the number of different guesses in the term in which this follower rejected the most.
+    pub fn positions(&self, follower: Server) -> u64 {
+        let terms = self.rejected.iter().filter(|((server, _), _)| *server == follower);
+        let worst = terms.map(|(_, guesses)| guesses).max_by_key(|guesses| guesses.len());
+        worst.map_or(0, |guesses| {
+            SortedMap::from_iter(guesses.iter().map(|guess| (*guess, ()))).iter().len() as u64
+        })
+    }
+}

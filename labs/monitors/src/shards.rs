@@ -1,0 +1,188 @@
+//! Lab 6: follows the trace to explain why an operation or a change is stuck.
+
+use labrpc::schema::{Event, Index, KvKind, Node, Record, ShardStatus, Stamp};
+use raftlab_types::sorted::SortedMap;
+use raftlab_types::{GroupId, KvCall, KvOutcome, Layout, Op, SHARDS, Shard, ShardConfig, shard_of};
+use scenario::{Expectation, unmet};
+use std::collections::BTreeSet;
+use tracecheck_judge::Witness;
+
+/// What a client has done for its last operation.
+pub struct Attempts {
+    op: Op,
+    call: KvCall,
+    at: Stamp,
+    asked: Vec<GroupId>,
+    pub refusals: u32,
+    reads: u32,
+    pub is_executed: bool,
+}
+
+#[derive(Default)]
+pub struct Observer {
+    /// The status of each shard in each group, after the entry with this index.
+    statuses: SortedMap<(Shard, GroupId), (Index, ShardStatus)>,
+    pub clients: SortedMap<Node, Attempts>,
+    /// The groups of each configuration that has been current.
+    pub configs: SortedMap<u64, BTreeSet<GroupId>>,
+    /// The number of each controller's swaps that failed.
+    pub failed_swaps: SortedMap<Node, u32>,
+    /// The shard and the receiver of each controller's last command, unless it has written the layout since.
+    pub last_commands: SortedMap<Node, (Shard, GroupId)>,
+}
+
+/// Returns the group of a server.
+fn group_of(node: Node) -> Option<GroupId> {
+    node.server().map(|server| GroupId(server.0 / 10))
+}
+
+impl Observer {
+    pub fn observe(&mut self, record: &Record) {
+        let node = record.at.node;
+        match &record.event {
+            Event::ShardState { index, shard, holding } => self.note(node, *index, *shard, holding.status),
+            Event::ShardsRestored { index: 0, shards } => {
+                shards.iter().for_each(|(shard, holding)| self.note(node, 0, *shard, holding.status));
+            }
+            Event::Return { outcome: KvOutcome::Swapped { swapped: false }, .. } => {
+                *self.failed_swaps.get_or_default(node) += 1;
+            }
+            Event::Invoke { op, call } => {
+                self.last_commands.remove(&node);
+                let (op, call, at, asked) = (*op, KvCall::clone(call), record.at, Vec::new());
+                self.clients.insert(
+                    node,
+                    Attempts { op, call, at, asked, refusals: 0, reads: 0, is_executed: false },
+                );
+            }
+            Event::KvSend { kind: KvKind::Request, to, .. } => {
+                if let Some(attempts) = self.clients.get_mut(&node) {
+                    attempts.asked.extend(group_of(*to));
+                }
+            }
+            Event::LayoutStored { layout, .. } => {
+                self.configs.insert(layout.current.number, layout.current.groups.clone());
+            }
+            Event::ShardSend { to, shard, .. } => {
+                if let Some(to) = group_of(*to) {
+                    self.last_commands.insert(node, (*shard, to));
+                }
+            }
+            Event::WrongGroup { .. } => {
+                self.clients.get_mut(&node).into_iter().for_each(|one| one.refusals += 1)
+            }
+            Event::LayoutRead { .. } => {
+                self.clients.get_mut(&node).into_iter().for_each(|one| one.reads += 1)
+            }
+            Event::Executed { op, outcome, .. } if outcome.is_ok() => {
+                let attempts = self.clients.get_mut(&Node::Client(op.client_id));
+                attempts.into_iter().for_each(|attempts| attempts.is_executed |= attempts.op == *op);
+            }
+            _ => {}
+        }
+    }
+
+    fn note(&mut self, server: Node, index: Index, shard: Shard, status: ShardStatus) {
+        let Some(group) = group_of(server) else { return };
+        let known = self.statuses.get_or_insert_with((shard, group), || (index, status));
+        if index > known.0 {
+            *known = (index, status);
+        }
+    }
+
+    fn with_status(&self, shard: Shard, wanted: ShardStatus) -> Option<GroupId> {
+        let mut groups = self.statuses.range((shard, GroupId(0))..=(shard, GroupId(u8::MAX)));
+        groups.find(|(_, (_, status))| *status == wanted).map(|((_, group), _)| *group)
+    }
+
+    /// Returns what a client has done for its last operation.
+    pub fn attempts(&self, client: Node) -> &Attempts {
+        self.clients.get(&client).expect("the client has invoked an operation")
+    }
+
+    /// Returns the group that serves a shard.
+    pub fn serving(&self, shard: Shard) -> Option<GroupId> {
+        self.with_status(shard, ShardStatus::Serving)
+    }
+
+    /// Whether every group holds only its shards in this configuration.
+    pub fn holds_only(&self, config: &ShardConfig) -> bool {
+        let mut held = self.statuses.iter().filter(|(_, (_, status))| *status != ShardStatus::Absent);
+        held.all(|((shard, group), _)| config.owners[*shard] == *group)
+    }
+
+    /// Says where a shard is that has not reached group `to`.
+    pub fn whereabouts(&self, shard: Shard, to: GroupId) -> String {
+        match (self.serving(shard), self.with_status(shard, ShardStatus::Frozen)) {
+            (None, _)
+                if self
+                    .statuses
+                    .get(&(shard, to))
+                    .is_some_and(|(_, status)| *status == ShardStatus::Frozen) =>
+            {
+                format!("{to} has installed shard {shard}, but does not serve it")
+            }
+            (Some(group), _) => format!("{group} has not frozen shard {shard}, which is moving to {to}"),
+            (None, Some(group)) => format!("{group} has frozen shard {shard}, but {to} has not installed it"),
+            (None, None) => format!("no group holds shard {shard}"),
+        }
+    }
+
+    /// Explains why the change in progress is not complete.
+    pub fn explain_change(&self, controller: Node, next: &ShardConfig) -> String {
+        match (0..SHARDS).find(|shard| self.serving(*shard) != Some(next.owners[*shard])) {
+            Some(shard) => self.whereabouts(shard, next.owners[shard]),
+            None if self.failed_swaps.contains_key(&controller) => {
+                "all shards have arrived, but its swap expects a layout other than the stored one, which has both \
+                 configurations"
+                    .to_owned()
+            }
+            None => "all shards have arrived, but it has not been stored as the current one".to_owned(),
+        }
+    }
+
+    /// Returns a client's last operation as text, and the record of its invocation.
+    pub fn operation(&self, client: Node) -> (String, Vec<Witness>) {
+        let Attempts { op, call, at, .. } = self.attempts(client);
+        let call: String = call.to_string().chars().take(40).collect();
+        (format!("{op} (`{call}`)"), vec![Witness { at: *at, note: "the operation".to_owned() }])
+    }
+
+    /// Explains why a client's last operation had no result. `how` completes the sentence "c1/2 …".
+    pub fn explain_operation(&self, client: Node, layout: &Layout, how: &str) -> Expectation {
+        let Attempts { call, asked, reads, .. } = self.attempts(client);
+        let shard = shard_of(call.key());
+        let (why, expected) = match self.serving(shard) {
+            None => (
+                self.whereabouts(shard, layout.latest().owners[shard]),
+                "The shard's move should have been completed.",
+            ),
+            Some(group) if asked.contains(&group) => (
+                format!(
+                    "the client asked {group}, which serves shard {shard}, but returned no result from it"
+                ),
+                "The client should retry until its time is up, and return the first result that it gets.",
+            ),
+            Some(group) if *reads == 0 => (
+                format!(
+                    "the client never asked {group}, which serves shard {shard}, and did not read the layout again"
+                ),
+                "After a refusal, and after no response, the client should read the layout again and retry.",
+            ),
+            Some(group) if layout.next.is_some() => (
+                format!(
+                    "a change is in progress, and the client never asked {group}, which serves shard {shard}"
+                ),
+                "The client should ask the shard's owners in both the current and the next configuration.",
+            ),
+            Some(group) => (
+                format!(
+                    "the client read the layout again, but never asked {group}, which serves shard {shard}"
+                ),
+                "The client should send the request to the shard's owner in the layout that it read last.",
+            ),
+        };
+        let (operation, witnesses) = self.operation(client);
+        unmet("the course's design", format!("{operation} {how}: {why}."), expected, witnesses)
+    }
+}

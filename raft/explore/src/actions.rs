@@ -1,0 +1,30 @@
+//! The actions between which an exploration chooses.
+
+use raft::core::Timer;
+
+/// A possible next action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Action {
+    /// An action that affects only the server at this position.
+    Server(u8, ServerAction),
+    /// Delivers the message at this position among those in flight.
+    Deliver(u8),
+    /// Delivers the message and keeps a copy in flight.
+    Duplicate(u8),
+    /// The call that the message belongs to times out.
+    Fail(u8),
+}
+
+/// An action by a server, its disk or its service that involves no message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ServerAction {
+    Timer(Timer),
+    Propose,
+    Snapshot,
+    /// An administrator requests these voters, given as a bitmask of servers.
+    Change(u8),
+    /// An administrator requests a leadership transfer to the server at this position.
+    Transfer(u8),
+    Sync(u8),
+    Crash(u8),
+}

@@ -1,0 +1,268 @@
+//! The bounds of an exploration: the number of servers, and how many times each kind of event can occur.
+//!
+//! Users specify them as `servers=3 timeouts=2 …` or as the name of a preset. An exploration covers every interleaving
+//! of events within its bounds.
+
+use crate::language::Script;
+use raft::core::{Index, Saved, Server, UnsafeMode};
+use raftlab_types::sorted::SortedMap;
+use std::fmt;
+
+/// Limits on how many times each kind of event can occur.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bounds {
+    /// The name of the preset, or "own".
+    pub name: String,
+    /// The value of each bound in [`KEYS`].
+    numbers: SortedMap<&'static str, u64>,
+    /// The initial disk contents, as script lines.
+    pub disks: Vec<String>,
+}
+
+/// All bounds: key, default, maximum and description.
+pub const KEYS: [(&str, u64, u64, &str); 22] = [
+    ("servers", 3, 5, "servers"),
+    ("timeouts", 0, 15, "total number of election timeouts"),
+    ("heartbeats", 0, 15, "total number of heartbeat timeouts; with 0, plain heartbeats are lost as well"),
+    ("checks", 0, 15, "total number of quorum checks"),
+    ("proposals", 0, 15, "total number of proposed commands"),
+    ("snapshots", 0, 15, "total number of snapshots taken by services"),
+    ("crashes", 0, 15, "total number of crashes; each keeps any prefix of the unsynced writes"),
+    ("duplicates", 0, 15, "total number of requests that arrive twice"),
+    ("failures", 0, 15, "total number of calls that time out while they are in flight"),
+    ("voters", 0, 5, "number of initial voters; 0: all servers"),
+    ("changes", 0, 15, "total number of requested membership changes"),
+    ("apart", 1, 5, "maximum number of servers that one change adds or removes"),
+    ("transfers", 0, 15, "total number of requested leadership transfers"),
+    ("waits", 0, 15, "total number of membership change and transfer timeouts"),
+    (
+        "mode",
+        0,
+        3,
+        "step omitted from membership changes: 1 = joint configuration, 2 = committing an entry in the leader's \
+         term, 3 = catch-up",
+    ),
+    (
+        "link",
+        1,
+        8,
+        "maximum number of messages in flight on one link; when the link is full, the oldest is dropped",
+    ),
+    ("log", 0, 1, "1: servers have a log; 0: elections only"),
+    (
+        "disk",
+        0,
+        1,
+        "1: writes become durable through syncs, which can complete at any time; 0: writes are durable \
+        immediately",
+    ),
+    ("entries", 1, 256, "maximum number of entries in an AppendEntries message"),
+    ("chunk", 512, 65536, "maximum number of snapshot bytes in an InstallSnapshot message"),
+    ("depth", 0, 1000, "maximum number of actions in one history; 0: unlimited"),
+    ("states", 50_000_000, 1_000_000_000, "number of distinct states after which the exploration stops"),
+];
+
+/// A preset: name, description, bounds and disks.
+type Preset = (&'static str, &'static str, &'static str, &'static [&'static str]);
+
+pub const PRESETS: [Preset; 12] = [
+    (
+        "elections",
+        "lab 2A: elections with three servers",
+        "servers=3 timeouts=2 heartbeats=1 checks=1 duplicates=1",
+        &[],
+    ),
+    (
+        "log",
+        "lab 2B: logs and commitment with two servers",
+        "servers=2 timeouts=2 proposals=1 failures=1 duplicates=1 heartbeats=1 log=1 link=2",
+        &[],
+    ),
+    (
+        "old-entries",
+        "lab 2B: entries from earlier terms, with three servers and three elections",
+        "servers=3 timeouts=3 log=1 entries=1",
+        &[],
+    ),
+    (
+        "votes",
+        "lab 2C: votes and crashes with three servers",
+        "servers=3 timeouts=2 crashes=1 duplicates=1 disk=1",
+        &[],
+    ),
+    (
+        "disks",
+        "lab 2C: logs and crashes with three servers",
+        "servers=3 timeouts=1 proposals=1 crashes=1 log=1 disk=1",
+        &[],
+    ),
+    (
+        "snapshots",
+        "lab 2D: two servers, one with a snapshot and the other with a longer log",
+        "servers=2 timeouts=2 heartbeats=1 failures=1 snapshots=1 proposals=1 log=1 disk=1",
+        &["disk s1 term=1 log=1,1 snapshot=1", "disk s2 term=1 log=1,1", "committed 2"],
+    ),
+    (
+        "figure8",
+        "Figure 8: entries from earlier terms, with four elections and two commands",
+        "servers=3 timeouts=4 proposals=2 log=1 entries=1",
+        &[],
+    ),
+    (
+        "members",
+        "lab 4A: up to two of three voters are removed or re-added while leaders fail",
+        "servers=3 timeouts=2 changes=1 apart=2 log=1",
+        &[],
+    ),
+    (
+        "transfers",
+        "lab 4A: two voters, a third server that may join, and leadership transfers that may fail",
+        "servers=3 voters=2 timeouts=2 changes=1 transfers=1 waits=1 log=1",
+        &[],
+    ),
+    (
+        "unsafe-no-joint",
+        "lab 4B: membership changes without a joint configuration",
+        "servers=3 timeouts=1 changes=1 apart=2 mode=1 log=1",
+        &[],
+    ),
+    (
+        "unsafe-no-noop-barrier",
+        "lab 4B: membership changes by leaders that have not committed an entry yet, and a crash",
+        "servers=3 voters=2 timeouts=2 changes=2 crashes=1 mode=2 log=1 disk=1",
+        &[],
+    ),
+    (
+        "unsafe-early-vote",
+        "lab 4B: new servers that vote immediately",
+        "servers=3 voters=1 timeouts=1 proposals=1 changes=1 apart=2 mode=3 log=1",
+        &[],
+    ),
+];
+
+impl Bounds {
+    /// Parses bounds: the name of a preset, a list of bounds (`servers=2 timeouts=3`), or a preset followed by bounds
+    /// that override it.
+    ///
+    /// # Errors
+    /// Returns an error that describes the first invalid bound.
+    pub fn parse(text: &str) -> Result<Bounds, String> {
+        let numbers = KEYS.iter().map(|&(key, default, ..)| (key, default)).collect();
+        let mut bounds = Bounds { name: "own".to_owned(), numbers, disks: Vec::new() };
+        for (number, word) in text.split([' ', ',']).filter(|word| !word.is_empty()).enumerate() {
+            match word.split_once('=') {
+                None if number == 0 => bounds.load_preset(word)?,
+                None => {
+                    return Err(format!(
+                        "invalid bound `{word}`; expected KEY=NUMBER, for example \
+                    timeouts=2"
+                    ));
+                }
+                Some((key, value)) => bounds.set(key, value)?,
+            }
+        }
+        if bounds.get("servers") < 2 {
+            return Err("servers must be at least 2".to_owned());
+        }
+        if bounds.get("crashes") > 0 && bounds.get("disk") == 0 {
+            return Err("crashes require disk=1, because servers without a disk cannot restart".to_owned());
+        }
+        if bounds.get("voters") > bounds.get("servers") {
+            return Err("voters must not be greater than servers".to_owned());
+        }
+        if bounds.has_membership_changes() && bounds.get("log") == 0 {
+            return Err("membership changes require log=1".to_owned());
+        }
+        Ok(bounds)
+    }
+
+    fn load_preset(&mut self, name: &str) -> Result<(), String> {
+        let preset = PRESETS.iter().find(|(known, ..)| *known == name).ok_or_else(|| {
+            let names: Vec<&str> = PRESETS.iter().map(|(name, ..)| *name).collect();
+            format!("unknown preset `{name}`; known presets: {}", names.join(", "))
+        })?;
+        self.name = name.to_owned();
+        self.disks = preset.3.iter().map(|line| (*line).to_owned()).collect();
+        preset
+            .2
+            .split(' ')
+            .filter_map(|word| word.split_once('='))
+            .try_for_each(|(key, value)| self.set(key, value))
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+        let known = KEYS.iter().find(|(known, ..)| *known == key).ok_or_else(|| {
+            let keys: Vec<&str> = KEYS.iter().map(|(key, ..)| *key).collect();
+            format!("unknown bound `{key}`; known bounds: {}", keys.join(", "))
+        })?;
+        let least = u64::from(matches!(key, "link" | "entries" | "chunk" | "states"));
+        let number = value.parse().ok().filter(|number| (least..=known.2).contains(number));
+        let number = number.ok_or_else(|| {
+            format!("invalid bound {key}={value}; {key} must be a whole number from {least} to {}", known.2)
+        })?;
+        self.numbers.insert(known.0, number);
+        Ok(())
+    }
+
+    /// Returns the value of a key in [`KEYS`].
+    pub fn get(&self, key: &str) -> u64 {
+        self.numbers.get(&key).copied().unwrap_or(0)
+    }
+
+    /// Returns all servers.
+    pub fn servers(&self) -> Vec<Server> {
+        (1..=self.get("servers") as u8).map(Server).collect()
+    }
+
+    /// Returns whether the membership can change.
+    pub fn has_membership_changes(&self) -> bool {
+        ["voters", "changes", "transfers", "mode"].iter().any(|key| self.get(key) > 0)
+    }
+
+    /// Returns the initial voters.
+    pub fn voters(&self) -> Vec<Server> {
+        let count = if self.get("voters") > 0 { self.get("voters") } else { self.get("servers") };
+        (1..=count as u8).map(Server).collect()
+    }
+
+    /// Returns the step that membership changes leave out.
+    pub fn mode(&self) -> Option<UnsafeMode> {
+        let number = self.get("mode").checked_sub(1)?;
+        UnsafeMode::ALL.get(number as usize).copied()
+    }
+
+    /// Returns the first lines of a script within these bounds: the servers and their configuration.
+    pub fn preamble(&self) -> String {
+        let names =
+            |servers: Vec<Server>| servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
+        let all = names(self.servers());
+        let mut lines = vec![format!("servers {all}"), format!("real {all}")];
+        lines.extend(self.has_membership_changes().then(|| format!("voters {}", names(self.voters()))));
+        lines.extend(self.mode().map(|mode| format!("mode {mode}")));
+        lines.extend((self.get("log") > 0).then(|| "replicate".to_owned()));
+        lines.extend((self.get("disk") > 0).then(|| "durable".to_owned()));
+        lines.push(format!("max_entries {}", self.get("entries")));
+        lines.push(format!("max_chunk {}", self.get("chunk")));
+        lines.extend(self.disks.iter().cloned());
+        lines.join("\n") + "\n"
+    }
+
+    /// Returns the initial contents of each server's disk, and the index up to which entries are already committed.
+    pub fn initial_disks(&self) -> (SortedMap<Server, Saved>, Index) {
+        let script = Script::parse(&self.preamble());
+        script.map(|script| (script.disks, script.committed)).unwrap_or_default()
+    }
+}
+
+impl fmt::Display for Bounds {
+    /// Prints the number of servers and every other bound that differs from its default.
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(to, "servers={}", self.get("servers"))?;
+        for (key, default, ..) in KEYS.iter().skip(1) {
+            if self.get(key) != *default {
+                write!(to, " {key}={}", self.get(key))?;
+            }
+        }
+        Ok(())
+    }
+}

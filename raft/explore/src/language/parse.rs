@@ -1,0 +1,216 @@
+//! Parses scripts.
+
+use super::message::Topic;
+use super::step::{Line, LinkSet, Script, Step};
+use super::words::{
+    entry_at, expected, granted, link_set, members, number, saved, scripted_request, selector, timer,
+};
+use labrpc::decode;
+use raft::core::{Input, Server};
+use raftlab_types::sorted::SortedMap;
+
+impl Script {
+    /// Parses a script.
+    ///
+    /// # Errors
+    /// Returns an error for the first invalid line, or for a line that names an unknown server.
+    pub fn parse(text: &str) -> Result<Script, String> {
+        let mut script = Script {
+            servers: vec![],
+            real: vec![],
+            voters: None,
+            mode: None,
+            skip_impossible: false,
+            disks: SortedMap::default(),
+            replicate: false,
+            durable: false,
+            max_entries: 256,
+            max_chunk: 512,
+            invariants: false,
+            committed: 0,
+            steps: Vec::new(),
+        };
+        for (number, line) in text.lines().enumerate() {
+            let line = line.split('#').next().unwrap_or("").trim();
+            if !line.is_empty() && script.add(number + 1, line).is_none() {
+                return Err(format!("line {} cannot be read: {line}{}", number + 1, usage_hint(line)));
+            }
+        }
+        script.check()?;
+        Ok(script)
+    }
+
+    /// Checks that the script defines every server that it names.
+    fn check(&self) -> Result<(), String> {
+        if self.servers.is_empty() {
+            return Err("the script defines no servers; start with `servers s1 s2 s3`".to_owned());
+        }
+        if self.servers != (1..=self.servers.len() as u8).map(Server).collect::<Vec<_>>() {
+            return Err("servers must be numbered s1, s2, s3 … without gaps".to_owned());
+        }
+        if self.voters.as_ref().is_some_and(|voters| !self.servers.starts_with(voters) || voters.is_empty()) {
+            return Err("the voters must be the first servers, for example `voters s1 s2 s3`".to_owned());
+        }
+        let unknown = |server: &Server| !self.servers.contains(server);
+        if let Some(server) =
+            self.real.iter().chain(self.disks.iter().map(|(server, _)| server)).find(|server| unknown(server))
+        {
+            return Err(format!("unknown server {server}"));
+        }
+        match self.steps.iter().find(|line| line.step.servers().iter().any(unknown)) {
+            None => Ok(()),
+            Some(Line { number, text, .. }) => {
+                Err(format!("line {number}: `{text}` names an unknown server"))
+            }
+        }
+    }
+
+    /// Adds a line. Returns `None` if it is invalid.
+    fn add(&mut self, number: usize, line: &str) -> Option<()> {
+        let (text, why) = line.split_once("--").unwrap_or((line, ""));
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let (verb, rest) = words.split_first()?;
+        if self.parse_setting(verb, rest)?.is_none() {
+            let step = parse_step(verb, rest, why.trim())?;
+            self.steps.push(Line { number, text: text.trim().to_owned(), step });
+        }
+        Some(())
+    }
+
+    /// Parses a line that defines the servers or their configuration. Returns `Some(None)` for any other line.
+    fn parse_setting(&mut self, verb: &str, rest: &[&str]) -> Option<Option<()>> {
+        let servers = || servers(rest);
+        let size = || rest.first()?.parse().ok().filter(|size| *size > 0);
+        match verb {
+            "servers" => self.servers = servers()?,
+            "real" => self.real = servers()?,
+            "voters" => self.voters = Some(servers()?),
+            "mode" => {
+                let name = *rest.first()?;
+                self.skip_impossible = name == "safe";
+                self.mode = if self.skip_impossible { None } else { Some(name.parse().ok()?) };
+            }
+            "disk" => drop(self.disks.insert(rest.first()?.parse().ok()?, saved(&rest[1..])?)),
+            "replicate" => self.replicate = true,
+            "durable" => self.durable = true,
+            "invariants" => self.invariants = true,
+            "committed" => self.committed = rest.first()?.parse().ok()?,
+            "max_entries" => self.max_entries = size()?,
+            "max_chunk" => self.max_chunk = size()?,
+            _ => return Some(None),
+        }
+        Some(Some(()))
+    }
+}
+
+fn servers(words: &[&str]) -> Option<Vec<Server>> {
+    words.iter().map(|word| word.parse().ok()).collect()
+}
+
+/// Returns a usage hint for a line, based on its first word, to be appended to the error message.
+fn usage_hint(line: &str) -> String {
+    let forms = [
+        ("elect", "elect s1 with s2 s3"),
+        ("settle", "settle s1 s2 s3"),
+        ("change", "change s1 voters=s1,s2,s3"),
+        ("transfer", "transfer s1 s2"),
+        ("propose", "propose s1 x"),
+        ("timeout", "timeout s1 election"),
+        ("deliver", "deliver s1->s2 vote"),
+        ("drop", "drop s1->s2 all"),
+        ("cut", "cut s1->s2"),
+        ("heal", "heal s1->s2"),
+        ("crash", "crash s1"),
+        ("restart", "restart s1"),
+        ("expect", "expect s1 role=leader term=2 log=1,1,2 commit=2"),
+        ("mode", "mode unsafe-no-joint"),
+        ("voters", "voters s1 s2 s3"),
+    ];
+    let verb = line.split_whitespace().next().unwrap_or_default();
+    match forms.iter().find(|(known, _)| *known == verb) {
+        Some((_, form)) => format!("; write it like `{form}`"),
+        None => String::new(),
+    }
+}
+
+fn parse_step(verb: &str, rest: &[&str], why: &str) -> Option<Step> {
+    let why = why.to_owned();
+    let server = |place: usize| rest.get(place)?.parse::<Server>().ok();
+    let all = rest.split_last().filter(|(last, _)| **last == "all").map(|(_, link)| link);
+    Some(match verb {
+        "timeout" if rest.first()?.contains("->") => Step::TimeOut(selector(rest)?),
+        "timeout" => Step::Timeout(server(0)?, timer(rest.get(1).unwrap_or(&"election"))?),
+        "deliver" => match all {
+            Some(link) => Step::DeliverAll(selector(link)?),
+            None => Step::Deliver(selector(rest)?),
+        },
+        "drop" => match all {
+            Some(link) => Step::DropAll(selector(link)?),
+            None => Step::Drop(selector(rest)?),
+        },
+        "repeat" => Step::Repeat(selector(rest)?),
+        "fail" => Step::Fail(selector(rest)?),
+        "cut" if rest.len() == 1 => Step::Cut(link_set(rest[0])?),
+        "heal" if rest.len() < 2 => {
+            Step::Heal(rest.first().map_or(Some(LinkSet::All), |word| link_set(word))?)
+        }
+        "settle" => Step::Settle(servers(rest)?),
+        "elect" if rest.get(1) == Some(&"with") => Step::Elect(server(0)?, servers(&rest[2..])?),
+        "change" => Step::Change(server(0)?, members(rest)?),
+        "transfer" => Step::Transfer(server(0)?, server(1)?),
+        "exchange" => {
+            let until = match rest.get(2) {
+                None => None,
+                Some(&"until") => Some((server(3)?, expected(rest.get(4..)?)?)),
+                Some(_) => return None,
+            };
+            Step::Exchange { between: (server(0)?, server(1)?), until, why }
+        }
+        "propose" => Step::Propose(server(0)?, join_words(rest, 1)?),
+        "snapshot" => Step::Snapshot(server(0)?, rest.get(1)?.parse().ok()?, join_words(rest, 2)?),
+        "sync" => Step::Sync(server(0)?, number(rest, "writes")?),
+        "crash" => Step::Crash(server(0)?, number(rest, "keep")?),
+        "restart" => Step::Restart(server(0)?),
+        "given" => Step::Given(server(0)?, Box::new(decode_input(rest.get(1)?)?)),
+        "joined" => Step::Joined(server(0)?, server(1)?),
+        "ask" => Step::Ask(scripted_request(rest)?),
+        "answer" => {
+            let link = selector(rest.get(..2)?)?;
+            let granted = rest.get(2).and_then(|word| granted(word));
+            let vote = matches!(link.topic, Some(Topic::Vote | Topic::PreVote));
+            if vote && granted.is_none() {
+                return None;
+            }
+            Step::Answer { link, granted, term: number(rest, "term")? }
+        }
+        "expect" => parse_expectation(rest, why)?,
+        _ => return None,
+    })
+}
+
+/// Joins one or more words.
+fn join_words(rest: &[&str], from: usize) -> Option<String> {
+    rest.get(from..).filter(|words| !words.is_empty()).map(|words| words.join(" "))
+}
+
+/// Decodes a recorded input.
+fn decode_input(hex: &str) -> Option<Input> {
+    let bytes =
+        hex.as_bytes().chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
+    decode(&bytes.collect::<Option<Vec<u8>>>()?).ok()
+}
+
+fn parse_expectation(words: &[&str], why: String) -> Option<Step> {
+    let first = words.first()?;
+    Some(match *first {
+        "nothing" => Step::ExpectNothing { link: selector(&words[1..])?, why },
+        "request" => {
+            Step::ExpectRequest { link: selector(words.get(1..3)?)?, last: entry_at(words, "log")?, why }
+        }
+        _ if first.contains("->") => {
+            let (link, granted) = (selector(&words[..1])?, granted(words.get(1)?)?);
+            Step::ExpectAnswer { link, granted, term: number(words, "term")?, why }
+        }
+        _ => Step::ExpectServer { server: first.parse().ok()?, expected: expected(&words[1..])?, why },
+    })
+}

@@ -1,0 +1,216 @@
+//! A parsed script: its servers and its steps.
+
+use super::message::Topic;
+use raft::core::{Index, Input, Membership, NotLeader, Role, Saved, Server, Term, Timer, UnsafeMode};
+use raftlab_types::sorted::SortedMap;
+
+/// Selects messages in flight.
+#[derive(Clone, Copy, Debug)]
+pub struct Selector {
+    pub from: Server,
+    pub to: Server,
+    /// `None` selects every topic.
+    pub topic: Option<Topic>,
+    /// The position among the matching messages; 0 is the oldest.
+    pub position: usize,
+}
+
+/// Directed links between servers. Each direction can be cut separately.
+#[derive(Clone, Copy, Debug)]
+pub enum LinkSet {
+    Link(Server, Server),
+    /// All links to and from this server.
+    Around(Server),
+    All,
+}
+
+impl LinkSet {
+    pub fn includes(self, from: Server, to: Server) -> bool {
+        match self {
+            LinkSet::Link(one, other) => (one, other) == (from, to),
+            LinkSet::Around(server) => [from, to].contains(&server),
+            LinkSet::All => true,
+        }
+    }
+}
+
+/// What an `expect` line requires of a server. `None` matches any value.
+#[derive(Clone, Debug, Default)]
+pub struct Expected {
+    pub role: Option<Role>,
+    pub term: Option<Term>,
+    pub vote: Option<Option<Server>>,
+    pub leader: Option<Option<Server>>,
+    /// A timer that must be running.
+    pub timer: Option<Timer>,
+    /// A timer that the last step must have set.
+    pub armed: Option<Timer>,
+    /// The terms of the entries after the snapshot.
+    pub log: Option<Vec<Term>>,
+    pub commit: Option<Index>,
+    pub snapshot: Option<Index>,
+    /// The answer to the last proposal.
+    pub answered: Option<Result<(Index, Term), NotLeader>>,
+}
+
+/// A request from a scripted server.
+#[derive(Clone, Debug)]
+pub struct ScriptedRequest {
+    pub link: Selector,
+    pub term: Term,
+    /// The index and term of a candidate's last entry, or of the last entry that a snapshot covers.
+    pub last: (Index, Term),
+    /// For AppendEntries: the entry before the new ones, the terms of the new ones, and the commit index.
+    pub prev: (Index, Term),
+    pub entries: Vec<Term>,
+    pub commit: Index,
+    /// For InstallSnapshot: the chunk, its offset, and whether it is the last.
+    pub data: String,
+    pub offset: u64,
+    pub done: bool,
+}
+
+/// A line that performs a step or checks an expectation. The script language documentation ([`super`]) describes each
+/// variant.
+#[derive(Clone, Debug)]
+pub enum Step {
+    Timeout(Server, Timer),
+    Deliver(Selector),
+    DeliverAll(Selector),
+    Repeat(Selector),
+    Drop(Selector),
+    DropAll(Selector),
+    Fail(Selector),
+    /// A call times out.
+    TimeOut(Selector),
+    /// Drops all messages on these links until they are healed.
+    Cut(LinkSet),
+    Heal(LinkSet),
+    /// Delivers the messages between these servers, or between all servers if none are named.
+    Settle(Vec<Server>),
+    /// Elects the first server with the votes of the others.
+    Elect(Server, Vec<Server>),
+    /// Requests this configuration from the leader.
+    Change(Server, Membership),
+    /// Requests a leadership transfer from the first server to the second.
+    Transfer(Server, Server),
+    Exchange {
+        between: (Server, Server),
+        until: Option<(Server, Expected)>,
+        why: String,
+    },
+    Ask(ScriptedRequest),
+    Answer {
+        link: Selector,
+        /// The reply to a vote or pre-vote request. For other requests, a scripted server derives its reply from its
+        /// log.
+        granted: Option<bool>,
+        term: Option<Term>,
+    },
+    Propose(Server, String),
+    Snapshot(Server, Index, String),
+    /// The number of writes that become durable; `None` for all.
+    Sync(Server, Option<usize>),
+    /// The number of unsynced writes that survive; `None` for a random number.
+    Crash(Server, Option<usize>),
+    Restart(Server),
+    /// Passes a recorded input to a core.
+    Given(Server, Box<Input>),
+    /// Notifies the first server that the second has started.
+    Joined(Server, Server),
+    ExpectServer {
+        server: Server,
+        expected: Expected,
+        why: String,
+    },
+    ExpectAnswer {
+        link: Selector,
+        granted: bool,
+        term: Option<Term>,
+        why: String,
+    },
+    ExpectRequest {
+        link: Selector,
+        last: (Index, Term),
+        why: String,
+    },
+    ExpectNothing {
+        link: Selector,
+        why: String,
+    },
+}
+
+impl Step {
+    /// Returns the servers that the step names.
+    pub fn servers(&self) -> Vec<Server> {
+        let (one, two) = match self {
+            Step::Settle(among) => return among.clone(),
+            Step::Elect(one, others) => return [&[*one], &others[..]].concat(),
+            Step::Change(one, members) => {
+                return members.others(*one).into_iter().chain([*one]).collect();
+            }
+            Step::Timeout(server, _)
+            | Step::Propose(server, _)
+            | Step::Snapshot(server, ..)
+            | Step::Sync(server, _)
+            | Step::Crash(server, _)
+            | Step::Restart(server)
+            | Step::Given(server, _)
+            | Step::ExpectServer { server, .. } => (Some(*server), None),
+            Step::Cut(way) | Step::Heal(way) => match way {
+                LinkSet::Link(from, to) => (Some(*from), Some(*to)),
+                LinkSet::Around(server) => (Some(*server), None),
+                LinkSet::All => (None, None),
+            },
+            Step::Joined(one, two)
+            | Step::Transfer(one, two)
+            | Step::Exchange { between: (one, two), .. } => (Some(*one), Some(*two)),
+            Step::Deliver(link)
+            | Step::DeliverAll(link)
+            | Step::Repeat(link)
+            | Step::Drop(link)
+            | Step::DropAll(link)
+            | Step::Fail(link)
+            | Step::TimeOut(link)
+            | Step::Ask(ScriptedRequest { link, .. })
+            | Step::Answer { link, .. }
+            | Step::ExpectAnswer { link, .. }
+            | Step::ExpectRequest { link, .. }
+            | Step::ExpectNothing { link, .. } => (Some(link.from), Some(link.to)),
+        };
+        one.into_iter().chain(two).collect()
+    }
+}
+
+/// A step and its position in the script.
+#[derive(Clone, Debug)]
+pub struct Line {
+    /// The line number, starting at 1.
+    pub number: usize,
+    /// The text without the reason after `--`.
+    pub text: String,
+    pub step: Step,
+}
+
+/// A whole script.
+#[derive(Clone, Debug)]
+pub struct Script {
+    pub servers: Vec<Server>,
+    pub real: Vec<Server>,
+    /// The initial voters, if the membership can change.
+    pub voters: Option<Vec<Server>>,
+    /// The step omitted from membership changes.
+    pub mode: Option<UnsafeMode>,
+    /// Whether impossible steps are skipped.
+    pub skip_impossible: bool,
+    pub disks: SortedMap<Server, Saved>,
+    pub replicate: bool,
+    pub durable: bool,
+    pub max_entries: usize,
+    pub max_chunk: usize,
+    /// Whether the Figure 3 properties are checked after each step.
+    pub invariants: bool,
+    /// The entries up to this index were committed before the script starts.
+    pub committed: Index,
+    pub steps: Vec<Line>,
+}

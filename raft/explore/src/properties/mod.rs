@@ -1,0 +1,377 @@
+//! The safety properties of Raft (Figure 3), checked on all servers together.
+//!
+//! An exploration checks them in every state, and a script after each of its steps. The checks need information that no
+//! single server has: the elected leaders and the committed entries ([`History`]).
+//!
+//! Decision: a committed entry must be safe immediately. It must be on the disks of a majority, and it must be
+//! impossible for a server without it to win an election. Rejected: waiting until such a server is actually elected,
+//! because Figure 8 would then take two more elections.
+
+mod view;
+
+use raft::core::{Index, Saved, Server, Term};
+use raft::observe::operation;
+use raftlab_types::sorted::{SortedMap, sort_short};
+use std::collections::BTreeSet;
+
+pub use view::{EntryKey, View};
+
+use view::LogView;
+
+/// The past events that the properties depend on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct History {
+    /// The leader of each term.
+    leaders: Vec<(Term, Server)>,
+    /// Every committed entry, starting at index 1, and the lowest term in which a server considered it committed.
+    /// `None` if the entry was already covered by a snapshot at the start.
+    committed: Vec<Option<(EntryKey, Term)>>,
+}
+
+impl History {
+    /// Returns the history of servers that start with these disks. The entries up to `committed` are already committed,
+    /// each in its own term.
+    pub fn from_disks(disks: &SortedMap<Server, Saved>, committed: Index) -> History {
+        let entry = |index| disks.values().find_map(|disk| disk.log.entry(index));
+        let known = |index| entry(index).map(|entry| ((entry.term, operation(entry)), entry.term));
+        History { leaders: Vec::new(), committed: (1..=committed).map(known).collect() }
+    }
+
+    /// Returns the known committed entries: index, entry, and the term in which it was committed.
+    fn committed(&self) -> impl Iterator<Item = (Index, EntryKey, Term)> + '_ {
+        self.committed
+            .iter()
+            .zip(1..)
+            .filter_map(|(known, index)| known.map(|(entry, term)| (index, entry, term)))
+    }
+}
+
+/// A violation of a property.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PropertyViolation {
+    /// The name of the property in the paper.
+    pub property: &'static str,
+    /// The source of the property.
+    pub source: &'static str,
+    /// A description of the violation: a sentence without its full stop.
+    pub sentence: String,
+}
+
+impl PropertyViolation {
+    /// Returns the description, capitalized unless it starts with a server's name.
+    pub fn description(&self) -> String {
+        let text = &self.sentence;
+        let named = text.starts_with('s') && text[1..].starts_with(|letter: char| letter.is_ascii_digit());
+        match text.chars().next() {
+            Some(first) if !named => format!("{}{}", first.to_uppercase(), &text[first.len_utf8()..]),
+            _ => text.clone(),
+        }
+    }
+
+    /// Returns the property as a sentence.
+    pub fn requirement(&self) -> &'static str {
+        match self.property {
+            "Election Safety" => "At most one leader can be elected in a given term.",
+            "Leader Completeness" => {
+                "An entry that is committed in a term must be in the logs of the leaders of all later \
+                 terms."
+            }
+            "Log Matching" => {
+                "If two logs contain an entry with the same index and term, they must be identical up to \
+                 that entry."
+            }
+            "State Machine Safety" => {
+                "No two servers may apply or commit different entries at the same index."
+            }
+            "durable majority" => {
+                "Committed entries must be durable on a majority of servers and must remain so."
+            }
+            "honest messages" => {
+                "The state that a message depends on must be on the sender's disk before the message is \
+                 sent."
+            }
+            _ => "The code should not panic, no matter which messages arrive or in what order.",
+        }
+    }
+}
+
+fn violated(property: &'static str, source: &'static str, sentence: String) -> Result<(), PropertyViolation> {
+    Err(PropertyViolation { property, source, sentence })
+}
+
+/// All servers after a change to one of them.
+pub struct Change<'a> {
+    pub servers: &'a [Server],
+    /// The current state of the servers, in the same order.
+    pub views: &'a [&'a View],
+    /// The position of the server that changed.
+    pub changed: usize,
+    /// The previous state of that server.
+    pub before: &'a View,
+    /// Whether the membership can change. If so, it is unknown which quorum must have a previously committed entry.
+    pub membership_can_change: bool,
+}
+
+impl Change<'_> {
+    fn now(&self) -> &View {
+        self.views[self.changed]
+    }
+
+    fn me(&self) -> Server {
+        self.servers[self.changed]
+    }
+
+    fn all(&self) -> impl Iterator<Item = (Server, &View)> {
+        self.servers.iter().copied().zip(self.views.iter().copied())
+    }
+
+    /// Checks every property that this change can violate, and adds the change to the history.
+    ///
+    /// # Errors
+    /// Returns an error for the first property that is violated.
+    pub fn check(&self, history: &mut History) -> Result<(), PropertyViolation> {
+        let (before, now) = (self.before, self.now());
+        if let Some(term) = now.leader_term().filter(|_| before.leader_term() != now.leader_term()) {
+            self.check_election(term, history)?;
+        }
+        if before.log != now.log {
+            self.check_log_matching()?;
+        }
+        if now.state.commit_index > before.state.commit_index {
+            self.check_commit(history)?;
+        }
+        if !self.membership_can_change {
+            self.check_durability(history)?;
+        }
+        self.check_electable_servers(history)
+    }
+
+    /// Returns whether the change affects any property.
+    pub fn is_relevant(&self) -> bool {
+        let (before, now) = (self.before, self.now());
+        before.log != now.log
+            || before.durable != now.durable
+            || before.state.commit_index != now.state.commit_index
+            || before.leader_term() != now.leader_term()
+    }
+
+    /// Checks Election Safety and Leader Completeness for a new leader.
+    fn check_election(&self, term: Term, history: &mut History) -> Result<(), PropertyViolation> {
+        let me = self.me();
+        match history.leaders.iter().find(|(of, _)| *of == term) {
+            Some((_, other)) if *other != me => {
+                return violated(
+                    "Election Safety",
+                    "Figure 3, §5.2",
+                    format!("{other} and {me} were both elected in term {term}"),
+                );
+            }
+            Some(_) => {}
+            None => {
+                history.leaders.push((term, me));
+                sort_short(&mut history.leaders);
+            }
+        }
+        for (index, entry, when) in history.committed() {
+            if when < term && !self.now().log.has(index, entry) {
+                return violated(
+                    "Leader Completeness",
+                    "Figure 3, §5.4",
+                    format!(
+                        "{me} was elected in term {term} without entry {index} of term {}, which was committed in term {when}",
+                        entry.0
+                    ),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks Log Matching: if two logs contain an entry with the same index and term, they are identical up to it.
+    fn check_log_matching(&self) -> Result<(), PropertyViolation> {
+        let mine = &self.now().log;
+        for (other, view) in self.all() {
+            let theirs = &view.log;
+            let Some(same) =
+                (1..=mine.last().min(theirs.last())).rev().find(|index| same_term(mine, theirs, *index))
+            else {
+                continue;
+            };
+            let differ = |index: &Index| match (mine.at(*index), theirs.at(*index)) {
+                (Some(one), Some(two)) => one != two,
+                _ => false,
+            };
+            if let Some(index) = (1..=same).find(differ) {
+                return violated(
+                    "Log Matching",
+                    "Figure 3, §5.3",
+                    format!(
+                        "the logs of {} and {other} have the same term at entry {same}, but differ at entry \
+                         {index}",
+                        self.me()
+                    ),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks State Machine Safety for a server whose commit index has increased.
+    fn check_commit(&self, history: &mut History) -> Result<(), PropertyViolation> {
+        let (me, now) = (self.me(), self.now());
+        let commit = now.state.commit_index;
+        if commit > now.log.last() {
+            return violated(
+                "State Machine Safety",
+                "Figure 3, §5.4.3",
+                format!("{me} has commit index {commit}, but its log ends at index {}", now.log.last()),
+            );
+        }
+        for index in 1..=commit {
+            let place = index as usize - 1;
+            if history.committed.len() == place {
+                history.committed.push(None);
+            }
+            match (history.committed[place], now.log.at(index)) {
+                (Some((entry, _)), Some(mine)) if entry != mine => {
+                    return violated(
+                        "State Machine Safety",
+                        "Figure 3, §5.4.3",
+                        format!(
+                            "{me} committed an entry from term {} at index {index}, where an entry from term {} was \
+                             already committed",
+                            mine.0, entry.0
+                        ),
+                    );
+                }
+                (None, Some(mine)) => history.committed[place] = Some((mine, now.state.term)),
+                _ => {}
+            }
+            if let Some((_, when)) = &mut history.committed[place] {
+                *when = (*when).min(now.state.term);
+            }
+        }
+        self.check_current_leaders(history)
+    }
+
+    /// Checks Leader Completeness for leaders that were elected before any server learned that an entry is committed.
+    fn check_current_leaders(&self, history: &History) -> Result<(), PropertyViolation> {
+        for (leader, view) in self.all() {
+            let lacks = |(index, entry, when): (Index, EntryKey, Term)| {
+                (view.leader_term() > Some(when) && !view.log.has(index, entry))
+                    .then_some((index, entry.0, when))
+            };
+            if let Some((index, of, when)) = history.committed().find_map(lacks) {
+                return violated(
+                    "Leader Completeness",
+                    "Figure 3, §5.4",
+                    format!(
+                        "entry {index} of term {of} was committed in term {when}, but {leader}, the leader \
+                         of term {}, does not have it",
+                        view.state.term
+                    ),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that committed entries are durable on a quorum.
+    fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
+        for (index, entry, _) in history.committed() {
+            let has = |(server, view): (Server, &View)| view.durable.has(index, entry).then_some(server);
+            let with: BTreeSet<Server> = self.all().filter_map(has).collect();
+            if !self.now().electorate.is_quorum(&with) {
+                let names: Vec<String> = with.iter().map(Server::to_string).collect();
+                let names = if names.is_empty() { "no server".to_owned() } else { names.join(" and ") };
+                return violated(
+                    "durable majority",
+                    "§5.3, §5.4",
+                    format!(
+                        "entry {index} of term {} was committed, but only {names} would still have it after \
+                         a crash",
+                        entry.0
+                    ),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a server that is missing a committed entry cannot win an election, because a quorum has more
+    /// up-to-date logs (§5.4.1). A leader that commits an old entry by counting replicas violates this (Figure 8).
+    fn check_electable_servers(&self, history: &History) -> Result<(), PropertyViolation> {
+        for (index, entry, when) in history.committed() {
+            for (server, view) in self.all().filter(|(_, view)| !view.log.has(index, entry)) {
+                let would_vote =
+                    |(voter, other): (Server, &View)| (view.log.end() >= other.log.end()).then_some(voter);
+                let electorate = &view.electorate;
+                if electorate.is_voter(server)
+                    && electorate.is_quorum(&self.all().filter_map(would_vote).collect())
+                {
+                    return violated(
+                        "Leader Completeness",
+                        "§5.4.1, Figure 8",
+                        format!(
+                            "entry {index} of term {} was committed in term {when}, but {server}, which does not \
+                             have it, has a log that is up to date enough to win an election",
+                            entry.0
+                        ),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn same_term(one: &LogView, two: &LogView, index: Index) -> bool {
+    matches!((one.at(index), two.at(index)), (Some((one, _)), Some((two, _))) if one == two)
+}
+
+/// Checks the properties while a script plays.
+#[derive(Debug)]
+pub struct PropertyMonitor {
+    /// Whether the membership can change.
+    membership_can_change: bool,
+    /// The state of each server when it last ran.
+    views: SortedMap<Server, View>,
+    history: History,
+}
+
+impl PropertyMonitor {
+    /// Starts with the contents of these disks. The entries up to `committed` are already committed.
+    pub fn new(disks: &SortedMap<Server, Saved>, committed: Index, members: bool) -> PropertyMonitor {
+        PropertyMonitor {
+            membership_can_change: members,
+            views: SortedMap::default(),
+            history: History::from_disks(disks, committed),
+        }
+    }
+
+    /// Updates the servers' states and checks the properties. One script line can change several servers, and each is
+    /// compared with the current state of the others.
+    ///
+    /// # Errors
+    /// Returns an error with the first server whose change violates a property, and the violation.
+    pub fn update(&mut self, now: Vec<(Server, View)>) -> Result<(), (Server, PropertyViolation)> {
+        let replace = |(server, view)| Some((server, self.views.insert(server, view)?));
+        let before: Vec<(Server, View)> = now.into_iter().filter_map(replace).collect();
+        let servers: Vec<Server> = self.views.iter().map(|(server, _)| *server).collect();
+        let views: Vec<&View> = self.views.values().collect();
+        for (server, before) in &before {
+            let changed = servers.iter().position(|other| other == server).unwrap_or(0);
+            let change = Change {
+                servers: &servers,
+                views: &views,
+                changed,
+                before,
+                membership_can_change: self.membership_can_change,
+            };
+            if change.is_relevant() {
+                change.check(&mut self.history).map_err(|broken| (*server, broken))?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,87 @@
+//! The part of a server's state that the properties depend on.
+
+use raft::core::{Config, Durability, Index, Log, Membership, Role, Saved, State, Term};
+use raft::isolated_core::AnyCore;
+use raft::observe::operation;
+
+/// An entry without its index: its term and the digest of its command.
+pub type EntryKey = (Term, u64);
+
+/// A log in a form that can be compared with those of other servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct LogView {
+    /// The last index that the snapshot covers, and its term.
+    pub base: (Index, Term),
+    /// The entries after the snapshot.
+    pub entries: Vec<EntryKey>,
+}
+
+/// A server's state, its log, and the part of the log that would survive a crash.
+#[derive(Clone, Debug)]
+pub struct View {
+    pub state: State,
+    pub log: LogView,
+    pub durable: LogView,
+    /// The configuration that decides elections from this server's point of view.
+    pub electorate: Membership,
+}
+
+impl LogView {
+    fn from_log(log: &Log) -> LogView {
+        let entries = log.entries();
+        LogView {
+            base: log.base(),
+            entries: entries.iter().map(|entry| (entry.term, operation(entry))).collect(),
+        }
+    }
+
+    /// Returns the log that a server would have after a restart from this disk.
+    fn from_disk(disk: &Saved) -> LogView {
+        let mut log = disk.log.clone();
+        if let Some(snap) = &disk.snap {
+            log.compact((snap.index, snap.term));
+        }
+        LogView::from_log(&log)
+    }
+
+    /// Returns the last index.
+    pub fn last(&self) -> Index {
+        self.base.0 + self.entries.len() as Index
+    }
+
+    /// Returns the term and index of the last entry, in the order in which vote requests compare them (§5.4.1).
+    pub(super) fn end(&self) -> (Term, Index) {
+        (self.entries.last().map_or(self.base.1, |(term, _)| *term), self.last())
+    }
+
+    /// Returns the entry at `index`, or `None` if the snapshot covers it or the log is shorter.
+    pub(super) fn at(&self, index: Index) -> Option<EntryKey> {
+        let place = index.checked_sub(self.base.0 + 1)?;
+        self.entries.get(usize::try_from(place).ok()?).copied()
+    }
+
+    /// Returns whether the log contains the entry. Entries that the snapshot covers count as present.
+    pub(super) fn has(&self, index: Index, entry: EntryKey) -> bool {
+        index < self.base.0
+            || (index == self.base.0 && self.base.1 == entry.0)
+            || self.at(index) == Some(entry)
+    }
+}
+
+impl View {
+    /// Returns the view of a core and its disk. Where durability is assumed, the disk is ignored.
+    pub fn from_core(core: &dyn AnyCore, disk: &Saved, config: &Config) -> View {
+        let log = LogView::from_log(core.log());
+        let durable = match config.durability {
+            Durability::Real => LogView::from_disk(disk),
+            Durability::Assumed => log.clone(),
+        };
+        let electorate = core.membership().electorate(config.unsafe_mode);
+        View { state: core.state(), log, durable, electorate }
+    }
+
+    /// Returns the current term if the server is its leader.
+    pub fn leader_term(&self) -> Option<Term> {
+        (self.state.role == Role::Leader).then_some(self.state.term)
+    }
+}

@@ -1,0 +1,150 @@
+//! Converts a history of actions to a script, which can be played in the simulated world under the judge.
+//!
+//! In a script, messages that the exploration considers lost stay in flight and are never delivered. A message is
+//! therefore identified by its link, its topic and its position among the matching messages.
+
+use crate::actions::{Action, ServerAction};
+use crate::bounds::Bounds;
+use crate::language::{Message, role_word, timer_word};
+use crate::properties::View;
+use crate::server::{Caller, Packet, snapshot_data};
+use crate::states::States;
+use raft::core::Server;
+
+/// The error for a core that behaved differently when the same history was replayed, because it stores state outside
+/// its fields.
+pub struct NotDeterministic;
+
+/// Returns the script for a history. The properties are checked while it plays.
+pub fn script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
+    match States::new(bounds) {
+        Ok(begun) => write(bounds, begun, path).map(|(script, ..)| script),
+        // A server violated a property at startup, so the preamble is enough to reproduce it.
+        Err(_) => Ok(bounds.preamble()),
+    }
+}
+
+/// Returns the script for a history with no violation. The script ends by checking that every server is in the explored
+/// state. If the simulated world ends in a different state, either the exploration or the simulation is wrong.
+pub fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
+    let begun = States::new(bounds).map_err(|_| NotDeterministic)?;
+    let (mut out, states, row) = write(bounds, begun, path)?;
+    for (place, server) in states.servers.iter().enumerate() {
+        let View { state, log, .. } = &states.summary(&row, place).view;
+        let role = role_word(state.role);
+        let name = |server: Option<Server>| server.map_or("none".to_owned(), |server| server.to_string());
+        let terms: Vec<String> = log.entries.iter().map(|(term, _)| term.to_string()).collect();
+        out.push_str(&format!(
+            "expect {server} role={role} term={} vote={} leader={} log={} commit={} snapshot={} -- The \
+             exploration of the same history ended in this state. A core must always behave the same for \
+             the same inputs.\n",
+            state.term,
+            name(state.voted_for),
+            name(state.leader_id),
+            terms.join(","),
+            state.commit_index,
+            log.base.0
+        ));
+    }
+    Ok(out)
+}
+
+/// Returns the script and the final state of the history.
+fn write(
+    bounds: &Bounds,
+    (mut states, first): (States, Vec<u32>),
+    path: &[Action],
+) -> Result<(String, States, Vec<u32>), NotDeterministic> {
+    let mut script_writer = ScriptWriter { lines: Vec::new(), in_flight: Vec::new() };
+    let (mut row, mut after) = (first, Vec::new());
+    let mut possible = Vec::new();
+    for &action in path {
+        states.actions(&row, &mut possible);
+        if !possible.contains(&action) {
+            return Err(NotDeterministic);
+        }
+        script_writer.add(&states, &row, action);
+        script_writer.in_flight.extend(states.sent(&row, action));
+        if states.after(&row, action, &mut after).is_err() {
+            break;
+        }
+        std::mem::swap(&mut row, &mut after);
+    }
+    let lines = script_writer.lines.join("\n");
+    Ok((format!("{}invariants\n\n{lines}\n", bounds.preamble()), states, row))
+}
+
+struct ScriptWriter {
+    lines: Vec<String>,
+    /// The messages that will be in flight in the script, in the order in which they were sent.
+    in_flight: Vec<Packet>,
+}
+
+impl ScriptWriter {
+    /// Adds the lines for one action.
+    fn add(&mut self, states: &States, row: &[u32], action: Action) {
+        let server = |place: u8| states.servers[place as usize];
+        match action {
+            Action::Server(place, ServerAction::Timer(timer)) => {
+                self.lines.push(format!("timeout {} {}", server(place), timer_word(timer)));
+            }
+            Action::Server(place, ServerAction::Propose) => {
+                let index = states.summary(row, place as usize).view.log.last() + 1;
+                self.lines.push(format!("propose {} x{index}", server(place)));
+            }
+            Action::Server(place, ServerAction::Snapshot) => {
+                let index = states.summary(row, place as usize).delivered;
+                self.lines.push(format!("snapshot {} {index} {}", server(place), snapshot_data(index)));
+            }
+            Action::Server(place, ServerAction::Change(voters)) => {
+                let voters: Vec<String> = states.servers_in(voters).iter().map(Server::to_string).collect();
+                self.lines.push(format!("change {} voters={}", server(place), voters.join(",")));
+            }
+            Action::Server(place, ServerAction::Transfer(to)) => {
+                self.lines.push(format!("transfer {} {}", server(place), server(to)));
+            }
+            Action::Server(place, ServerAction::Sync(writes)) => {
+                let all = states.summary(row, place as usize).unsynced == writes as usize;
+                let part = if all { String::new() } else { format!(" writes={writes}") };
+                self.lines.push(format!("sync {}{part}", server(place)));
+            }
+            Action::Server(place, ServerAction::Crash(keep)) => {
+                self.lines.push(format!("crash {} keep={keep}", server(place)));
+                self.lines.push(format!("restart {}", server(place)));
+                // The crashed server is no longer waiting for replies, even to calls that had timed out.
+                let of_it = |packet: &&mut Packet| {
+                    packet.from == server(place) && matches!(packet.message, Message::Request(_))
+                };
+                self.in_flight.iter_mut().filter(of_it).for_each(|packet| packet.caller = Caller::Gone);
+            }
+            Action::Deliver(place) => {
+                let number = self.message("deliver", states, row, place);
+                self.in_flight.remove(number);
+            }
+            Action::Duplicate(place) => drop(self.message("repeat", states, row, place)),
+            Action::Fail(place) => {
+                let number = self.message("fail", states, row, place);
+                self.in_flight[number].caller = Caller::TimedOut;
+            }
+        }
+    }
+
+    /// Adds a line for the message at position `place` in the state. Returns the message's position among those in
+    /// flight in the script.
+    fn message(&mut self, verb: &str, states: &States, row: &[u32], place: u8) -> usize {
+        let packet = states.packet(states.in_flight(row)[place as usize]);
+        let given_up = |packet: &Packet| packet.caller == Caller::TimedOut;
+        // If several messages match, the older ones were lost.
+        let same = |other: &Packet| {
+            (other.from, other.to, &other.message, given_up(other))
+                == (packet.from, packet.to, &packet.message, given_up(packet))
+        };
+        let number = self.in_flight.iter().rposition(same).expect("every message in flight was sent");
+        let key = |packet: &Packet| (packet.from, packet.to, packet.topic());
+        let before = self.in_flight[..number].iter().filter(|other| key(other) == key(packet)).count();
+        let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
+        let topic = packet.topic().word();
+        self.lines.push(format!("{verb} {}->{} {topic}{ordinal}", packet.from, packet.to));
+        number
+    }
+}

@@ -1,0 +1,207 @@
+//! A breadth-first search through all states, so the first history that violates a property is a shortest one.
+//!
+//! The search stores every state, along with the state from which it was first reached. States are compared in full
+//! rather than by hash, so two different states are never confused.
+
+use crate::actions::Action;
+use crate::bounds::Bounds;
+use crate::properties::PropertyViolation;
+use crate::states::States;
+use hashbrown::HashTable;
+use rustc_hash::{FxBuildHasher, FxHashSet};
+use scenario::ExplorationProgress;
+use std::hash::BuildHasher;
+
+/// The result of a search.
+pub enum SearchResult {
+    /// The search visited every state within the bounds and found no violation. Contains some sample histories and the
+    /// last one.
+    NoViolation(Vec<Vec<Action>>),
+    /// A shortest history that violates a property.
+    Counterexample(Vec<Action>, PropertyViolation),
+    /// The search stopped at the maximum number of states or actions without finding a violation. Contains a
+    /// description of its progress.
+    Unfinished(String),
+}
+
+/// The visited set. States are numbered from 0.
+struct VisitedSet {
+    /// The rows of the states, concatenated.
+    rows: Vec<u32>,
+    /// The end of each row.
+    ends: Vec<u64>,
+    /// The state from which each state was first reached.
+    parents: Vec<u32>,
+    /// The state numbers, indexed by row hash.
+    table: HashTable<u32>,
+    hasher: FxBuildHasher,
+}
+
+impl VisitedSet {
+    fn new() -> VisitedSet {
+        VisitedSet {
+            rows: vec![],
+            ends: vec![],
+            parents: vec![],
+            table: HashTable::new(),
+            hasher: FxBuildHasher,
+        }
+    }
+
+    fn row(&self, number: u32) -> &[u32] {
+        row(&self.rows, &self.ends, number)
+    }
+
+    fn len(&self) -> u32 {
+        self.parents.len() as u32
+    }
+
+    /// Adds a state. Returns `false` if it has been visited before.
+    fn add(&mut self, new: &[u32], parent: u32) -> bool {
+        let hash = self.hasher.hash_one(new);
+        let VisitedSet { rows, ends, parents, table, hasher } = self;
+        if table.find(hash, |number| row(rows, ends, *number) == new).is_some() {
+            return false;
+        }
+        let number = parents.len() as u32;
+        rows.extend_from_slice(new);
+        ends.push(rows.len() as u64);
+        parents.push(parent);
+        table.insert_unique(hash, number, |number| hasher.hash_one(row(rows, ends, *number)));
+        true
+    }
+}
+
+fn row<'a>(rows: &'a [u32], ends: &[u64], number: u32) -> &'a [u32] {
+    let begin = number.checked_sub(1).map_or(0, |before| ends[before as usize]);
+    &rows[begin as usize..ends[number as usize] as usize]
+}
+
+/// The number of states between calls to `progress`.
+const PROGRESS_INTERVAL: u32 = 1 << 15;
+
+/// A search in progress.
+struct Search<'a> {
+    bounds: &'a Bounds,
+    states: States,
+    seen: VisitedSet,
+    reached: ExplorationProgress,
+    /// The hashes of the observable part of each state, if a digest is requested.
+    observed: Option<FxHashSet<u64>>,
+}
+
+/// Searches within the bounds. If `digest` is set, also computes a digest of all observable behaviour. If no violation
+/// is found, returns `samples` histories spread across the visited states, plus the last one.
+pub fn search(
+    bounds: &Bounds,
+    digest: bool,
+    samples: u32,
+    progress: &mut dyn FnMut(&ExplorationProgress),
+) -> (ExplorationProgress, SearchResult) {
+    let (states, first) = match States::new(bounds) {
+        Ok(begun) => begun,
+        Err(broken) => {
+            return (ExplorationProgress::default(), SearchResult::Counterexample(Vec::new(), broken));
+        }
+    };
+    let (reached, observed) = (ExplorationProgress::default(), digest.then(FxHashSet::default));
+    let mut search = Search { bounds, states, seen: VisitedSet::new(), reached, observed };
+    search.visit(&first, 0);
+    let found = search.run(samples, progress);
+    search.update_statistics();
+    if let Some(observed) = &search.observed {
+        let sum = observed.iter().fold(0, |sum, hash| sum ^ hash);
+        search.reached.observed = Some((observed.len() as u64, format!("{sum:016x}")));
+    }
+    (search.reached, found)
+}
+
+impl Search<'_> {
+    fn run(&mut self, samples: u32, progress: &mut dyn FnMut(&ExplorationProgress)) -> SearchResult {
+        let (mut level_end, mut next) = (1, 0);
+        let (mut actions, mut current, mut after) = (Vec::new(), Vec::new(), Vec::new());
+        while next < self.seen.len() {
+            if next == level_end {
+                self.reached.depth += 1;
+                level_end = self.seen.len();
+                if let Some(why) = self.check_depth_limit() {
+                    return SearchResult::Unfinished(why);
+                }
+            }
+            current.clear();
+            current.extend_from_slice(self.seen.row(next));
+            self.states.actions(&current, &mut actions);
+            for &action in &actions {
+                match self.states.after(&current, action, &mut after) {
+                    Ok(false) => {}
+                    Ok(true) => {
+                        self.reached.steps += 1;
+                        self.visit(&after, next);
+                    }
+                    Err(broken) => {
+                        let mut path = history(&mut self.states, &self.seen, next);
+                        path.push(action);
+                        self.reached.depth = path.len() as u32;
+                        return SearchResult::Counterexample(path, broken);
+                    }
+                }
+            }
+            next += 1;
+            self.reached.open = u64::from(self.seen.len() - next);
+            if next.is_multiple_of(PROGRESS_INTERVAL) {
+                self.update_statistics();
+                progress(&self.reached);
+            }
+            if u64::from(self.seen.len()) >= self.bounds.get("states") && next < self.seen.len() {
+                return SearchResult::Unfinished(format!(
+                    "the search stopped at {} states; all histories of up to {} actions were covered, but \
+                     not longer ones",
+                    self.seen.len(),
+                    self.reached.depth
+                ));
+            }
+        }
+        let last = u64::from(self.seen.len() - 1);
+        let spread =
+            (1..=u64::from(samples) + 1).map(|place| (last * place / (u64::from(samples) + 1)) as u32);
+        SearchResult::NoViolation(
+            spread.map(|number| history(&mut self.states, &self.seen, number)).collect(),
+        )
+    }
+
+    fn visit(&mut self, row: &[u32], parent: u32) {
+        if self.seen.add(row, parent)
+            && let Some(observed) = &mut self.observed
+        {
+            observed.insert(self.states.observable(row));
+        }
+    }
+
+    fn check_depth_limit(&self) -> Option<String> {
+        let (depth, most) = (u64::from(self.reached.depth), self.bounds.get("depth"));
+        (most > 0 && depth >= most)
+            .then(|| format!("all histories of up to {depth} actions were covered, but not longer ones"))
+    }
+
+    fn update_statistics(&mut self) {
+        self.reached.states = u64::from(self.seen.len());
+        (self.reached.servers, self.reached.messages, self.reached.changes) = self.states.interned_counts();
+    }
+}
+
+/// Returns the actions that lead to a state.
+fn history(states: &mut States, seen: &VisitedSet, mut number: u32) -> Vec<Action> {
+    let (mut path, mut actions, mut after) = (Vec::new(), Vec::new(), Vec::new());
+    while number > 0 {
+        let parent = seen.parents[number as usize];
+        let row = seen.row(parent).to_vec();
+        states.actions(&row, &mut actions);
+        let taken = actions.iter().copied().find(|action| {
+            states.after(&row, *action, &mut after).is_ok_and(|changed| changed) && after == seen.row(number)
+        });
+        path.extend(taken);
+        number = parent;
+    }
+    path.reverse();
+    path
+}

@@ -1,0 +1,430 @@
+//! The states of a whole cluster, and the possible actions in each of them.
+//!
+//! A state is a row of numbers. Each distinct server state and message is interned and identified by a number. The
+//! effect of an event on a server state is computed only once, no matter how many cluster states contain that server
+//! state.
+//!
+//! Invariants
+//! - Numbers are assigned in discovery order, which depends only on the code and the bounds.
+//! - An action that changes nothing is omitted: delivering such a message is equivalent to losing it.
+//!
+//! Decision: a lost message is one that is never delivered, so losses need no action. A link carries a bounded number
+//! of messages, and a new one replaces the oldest. Rejected: an action that drops a message, which multiplies the
+//! number of states without adding behaviour.
+
+use crate::actions::{Action, ServerAction};
+use crate::bounds::Bounds;
+use crate::language::Message;
+use crate::properties::{Change, History, PropertyViolation, View};
+use crate::server::{Caller, Event, Identity, Outcome, Packet, ServerState};
+use crate::summary::Summary;
+use indexmap::IndexSet;
+use raft::core::{Config, Durability, Req, Server, Timer, UnsafeMode};
+use rustc_hash::{FxBuildHasher, FxHasher};
+use std::collections::HashMap;
+use std::hash::{Hash, Hasher};
+use std::rc::Rc;
+
+/// An [`Event`] that identifies its message by number.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum EventKey {
+    Arrives(u32),
+    Fails(u32),
+    Server(ServerAction),
+    PeerCrashed(Server),
+}
+
+/// The effect of an event on a server state. All numbers refer to items in [`States`].
+struct Transition {
+    server: u32,
+    /// All messages that were sent.
+    sent: Box<[u32]>,
+    /// The sent messages that can actually arrive.
+    kept: Rc<[u32]>,
+    broken: Option<Box<PropertyViolation>>,
+}
+
+/// The layout of a row: the budget, the history, the servers, then the messages in flight.
+const BUDGET: usize = 0;
+const HISTORY: usize = 2;
+const SERVERS: usize = 3;
+
+/// The kinds of action that have a limit. The budget has four bits for each, in this order.
+#[rustfmt::skip]
+const BUDGETS: [&str; 11] = [
+    "timeouts", "heartbeats", "checks", "proposals", "snapshots", "crashes", "duplicates", "failures",
+    "changes", "transfers", "waits",
+];
+const PROPOSALS: usize = 3;
+const SNAPSHOTS: usize = 4;
+const CRASHES: usize = 5;
+const DUPLICATES: usize = 6;
+const FAILURES: usize = 7;
+const CHANGES: usize = 8;
+const TRANSFERS: usize = 9;
+const WAITS: usize = 10;
+
+/// All server states and messages found so far, and the bounds.
+pub(crate) struct States {
+    pub(crate) servers: Vec<Server>,
+    config: Config,
+    heartbeats: bool,
+    /// The maximum number of servers that one change adds or removes.
+    max_changed_servers: u32,
+    /// The maximum number of messages on a link.
+    link_capacity: usize,
+    server_states: IndexSet<ServerState, FxBuildHasher>,
+    pub(crate) summaries: Vec<Summary>,
+    pub(crate) packets: IndexSet<Packet, FxBuildHasher>,
+    histories: IndexSet<History, FxBuildHasher>,
+    transitions: HashMap<(u32, EventKey), Transition, FxBuildHasher>,
+}
+
+impl States {
+    /// Creates the state space for these bounds, and returns it with the row of the initial state.
+    pub(crate) fn new(bounds: &Bounds) -> Result<(States, Vec<u32>), PropertyViolation> {
+        let servers = bounds.servers();
+        let durability = if bounds.get("disk") > 0 { Durability::Real } else { Durability::Assumed };
+        let config = Config {
+            members: bounds.has_membership_changes(),
+            unsafe_mode: bounds.mode(),
+            replicate: bounds.get("log") > 0,
+            max_entries: bounds.get("entries") as usize,
+            max_chunk: bounds.get("chunk") as usize,
+            ..Config::new(bounds.voters(), durability)
+        };
+        let mut states = States {
+            max_changed_servers: if config.unsafe_mode == Some(UnsafeMode::NoNoopBarrier) {
+                1
+            } else {
+                bounds.get("apart") as u32
+            },
+            config,
+            heartbeats: bounds.get("heartbeats") > 0,
+            link_capacity: bounds.get("link") as usize,
+            server_states: IndexSet::default(),
+            summaries: Vec::new(),
+            packets: IndexSet::default(),
+            histories: IndexSet::default(),
+            transitions: HashMap::default(),
+            servers,
+        };
+        let (saved, committed) = bounds.initial_disks();
+        states.histories.insert(History::from_disks(&saved, committed));
+        let mut row = vec![0; SERVERS];
+        for (place, key) in BUDGETS.iter().enumerate() {
+            row[BUDGET + place / 8] |= (bounds.get(key) as u32) << (4 * (place % 8));
+        }
+        for server in states.servers.clone() {
+            let disk = saved.get(&server).cloned().unwrap_or_default();
+            let outcome = scenario::run_unsimulated(|| ServerState::start(states.identity(server), disk))
+                .map_err(panic_violation)?;
+            let transition = states.intern(outcome);
+            row.push(transition.server);
+        }
+        Ok((states, row))
+    }
+
+    fn identity(&self, me: Server) -> Identity<'_> {
+        Identity { me, config: &self.config }
+    }
+
+    /// Returns the counts of distinct server states, messages and transitions so far.
+    pub(crate) fn interned_counts(&self) -> (u64, u64, u64) {
+        (self.server_states.len() as u64, self.packets.len() as u64, self.transitions.len() as u64)
+    }
+
+    /// Returns a hash of the observable part of a state: the servers' states, their disks, and the messages in flight.
+    /// Timers and the cores' private data are excluded.
+    pub(crate) fn observable(&self, row: &[u32]) -> u64 {
+        let mut hasher = FxHasher::default();
+        (0..self.servers.len()).for_each(|server| self.summary(row, server).observable.hash(&mut hasher));
+        self.in_flight(row).iter().for_each(|number| self.packet(*number).hash(&mut hasher));
+        hasher.finish()
+    }
+
+    pub(crate) fn summary(&self, row: &[u32], server: usize) -> &Summary {
+        &self.summaries[row[SERVERS + server] as usize]
+    }
+
+    /// Returns the numbers of the messages in flight.
+    pub(crate) fn in_flight<'a>(&self, row: &'a [u32]) -> &'a [u32] {
+        &row[SERVERS + self.servers.len()..]
+    }
+
+    pub(crate) fn packet(&self, number: u32) -> &Packet {
+        &self.packets[number as usize]
+    }
+
+    /// Adds all possible next actions to `out`, in a fixed order.
+    pub(crate) fn actions(&self, row: &[u32], out: &mut Vec<Action>) {
+        out.clear();
+        for place in 0..self.servers.len() as u8 {
+            let summary = self.summary(row, place as usize);
+            let mut add = |action| out.push(Action::Server(place, action));
+            for timer in summary.timers.iter().filter(|timer| remaining(row, budget_of(**timer)) > 0) {
+                add(ServerAction::Timer(*timer));
+            }
+            if summary.view.leader_term().is_some() && remaining(row, PROPOSALS) > 0 && self.config.replicate
+            {
+                add(ServerAction::Propose);
+            }
+            if summary.can_snapshot && remaining(row, SNAPSHOTS) > 0 {
+                add(ServerAction::Snapshot);
+            }
+            if summary.view.leader_term().is_some() && remaining(row, CHANGES) > 0 {
+                self.changes(summary).for_each(|voters| add(ServerAction::Change(voters)));
+            }
+            if summary.view.leader_term().is_some() && remaining(row, TRANSFERS) > 0 {
+                (0..self.servers.len() as u8).for_each(|to| add(ServerAction::Transfer(to)));
+            }
+            summary.sync_points.iter().for_each(|writes| add(ServerAction::Sync(*writes as u8)));
+            if remaining(row, CRASHES) > 0 {
+                (0..=summary.unsynced).for_each(|keep| add(ServerAction::Crash(keep as u8)));
+            }
+        }
+        for (place, number) in self.in_flight(row).iter().enumerate() {
+            let (place, packet) = (place as u8, self.packet(*number));
+            out.push(Action::Deliver(place));
+            if remaining(row, DUPLICATES) > 0 && matches!(packet.message, Message::Request(_)) {
+                out.push(Action::Duplicate(place));
+            }
+            if remaining(row, FAILURES) > 0
+                && packet.caller == Caller::Waiting
+                && packet.message.request().replicates()
+            {
+                out.push(Action::Fail(place));
+            }
+        }
+    }
+
+    /// Writes the state after an action to `next`. Returns `false` if the action changes nothing.
+    ///
+    /// # Errors
+    /// Returns an error if the action violates a property.
+    pub(crate) fn after(
+        &mut self,
+        row: &[u32],
+        action: Action,
+        next: &mut Vec<u32>,
+    ) -> Result<bool, PropertyViolation> {
+        let (server, key) = self.event_of(row, action, next);
+        let before = row[SERVERS + server];
+        let transition = self.transition(before, server, key);
+        if let Some(wrong) = &transition.broken {
+            return Err(PropertyViolation::clone(wrong));
+        }
+        let (after, kept) = (transition.server, transition.kept.clone());
+        if after == before && kept.is_empty() && !matches!(key, EventKey::Fails(_)) {
+            return Ok(false);
+        }
+        next[SERVERS + server] = after;
+        if let EventKey::Server(ServerAction::Crash(_)) = key {
+            self.handle_crash(next, server);
+        }
+        kept.iter().for_each(|number| self.send(next, *number));
+        self.check(next, server, before)?;
+        Ok(true)
+    }
+
+    /// Returns all messages that a server sends because of the action.
+    pub(crate) fn sent(&mut self, row: &[u32], action: Action) -> Vec<Packet> {
+        let (server, key) = self.event_of(row, action, &mut Vec::new());
+        let sent = self.transition(row[SERVERS + server], server, key).sent.clone();
+        sent.iter().map(|number| self.packet(*number).clone()).collect()
+    }
+
+    /// Returns the server that the action affects, and the corresponding event. Writes the state to `next` without
+    /// applying the event to that server or adding the messages that it sends.
+    fn event_of(&mut self, row: &[u32], action: Action, next: &mut Vec<u32>) -> (usize, EventKey) {
+        next.clear();
+        next.extend_from_slice(row);
+        match action {
+            Action::Server(server, action) => {
+                match action {
+                    ServerAction::Timer(timer) => spend(next, budget_of(timer)),
+                    ServerAction::Propose => spend(next, PROPOSALS),
+                    ServerAction::Snapshot => spend(next, SNAPSHOTS),
+                    ServerAction::Change(_) => spend(next, CHANGES),
+                    ServerAction::Transfer(_) => spend(next, TRANSFERS),
+                    ServerAction::Crash(_) => spend(next, CRASHES),
+                    ServerAction::Sync(_) => {}
+                }
+                (server as usize, EventKey::Server(action))
+            }
+            Action::Deliver(place) | Action::Duplicate(place) | Action::Fail(place) => {
+                self.message(next, action, place)
+            }
+        }
+    }
+
+    /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from those in flight unless
+    /// the action keeps it there.
+    fn message(&mut self, next: &mut Vec<u32>, action: Action, place: u8) -> (usize, EventKey) {
+        let place = SERVERS + self.servers.len() + place as usize;
+        let number = next[place];
+        let (from, to) = (self.packet(number).from, self.packet(number).to);
+        match action {
+            Action::Fail(_) => {
+                spend(next, FAILURES);
+                let given_up = Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
+                let caller = if matches!(given_up.message, Message::Request(_)) { from } else { to };
+                next[place] = self.packets.insert_full(given_up).0 as u32;
+                (self.index_of(caller), EventKey::Fails(number))
+            }
+            Action::Duplicate(_) => {
+                spend(next, DUPLICATES);
+                let copy = Packet { caller: Caller::Gone, ..self.packet(number).clone() };
+                next[place] = self.packets.insert_full(copy).0 as u32;
+                (self.index_of(to), EventKey::Arrives(number))
+            }
+            Action::Deliver(_) | Action::Server(..) => {
+                next.remove(place);
+                (self.index_of(to), EventKey::Arrives(number))
+            }
+        }
+    }
+
+    /// Returns the sets of voters that may be requested from a server.
+    fn changes(&self, summary: &Summary) -> impl Iterator<Item = u8> {
+        let voters = summary.voters.iter().fold(0, |bits, server| bits | 1 << self.index_of(*server));
+        let (all, apart) = (1..1 << self.servers.len(), self.max_changed_servers);
+        all.filter(move |wanted: &u8| (1..=apart).contains(&(wanted ^ voters).count_ones()))
+    }
+
+    /// Returns the servers in a bitmask.
+    pub(crate) fn servers_in(&self, bits: u8) -> Vec<Server> {
+        let is_in = |(place, server): (usize, &Server)| (bits >> place & 1 == 1).then_some(*server);
+        self.servers.iter().enumerate().filter_map(is_in).collect()
+    }
+
+    fn index_of(&self, server: Server) -> usize {
+        usize::from(server.0) - 1
+    }
+
+    /// Returns the effect of an event on a server state.
+    fn transition(&mut self, state: u32, server: usize, key: EventKey) -> &Transition {
+        if !self.transitions.contains_key(&(state, key)) {
+            let from = &self.server_states[state as usize];
+            let event = match key {
+                EventKey::Arrives(number) => Event::Arrives(&self.packets[number as usize]),
+                EventKey::Fails(number) => Event::Fails(&self.packets[number as usize]),
+                EventKey::PeerCrashed(peer) => Event::PeerCrashed(peer),
+                EventKey::Server(ServerAction::Timer(timer)) => Event::Timer(timer),
+                EventKey::Server(ServerAction::Propose) => Event::Propose,
+                EventKey::Server(ServerAction::Snapshot) => Event::Snapshot,
+                EventKey::Server(ServerAction::Change(voters)) => Event::Change(self.servers_in(voters)),
+                EventKey::Server(ServerAction::Transfer(to)) => Event::Transfer(self.servers[to as usize]),
+                EventKey::Server(ServerAction::Sync(writes)) => Event::Sync(writes as usize),
+                EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
+            };
+            let identity = self.identity(self.servers[server]);
+            let transition = match scenario::run_unsimulated(|| from.after(identity, &event)) {
+                Ok(outcome) => self.intern(outcome),
+                Err(said) => Transition {
+                    server: state,
+                    sent: Box::default(),
+                    kept: Rc::default(),
+                    broken: Some(Box::new(panic_violation(said))),
+                },
+            };
+            self.transitions.insert((state, key), transition);
+        }
+        &self.transitions[&(state, key)]
+    }
+
+    fn intern(&mut self, outcome: Outcome) -> Transition {
+        let (number, new) = self.server_states.insert_full(outcome.server);
+        if new {
+            self.summaries.push(Summary::new(&self.server_states[number], &self.config));
+        }
+        let sent = outcome.sent.into_iter().map(|packet| self.packets.insert_full(packet).0 as u32);
+        let sent: Box<[u32]> = sent.collect();
+        let kept = sent.iter().copied().filter(|number| self.can_arrive(*number)).collect();
+        Transition { server: number as u32, sent, kept, broken: outcome.broken.map(Box::new) }
+    }
+
+    /// Returns whether a message can ever arrive. Replies are undeliverable if no caller is waiting, and heartbeats are
+    /// undeliverable if the bounds exclude them.
+    fn can_arrive(&self, number: u32) -> bool {
+        let packet = self.packet(number);
+        match &packet.message {
+            Message::Reply(..) if packet.caller == Caller::Gone => false,
+            Message::Request(Req::Append(args)) if args.is_bare() => self.heartbeats,
+            Message::Request(_) | Message::Reply(..) => true,
+        }
+    }
+
+    /// Appends a message to its link. If the link is full, its oldest message is lost.
+    fn send(&self, next: &mut Vec<u32>, number: u32) {
+        let link = |number: u32| (self.packet(number).from, self.packet(number).to);
+        let first = SERVERS + self.servers.len();
+        let begin = first + next[first..].partition_point(|other| link(*other) < link(number));
+        let end = begin + next[begin..].partition_point(|other| link(*other) == link(number));
+        next.insert(end, number);
+        if end - begin >= self.link_capacity {
+            next.remove(begin);
+        }
+    }
+
+    /// Handles a server's crash: removes the replies on their way to it, and notifies the others that it is no longer
+    /// waiting.
+    fn handle_crash(&mut self, next: &mut Vec<u32>, server: usize) {
+        let crashed = self.servers[server];
+        let first = SERVERS + self.servers.len();
+        for place in (first..next.len()).rev() {
+            let packet = self.packet(next[place]);
+            match packet.message {
+                Message::Reply(..) if packet.to == crashed => drop(next.remove(place)),
+                Message::Request(_) if packet.from == crashed => {
+                    let orphan = Packet { caller: Caller::Gone, ..packet.clone() };
+                    next[place] = self.packets.insert_full(orphan).0 as u32;
+                }
+                _ => {}
+            }
+        }
+        for other in (0..self.servers.len()).filter(|other| *other != server) {
+            let state = next[SERVERS + other];
+            if self.summaries[state as usize].callers.contains(&crashed) {
+                next[SERVERS + other] = self.transition(state, other, EventKey::PeerCrashed(crashed)).server;
+            }
+        }
+    }
+
+    /// Checks the properties that a change to one server can violate.
+    fn check(&mut self, next: &mut [u32], changed: usize, before: u32) -> Result<(), PropertyViolation> {
+        let views: Vec<&View> =
+            (0..self.servers.len()).map(|server| &self.summary(next, server).view).collect();
+        let before = &self.summaries[before as usize].view;
+        let (servers, members) = (&self.servers, self.config.members);
+        let change = Change { servers, views: &views, changed, before, membership_can_change: members };
+        if !change.is_relevant() {
+            return Ok(());
+        }
+        let mut history = self.histories[next[HISTORY] as usize].clone();
+        change.check(&mut history)?;
+        next[HISTORY] = self.histories.insert_full(history).0 as u32;
+        Ok(())
+    }
+}
+
+fn budget_of(timer: Timer) -> usize {
+    match timer {
+        Timer::Election => 0,
+        Timer::Heartbeat => 1,
+        Timer::Quorum => 2,
+        Timer::CatchUp | Timer::Transfer => WAITS,
+    }
+}
+
+fn remaining(row: &[u32], place: usize) -> u32 {
+    row[BUDGET + place / 8] >> (4 * (place % 8)) & 15
+}
+
+fn spend(row: &mut [u32], place: usize) {
+    row[BUDGET + place / 8] -= 1 << (4 * (place % 8));
+}
+
+fn panic_violation(said: String) -> PropertyViolation {
+    PropertyViolation { property: "no panic", source: "the handout", sentence: format!("the code {said}") }
+}

@@ -1,0 +1,45 @@
+//! The graded tests for labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests for one part.
+
+mod attack_scripts;
+pub mod check;
+mod clients;
+mod cluster;
+mod explore;
+pub mod harness;
+mod kit;
+mod lab2a;
+mod lab2b;
+mod lab2c;
+mod lab2d;
+mod lab4a;
+mod lab4b;
+mod log;
+mod members;
+mod mine;
+mod raw;
+mod record;
+mod script;
+pub mod setup;
+
+use std::process::ExitCode;
+
+/// Runs the tests that the command line selects.
+pub fn main() -> ExitCode {
+    let tools = scenario::Tools {
+        play: explore::play,
+        presets: explore::presets,
+        explore: explore::explore,
+        answer: explore::answer,
+        // Lab 4B runs are already scripts.
+        to_script: |name, seed| {
+            attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed))
+        },
+    };
+    scenario::main_with(&scenarios(), kit::tests().into_iter().chain(mine::tests()).collect(), Some(&tools))
+}
+
+/// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.
+pub fn scenarios() -> Vec<scenario::Scenario> {
+    let lab2 = [lab2a::scenarios(), lab2b::scenarios(), lab2c::scenarios(), lab2d::scenarios()];
+    [lab2.concat(), lab4a::scenarios(), lab4b::scenarios()].concat()
+}

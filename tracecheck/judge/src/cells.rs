@@ -1,0 +1,65 @@
+//! Text widths in terminal cells: 名 occupies two cells, and a combining accent occupies none.
+
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+
+/// Returns the width of `text` in cells.
+pub fn width(text: &str) -> usize {
+    text.width()
+}
+
+/// Splits `text` after the longest prefix that fits in `width` cells.
+pub fn split(text: &str, width: usize) -> (&str, &str) {
+    let mut used = 0;
+    let fits = |(_, letter): &(usize, char)| {
+        used += letter.width().unwrap_or(0);
+        used <= width
+    };
+    let end =
+        text.char_indices().take_while(fits).last().map_or(0, |(place, letter)| place + letter.len_utf8());
+    text.split_at(end)
+}
+
+/// Truncates `text` to at most `width` cells, adding an ellipsis if anything was removed.
+pub fn ellipsize(text: &str, width: usize) -> String {
+    if self::width(text) <= width {
+        text.to_owned()
+    } else {
+        split(text, width.saturating_sub(1)).0.to_owned() + "…"
+    }
+}
+
+/// Pads `text` with spaces to at least `width` cells.
+pub fn pad(text: &str, width: usize) -> String {
+    text.to_owned() + &" ".repeat(width.saturating_sub(self::width(text)))
+}
+
+/// Wraps text at spaces into lines of at most `width` terminal cells. Words are broken only if they are longer than a
+/// line.
+pub fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    let mut room = 0;
+    for mut word in text.split_whitespace() {
+        let size = self::width(word);
+        let fits = room > size && !lines.is_empty();
+        if let Some(line) = lines.last_mut().filter(|_| fits) {
+            line.push(' ');
+            line.push_str(word);
+            room -= size + 1;
+            continue;
+        }
+        while !word.is_empty() {
+            let (mut part, mut rest) = split(word, width);
+            if part.is_empty() {
+                // The next character is wider than the line.
+                (part, rest) = word.split_at(word.chars().next().map_or(0, char::len_utf8));
+            }
+            room = width.saturating_sub(self::width(part));
+            lines.push(part.to_owned());
+            word = rest;
+        }
+    }
+    if lines.is_empty() {
+        lines.push(String::new());
+    }
+    lines
+}

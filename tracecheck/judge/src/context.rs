@@ -1,0 +1,404 @@
+//! The state of the run up to the current record, shared by all rules.
+//!
+//! The judge adds each record to the context before any rule sees it. The context itself performs no checks.
+
+mod clients;
+mod clusters;
+mod commits;
+mod links;
+mod log;
+mod members;
+mod per_server;
+mod replica;
+mod server;
+pub mod shards;
+
+pub use clients::op_of;
+pub(crate) use clients::{Clients, Invocation, LastOperation, is_client};
+pub(crate) use commits::Commit;
+pub(crate) use links::{Request, RequestLookup};
+pub(crate) use log::{EntryLookup, Log, Slot};
+pub(crate) use members::Members;
+pub(crate) use per_server::PerServer;
+pub(crate) use replica::{Image, OldDisk, ReplacedEntries, Replica, Write};
+pub(crate) use server::{DiskState, ServerView, Step, Trigger};
+
+use crate::order::{Admission, Order, StampError};
+use crate::quorum::ServerSet;
+use crate::wording::pluralize;
+use clusters::Parked;
+use commits::Commits;
+use links::Links;
+use raftlab_types::sorted::SortedMap;
+use replica::Moment;
+use shards::Shards;
+use tracecheck_schema::{Durability, Event, GroupId, Header, Kind, Node, Record, Server, Stamp, State, Term};
+
+/// A VoteRequest record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct VoteRequest {
+    pub(crate) at: Stamp,
+    pub(crate) state: Option<State>,
+}
+
+/// A voter's first VoteConfirm for a candidate and term.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Vote {
+    pub(crate) voter: Server,
+    pub(crate) at: Stamp,
+}
+
+/// The RunEnd record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RunEnd {
+    pub(crate) at: Stamp,
+    /// The record count that it reports.
+    pub(crate) records: u64,
+    pub(crate) completed: bool,
+}
+
+/// The run up to the current record.
+#[derive(Clone, Debug)]
+pub(crate) struct Context {
+    pub(crate) order: Order,
+    /// The current record's position in the causal order.
+    pub(crate) now: Admission,
+    pub(crate) members: Members,
+    /// Whether a write counts only once it is on disk.
+    pub(crate) real_disks: bool,
+    /// Whether a cause can appear after its effect, as it can in a file. If so, missing causes are only detected at the
+    /// end of the run.
+    pub(crate) causes_may_follow: bool,
+    /// Whether processes may have been killed before they wrote their last records.
+    pub(crate) lost_tails: bool,
+    /// The number of records so far, excluding RunEnd.
+    pub(crate) records: u64,
+    pub(crate) run_end: Option<RunEnd>,
+    pub(crate) commits: Commits,
+    pub(crate) clients: Clients,
+    pub(crate) shards: Shards,
+    /// The group that the current record is about. Members, commits, logs and votes are those of this group.
+    pub(crate) group: Option<GroupId>,
+    parked: SortedMap<GroupId, Parked>,
+    /// All servers in the run, including those that start later.
+    pub(crate) all_servers: Vec<Server>,
+    /// The servers simulated by the test.
+    scripted: ServerSet,
+    servers: PerServer<ServerView>,
+    replicas: PerServer<Replica>,
+    links: Links,
+    /// The crash count of each server. Crashes are recorded by the network, so they are not ordered relative to the
+    /// server's own records, but the n-th crash always ends the n-th incarnation.
+    crashes: PerServer<u32>,
+    vote_requests: SortedMap<(Term, Server), Vec<VoteRequest>>,
+    /// Votes, keyed by term and candidate.
+    votes: SortedMap<(Term, Server), Vec<Vote>>,
+    /// A description of the missing records, for each node with gaps.
+    gaps: SortedMap<Node, String>,
+    /// Like `gaps`, for trailing records that a killed process may not have written.
+    tails: SortedMap<Node, String>,
+}
+
+impl Context {
+    pub(crate) fn new(header: &Header) -> Context {
+        Context {
+            order: Order::new(),
+            now: Admission { position: 0, opens: false, oddity: None, missing: None },
+            members: Members::new(&header.voters),
+            real_disks: header.durability == Durability::Real,
+            causes_may_follow: false,
+            lost_tails: false,
+            records: 0,
+            run_end: None,
+            commits: Commits::default(),
+            clients: Clients::default(),
+            shards: Shards::default(),
+            group: None,
+            parked: SortedMap::default(),
+            all_servers: header.servers.clone(),
+            scripted: ServerSet::from_slice(&header.scripted),
+            servers: PerServer::default(),
+            replicas: PerServer::default(),
+            links: Links::default(),
+            crashes: PerServer::default(),
+            vote_requests: SortedMap::default(),
+            votes: SortedMap::default(),
+            gaps: SortedMap::default(),
+            tails: SortedMap::default(),
+        }
+    }
+
+    /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order, in which case only T1 judges
+    /// it.
+    pub(crate) fn observe(&mut self, record: &Record) -> bool {
+        self.now = self.order.admit(record.at, record.cause);
+        match record.event {
+            Event::RunEnd { records, completed } => {
+                self.run_end = Some(RunEnd { at: record.at, records, completed });
+            }
+            _ => self.records += 1,
+        }
+        if self.now.oddity.is_some() || self.now.missing.is_some() {
+            self.note_missing_records(record.at);
+        }
+        if self.now.oddity == Some(StampError::Repeated) {
+            return false;
+        }
+        self.clients.observe(record);
+        self.shards.observe(record);
+        if let Event::GroupFormed { group, servers } = &record.event {
+            self.parked.get_or_insert_with(*group, || Parked::new(servers));
+        }
+        self.select(self.shards.group_of(record));
+        if let Some(server) = record.server() {
+            let begins_step = self.update_server(server, record);
+            self.update_replica(server, record, begins_step);
+        } else if let Event::Crash { server_id } = record.event {
+            *self.crashes.get_mut(server_id) += 1;
+        }
+        true
+    }
+
+    fn note_missing_records(&mut self, at: Stamp) {
+        // A killed process can lose only its last records, never ones in the middle.
+        let Context { now, gaps, tails, lost_tails, .. } = self;
+        let ends = if *lost_tails { tails } else { &mut *gaps };
+        if let Some(missing) = now.missing {
+            ends.get_or_insert_with(missing.node, || format!("{missing}, the cause of {at}"));
+        }
+        match now.oddity {
+            Some(StampError::MissingIncarnation { .. }) => {
+                ends.get_or_insert_with(at.node, || {
+                    format!("one or more incarnations of {} before {at}", at.node)
+                });
+            }
+            Some(StampError::Gap { after }) => {
+                let lost = pluralize(at.seq - after - 1, "record");
+                gaps.get_or_insert_with(at.node, || format!("{lost} of {} before {at}", at.node));
+            }
+            Some(StampError::Repeated) | None => {}
+        }
+    }
+
+    /// Updates votes, timeouts and messages from a record. Returns whether the record begins a step.
+    fn update_server(&mut self, server: Server, record: &Record) -> bool {
+        let view = self.servers.get_mut(server);
+        if self.now.opens {
+            *view = ServerView::default();
+        }
+        let begins_step = view.observe(record);
+        match record.event {
+            Event::VoteRequest { term, .. } => {
+                let request = VoteRequest { at: record.at, state: record.state };
+                self.vote_requests.get_or_default((term, server)).push(request);
+            }
+            Event::VoteConfirm { candidate_server_id, term, .. } => {
+                let votes = self.votes.get_or_default((term, candidate_server_id));
+                if votes.iter().all(|vote| vote.voter != server) {
+                    votes.push(Vote { voter: server, at: record.at });
+                }
+            }
+            _ => {}
+        }
+        begins_step
+    }
+
+    /// Updates logs, disks, commits and in-flight AppendEntries from a record.
+    fn update_replica(&mut self, server: Server, record: &Record, begins_step: bool) {
+        let at = record.at;
+        let now = Moment { at, position: self.now.position };
+        // The request's leaderCommit, and the term of the last entry being acknowledged.
+        let (leader_commit, named) = match record.event {
+            Event::AppendConfirm { match_index: index, .. }
+            | Event::Send { kind: Kind::AppendReply, match_index: Some(index), .. } => {
+                match self.current_request(server) {
+                    Some((_, RequestLookup::Request(request))) => (request.commit, request.term_at(index)),
+                    _ => (0, None),
+                }
+            }
+            _ => (0, None),
+        };
+        self.members.observe(&record.event);
+        let replica = self.replicas.get_mut(server);
+        if begins_step || self.now.opens {
+            replica.begin_step();
+            self.members.begin_step(server);
+        }
+        if self.now.opens {
+            let first = self.order.incarnations(at.node) == 1;
+            let starts = matches!(record.event, Event::ServerStart { .. });
+            replica.begin_incarnation(self.real_disks, record.state.filter(|_| starts), at, first);
+        }
+        match record.event {
+            Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
+                let image = Image::restored((term, voted_for), (snap_index, snap_term), entries);
+                replica.restore(image, now);
+            }
+            Event::LogWrite { term, voted_for, from: 0, .. } => {
+                replica.write(Write::Vote((term, voted_for)), now);
+            }
+            Event::LogWrite { from, ref entries, .. } => {
+                replica.write(Write::Entries { from, slots: entries.iter().map(Slot::from).collect() }, now);
+            }
+            Event::SnapshotWrite { index, term, .. } => replica.write(Write::Snapshot { index, term }, now),
+            Event::LogCompact { upto } => replica.write(Write::Compact { upto }, now),
+            Event::Durable { term, voted_for, last_index, last_term, snap_index } => {
+                replica.synced((term, voted_for), (last_index, last_term), snap_index, now);
+            }
+            Event::AppendConfirm { to, term, match_index } => {
+                replica.confirm(to, (term, leader_commit), (match_index, named));
+            }
+            Event::AppendEntry { to, term, prev_index, prev_term, ref entries, leader_commit } => {
+                let prev = (prev_index, prev_term);
+                self.links.note_created(server, to, Request::new(at, (term, leader_commit), prev, entries));
+            }
+            Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
+                self.links.note_sent(server, to, term, at)
+            }
+            Event::Send { kind: Kind::AppendReply, to, term, match_index: Some(index), .. } => {
+                replica.note_confirmation_sent(to, term, index);
+                // A scripted server may not record its writes, so its acknowledgement counts as the write.
+                if self.scripted.contains(server) {
+                    replica.note_entry(named.unwrap_or(term), index, now);
+                }
+            }
+            Event::CoordCommit { term, index, entry_term, operation } => {
+                let commit = Commit { at, server, term, index, entry_term, operation };
+                self.commits.add(commit, &self.order);
+                self.replicas.iter_mut().for_each(|replica| replica.forget_copies(term, index));
+            }
+            _ => {}
+        }
+        let writes = matches!(
+            record.event,
+            Event::Restored { .. }
+                | Event::LogWrite { .. }
+                | Event::SnapshotWrite { .. }
+                | Event::LogCompact { .. }
+        );
+        if writes || self.now.opens {
+            let log = &self.replicas.get_mut(server).written.log;
+            self.members.update_from_log(server, log);
+        }
+    }
+
+    /// Whether the rules apply to this server. They do not apply to servers simulated by the test.
+    pub(crate) fn is_judged(&self, server: Server) -> bool {
+        !self.scripted.contains(server)
+    }
+
+    /// Returns the server that wrote this record, if the rules apply to it.
+    pub(crate) fn judged(&self, record: &Record) -> Option<Server> {
+        record.server().filter(|server| self.is_judged(*server))
+    }
+
+    /// Whether the test simulates any server. Such a server's actions may go unrecorded.
+    pub(crate) fn has_scripted(&self) -> bool {
+        self.scripted != ServerSet::default()
+    }
+
+    pub(crate) fn server(&self, server: Server) -> Option<&ServerView> {
+        self.servers.get(server)
+    }
+
+    /// Returns the server's current step.
+    pub(crate) fn step(&self, server: Server) -> Step {
+        self.servers.get(server).map(|view| view.step).unwrap_or_default()
+    }
+
+    pub(crate) fn replica(&self, server: Server) -> Option<&Replica> {
+        self.replicas.get(server)
+    }
+
+    /// Returns a server's log as written, whether or not it is on disk.
+    pub(crate) fn log(&self, server: Server) -> Option<&Log> {
+        self.replicas.get(server).map(|replica| &replica.written.log)
+    }
+
+    /// Iterates over the servers that have recorded anything.
+    pub(crate) fn servers_seen(&self) -> impl Iterator<Item = Server> {
+        self.replicas.servers()
+    }
+
+    /// Returns the AppendEntries that a server is handling in this step, and its sender.
+    pub(crate) fn current_request(&self, server: Server) -> Option<(Server, RequestLookup<'_>)> {
+        match self.step(server).trigger {
+            Trigger::Message { kind: Kind::AppendRequest, from, cause, .. } => {
+                let handled = |cause| self.links.find(from, server, cause);
+                Some((from, cause.map_or(RequestLookup::Unrecorded, handled)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the votes that a candidate received in a term.
+    pub(crate) fn votes(&self, term: Term, candidate: Server) -> &[Vote] {
+        self.votes.get(&(term, candidate)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Iterates over the candidates that a server voted for in a term.
+    pub(crate) fn voted_for(&self, term: Term, voter: Server) -> impl Iterator<Item = (Server, Stamp)> {
+        self.votes.range((term, Server(0))..=(term, Server(u8::MAX))).flat_map(move |((_, to), votes)| {
+            votes.iter().filter(move |vote| vote.voter == voter).map(move |vote| (*to, vote.at))
+        })
+    }
+
+    /// Returns a candidate's first VoteRequest in a term.
+    pub(crate) fn first_request(&self, term: Term, candidate: Server) -> Option<VoteRequest> {
+        self.vote_requests.get(&(term, candidate))?.first().copied()
+    }
+
+    /// Returns the VoteRequest that `voter` is answering: the last one the candidate recorded before sending the
+    /// message. A candidate simulated by the test may present different logs to different servers.
+    pub(crate) fn answered_request(
+        &self,
+        voter: Server,
+        term: Term,
+        candidate: Server,
+    ) -> Option<VoteRequest> {
+        let all = self.vote_requests.get(&(term, candidate))?;
+        if let Trigger::Message { kind: Kind::VoteRequest, from, cause: Some(cause), .. } =
+            self.step(voter).trigger
+            && from == candidate
+        {
+            return all.iter().rev().find(|request| request.at <= cause).copied();
+        }
+        all.last().copied()
+    }
+
+    /// Describes a node's missing records. Returns `None` if none are known to be missing.
+    pub(crate) fn missing_from(&self, node: impl Into<Node>) -> Option<&str> {
+        let node = node.into();
+        self.gaps.get(&node).or_else(|| self.tails.get(&node)).map(String::as_str)
+    }
+
+    /// Describes the records missing from any node.
+    pub(crate) fn missing(&self) -> Option<&str> {
+        self.gap().or_else(|| self.tails.values().next().map(String::as_str))
+    }
+
+    /// Describes missing records that cannot be explained by a killed process. If there are any, nothing in the trace
+    /// can be trusted.
+    pub(crate) fn gap(&self) -> Option<&str> {
+        self.gaps.values().next().map(String::as_str)
+    }
+
+    /// Whether a missing record could have been lost because its process was killed.
+    pub(crate) fn may_be_lost(&self, at: Stamp) -> bool {
+        self.was_killed(at) || (self.lost_tails && self.order.last(at.node).is_none_or(|last| at > last))
+    }
+
+    /// Whether the incarnation that wrote this record was killed.
+    pub(crate) fn was_killed(&self, at: Stamp) -> bool {
+        let restarted = self.order.last(at.node).is_some_and(|last| last.inc > at.inc);
+        let crashes = at.node.server().and_then(|server| self.crashes.get(server)).copied().unwrap_or(0);
+        restarted || crashes >= at.inc.max(1)
+    }
+}
+
+/// Whether this record comes from a real cluster. Real clusters measure time from the Unix epoch; all other runs
+/// measure it from their own start. In a simulation the kit sets the time, so a student's code cannot fake this.
+pub fn is_from_real_cluster(record: &Record) -> bool {
+    const YEAR_2001_NS: u64 = 1_000_000_000_000_000_000;
+    record.t_ns > YEAR_2001_NS
+}

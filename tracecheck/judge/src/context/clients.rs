@@ -1,0 +1,99 @@
+//! The operations invoked on clients, and the log entries that contain them.
+
+use raftlab_types::sorted::SortedMap;
+use rustc_hash::FxHashMap;
+use tracecheck_schema::{Event, Index, KvCall, Node, Op, Record, Stamp};
+
+/// An Invoke record.
+#[derive(Clone, Debug)]
+pub(crate) struct Invocation {
+    pub(crate) at: Stamp,
+    pub(crate) call: KvCall,
+}
+
+/// The last operation invoked on a client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastOperation {
+    pub(crate) op: Op,
+    pub(crate) asked: Stamp,
+    /// Its Return record.
+    pub(crate) returned: Option<Stamp>,
+}
+
+/// All client operations, as recorded by the clients. The hash maps are never iterated, so their order does not matter.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Clients {
+    invoked: FxHashMap<Op, Invocation>,
+    work: SortedMap<u32, LastOperation>,
+    /// The index and digest of the entries executed for each operation.
+    entries: FxHashMap<Op, Vec<(Index, u64)>>,
+}
+
+impl Clients {
+    pub(super) fn observe(&mut self, record: &Record) {
+        match &record.event {
+            Event::Invoke { op, call } if is_client(record.at.node, *op) => {
+                self.work.insert(op.client_id, LastOperation { op: *op, asked: record.at, returned: None });
+                self.invoked
+                    .entry(*op)
+                    .or_insert_with(|| Invocation { at: record.at, call: KvCall::clone(call) });
+            }
+            Event::Return { op, .. } => {
+                if let Some(work) = self.work.get_mut(&op.client_id).filter(|work| work.op == *op) {
+                    work.returned.get_or_insert(record.at);
+                }
+            }
+            Event::Executed { index, operation, op, .. } => {
+                let entries = self.entries.entry(*op).or_default();
+                if !entries.contains(&(*index, *operation)) {
+                    entries.push((*index, *operation));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether any operation was invoked.
+    pub(crate) fn any_invoked(&self) -> bool {
+        !self.work.is_empty()
+    }
+
+    /// Returns the first Invoke of an operation.
+    pub(crate) fn invocation(&self, op: Op) -> Option<&Invocation> {
+        self.invoked.get(&op)
+    }
+
+    pub(crate) fn last_operation(&self, client: u32) -> Option<LastOperation> {
+        self.work.get(&client).copied()
+    }
+
+    /// Returns the entries that any server executed for an operation.
+    pub(crate) fn entries(&self, op: Op) -> &[(Index, u64)] {
+        self.entries.get(&op).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Whether the node is the client that owns the operation.
+pub(crate) fn is_client(node: Node, op: Op) -> bool {
+    node == Node::Client(op.client_id)
+}
+
+/// Returns the operation that a client or service event refers to.
+pub fn op_of(event: &Event) -> Option<Op> {
+    match event {
+        Event::Invoke { op, .. }
+        | Event::Return { op, .. }
+        | Event::PutRecvd { op }
+        | Event::GetRecvd { op }
+        | Event::PutFwd { op, .. }
+        | Event::GetFwd { op, .. }
+        | Event::PutFwdRecvd { op, .. }
+        | Event::GetFwdRecvd { op, .. }
+        | Event::PutResult { op, .. }
+        | Event::GetResult { op, .. }
+        | Event::Executed { op, .. }
+        | Event::KvSend { op, .. }
+        | Event::KvRecv { op, .. } => Some(*op),
+        _ => None,
+    }
+}

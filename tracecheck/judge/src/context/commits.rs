@@ -1,0 +1,67 @@
+//! The run's commits, as recorded by the leaders (CoordCommit).
+
+use crate::order::Order;
+use rustc_hash::FxHashMap;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use tracecheck_schema::{Index, Server, Stamp, Term};
+
+/// A CoordCommit record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Commit {
+    pub(crate) at: Stamp,
+    pub(crate) server: Server,
+    /// The leader's term.
+    pub(crate) term: Term,
+    pub(crate) index: Index,
+    pub(crate) entry_term: Term,
+    pub(crate) operation: u64,
+}
+
+/// The commits, keyed by index. Most indexes are committed once, so additional commits are stored separately.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Commits {
+    first: BTreeMap<Index, Commit>,
+    others: FxHashMap<Index, Vec<Commit>>,
+}
+
+impl Commits {
+    /// Adds a commit. Duplicates of earlier commits are ignored, so that memory use is proportional to the log.
+    pub(crate) fn add(&mut self, commit: Commit, order: &Order) {
+        let repeats = self.at(commit.index).any(|other| {
+            (other.entry_term, other.operation) == (commit.entry_term, commit.operation)
+                && other.term <= commit.term
+                && order.happens_before(other.at, commit.at)
+        });
+        if repeats {
+            return;
+        }
+        match self.first.entry(commit.index) {
+            Entry::Vacant(place) => {
+                place.insert(commit);
+            }
+            Entry::Occupied(_) => self.others.entry(commit.index).or_default().push(commit),
+        }
+    }
+
+    /// Iterates over the commits at an index.
+    pub(crate) fn at(&self, index: Index) -> impl Iterator<Item = &Commit> {
+        let others = if self.others.is_empty() { None } else { self.others.get(&index) };
+        self.first.get(&index).into_iter().chain(others.into_iter().flatten())
+    }
+
+    /// Iterates over the commits at or after an index, in index order.
+    pub(crate) fn starting_at(&self, index: Index) -> impl Iterator<Item = &Commit> {
+        self.first.range(index..).flat_map(|(index, _)| self.at(*index))
+    }
+
+    /// Whether this index or a later one was committed before the record `at`.
+    pub(crate) fn committed_before(&self, index: Index, at: Stamp, order: &Order) -> bool {
+        self.starting_at(index).any(|commit| order.happens_before(commit.at, at))
+    }
+
+    /// Returns the highest committed index, or 0 if there is none.
+    pub(crate) fn last(&self) -> Index {
+        self.first.last_key_value().map_or(0, |(index, _)| *index)
+    }
+}

@@ -1,0 +1,199 @@
+//! A server's log as reconstructed from its writes, without the commands.
+//!
+//! Entries have consecutive indexes after `base`. Entries up to `base` are covered by a snapshot, compacted or unknown,
+//! so a huge index costs no memory.
+
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{EntryId, Index, Term};
+
+/// An entry without its index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Slot {
+    pub(crate) term: Term,
+    pub(crate) operation: u64,
+}
+
+impl From<&EntryId> for Slot {
+    fn from(EntryId(_, term, operation): &EntryId) -> Slot {
+        Slot { term: *term, operation: *operation }
+    }
+}
+
+/// What a log contains at an index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EntryLookup {
+    Entry(Slot),
+    /// An entry that was compacted or is covered by a snapshot.
+    Covered,
+    /// Nothing, because the log ends before this index.
+    Beyond,
+    /// The trace does not show the entry at this index.
+    Unknown,
+}
+
+impl EntryLookup {
+    /// Whether this entry has the given term and operation, or `None` if the trace does not show it. Entries covered by
+    /// a snapshot are committed, so they always match.
+    pub(crate) fn holds(self, term: Term, operation: u64) -> Option<bool> {
+        match self {
+            EntryLookup::Entry(slot) => Some(slot == Slot { term, operation }),
+            EntryLookup::Covered => Some(true),
+            EntryLookup::Beyond => Some(false),
+            EntryLookup::Unknown => None,
+        }
+    }
+}
+
+/// A server's log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Log {
+    /// The index and term of the snapshot; both 0 if there is none.
+    pub(crate) snapshot: (Index, Term),
+    /// The index before the first slot.
+    base: Index,
+    /// The term at `base`, if it is known.
+    base_term: Option<Term>,
+    /// The entries up to this index are unknown.
+    unknown: Index,
+    slots: Vec<Slot>,
+}
+
+impl Log {
+    /// Creates a log in which only the last entry is known.
+    pub(crate) fn unknown(last_index: Index, last_term: Term) -> Log {
+        let base_term = Some(last_term).filter(|_| last_index > 0);
+        Log { base: last_index, base_term, unknown: last_index, ..Log::default() }
+    }
+
+    /// Creates a log from a snapshot (index 0 if there is none) and the entries after it.
+    pub(crate) fn restored(snapshot: (Index, Term), entries: &[EntryId]) -> Log {
+        let base = entries.first().map_or(snapshot.0, |EntryId(first, _, _)| first.saturating_sub(1));
+        let base_term = Some(snapshot.1).filter(|_| base == snapshot.0);
+        Log { snapshot, base, base_term, unknown: 0, slots: entries.iter().map(Slot::from).collect() }
+    }
+
+    /// Returns the last index.
+    pub(crate) fn last(&self) -> Index {
+        self.base.saturating_add(self.slots.len() as Index)
+    }
+
+    /// Returns the last index, and its term if known.
+    pub(crate) fn end(&self) -> (Index, Option<Term>) {
+        (self.last(), self.term_at(self.last()))
+    }
+
+    pub(crate) fn at(&self, index: Index) -> EntryLookup {
+        if index > self.base {
+            let offset = usize::try_from(index - self.base - 1).ok();
+            let slot = offset.and_then(|offset| self.slots.get(offset));
+            return slot.map_or(EntryLookup::Beyond, |slot| EntryLookup::Entry(*slot));
+        }
+        if index > self.snapshot.0 && index <= self.unknown {
+            EntryLookup::Unknown
+        } else {
+            EntryLookup::Covered
+        }
+    }
+
+    /// Returns the last of `entries` that the log contains.
+    pub(super) fn latest<'a, T>(&self, entries: &'a SortedMap<(Index, Term), T>) -> Option<(Index, &'a T)> {
+        let mut entries = entries.iter().rev();
+        entries
+            .find(|((index, term), _)| matches!(self.at(*index), EntryLookup::Entry(slot) if slot.term == *term))
+            .map(|((index, _), entry)| (*index, entry))
+    }
+
+    /// Returns the term at an index, if known. The term at index 0 is 0.
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
+        match self.at(index) {
+            EntryLookup::Entry(slot) => Some(slot.term),
+            EntryLookup::Beyond => None,
+            _ if index == 0 => Some(0),
+            _ if index == self.snapshot.0 => Some(self.snapshot.1),
+            _ if index == self.base => self.base_term,
+            _ => None,
+        }
+    }
+
+    /// Returns the index before the first known entry.
+    pub(crate) fn base(&self) -> Index {
+        self.base
+    }
+
+    /// Returns the index up to which the entries are unknown, or 0 if all are known.
+    pub(crate) fn unknown_upto(&self) -> Index {
+        if self.unknown > self.snapshot.0 { self.unknown } else { 0 }
+    }
+
+    /// Describes the missing record if some entries are unknown.
+    pub(crate) fn describe_missing(&self) -> String {
+        match self.unknown_upto() {
+            0 => "a write is missing".to_owned(),
+            upto => format!("a write covering its entries up to {upto} is missing"),
+        }
+    }
+
+    /// Returns the known entries after an index.
+    pub(crate) fn after(&self, index: Index) -> &[Slot] {
+        let skipped = usize::try_from(index.saturating_sub(self.base)).unwrap_or(usize::MAX);
+        self.slots.get(skipped..).unwrap_or(&[])
+    }
+
+    /// Replaces the log with `entries`, starting at index `from` (at least 1). Returns the replaced entries.
+    pub(crate) fn write(&mut self, from: Index, entries: &[Slot]) -> Vec<Slot> {
+        let before = from.saturating_sub(1);
+        let mut replaced = Vec::new();
+        if before > self.last() {
+            // The trace does not contain the entries in between.
+            let snapshot = self.snapshot;
+            *self = Log { snapshot, base: before, base_term: None, unknown: before, slots: Vec::new() };
+        } else if before < self.base {
+            self.base_term = self.term_at(before);
+            self.base = before;
+            self.unknown = self.unknown.min(before);
+            replaced = std::mem::take(&mut self.slots);
+        } else if before < self.last() {
+            let kept = usize::try_from(before - self.base).unwrap_or(usize::MAX);
+            replaced = self.slots.split_off(kept.min(self.slots.len()));
+        }
+        self.slots.extend_from_slice(entries);
+        replaced
+    }
+
+    /// Installs a snapshot. Later entries remain if the log matches the snapshot; otherwise, all entries are removed.
+    pub(crate) fn install(&mut self, index: Index, term: Term) {
+        if index < self.snapshot.0 {
+            return;
+        }
+        let agrees = self.term_at(index) == Some(term);
+        let unknown = self.at(index) == EntryLookup::Unknown && self.term_at(index).is_none();
+        self.snapshot = (index, term);
+        if !agrees && !unknown {
+            *self = Log::restored((index, term), &[]);
+        }
+    }
+
+    /// Removes the entries up to an index.
+    pub(crate) fn compact(&mut self, upto: Index) {
+        let upto = upto.min(self.last());
+        if upto > self.base {
+            self.base_term = self.term_at(upto);
+            let dropped = usize::try_from(upto - self.base).unwrap_or(usize::MAX);
+            self.slots.drain(..dropped.min(self.slots.len()));
+            self.base = upto;
+        }
+    }
+}
+
+/// Returns the index and term of the last entry in each run of equal terms. The entries start after index `before`.
+pub(super) fn last_of_each_term<T>(
+    before: Index,
+    entries: &[T],
+    term: impl Fn(&T) -> Term + Copy,
+) -> impl Iterator<Item = (Index, Term)> {
+    let mut last = before;
+    entries.chunk_by(move |one, next| term(one) == term(next)).map(move |run| {
+        last = last.saturating_add(run.len() as Index);
+        (last, term(&run[0]))
+    })
+}

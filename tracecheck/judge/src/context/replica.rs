@@ -1,0 +1,338 @@
+//! One server's log and disk, across all its incarnations.
+//!
+//! Tracks what the server wrote, what is known to be on its disk, and when it first stored each entry, which is the
+//! basis for judging commits. The disk always holds a prefix of the writes. If the trace assumes durable disks, every
+//! write is durable immediately.
+//!
+//! Memory grows with the log, the pending writes and the uncommitted entries.
+
+use super::log::{Log, Slot, last_of_each_term};
+use raftlab_types::sorted::SortedMap;
+use std::collections::VecDeque;
+use tracecheck_schema::{EntryId, Index, Server, Stamp, State, Term};
+
+/// The maximum number of acknowledgements retained while their messages are waiting to be sent.
+const MAX_UNSENT_CONFIRMS: usize = 1024;
+
+/// A record and its position in its node's chain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    pub(crate) at: Stamp,
+    pub(crate) position: u64,
+}
+
+/// A server's current term, and its vote in that term.
+pub(crate) type TermAndVote = (Term, Option<Server>);
+
+/// The contents of a disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Image {
+    pub(crate) vote: TermAndVote,
+    pub(crate) log: Log,
+}
+
+/// A write that was handed to storage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Write {
+    Vote(TermAndVote),
+    Entries { from: Index, slots: Vec<Slot> },
+    Snapshot { index: Index, term: Term },
+    Compact { upto: Index },
+}
+
+impl Image {
+    /// Creates an image from a `Restored` record.
+    pub(crate) fn restored(vote: TermAndVote, snapshot: (Index, Term), entries: &[EntryId]) -> Image {
+        Image { vote, log: Log::restored(snapshot, entries) }
+    }
+
+    /// Applies a write. Returns the entries that it replaces.
+    pub(crate) fn apply(&mut self, write: &Write) -> Vec<Slot> {
+        match write {
+            Write::Vote(vote) => self.vote = *vote,
+            Write::Entries { from, slots } => return self.log.write(*from, slots),
+            Write::Snapshot { index, term } => self.log.install(*index, *term),
+            Write::Compact { upto } => self.log.compact(*upto),
+        }
+        Vec::new()
+    }
+
+    fn summary(&self) -> Summary {
+        Summary { vote: self.vote, last: self.log.end(), snapshot: self.log.snapshot.0 }
+    }
+}
+
+/// What a `Durable` record contains: term and vote, the last entry, and the index of the snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Summary {
+    vote: TermAndVote,
+    last: (Index, Option<Term>),
+    snapshot: Index,
+}
+
+impl Summary {
+    /// Whether both logs end with the same entry. An unknown term counts as equal.
+    fn has_same_log(&self, other: &Summary) -> bool {
+        let ((index, term), (other_index, other_term)) = (self.last, other.last);
+        let terms = term.is_none() || other_term.is_none() || term == other_term;
+        index == other_index && terms && self.snapshot == other.snapshot
+    }
+}
+
+/// A write that may not be on disk yet.
+#[derive(Clone, Debug)]
+pub(crate) struct Pending {
+    pub(crate) write: Write,
+    pub(crate) at: Stamp,
+    /// The contents of the disk after this write.
+    after: Summary,
+}
+
+/// The disk of a past incarnation.
+#[derive(Clone, Debug)]
+pub(crate) struct OldDisk {
+    /// What is known to have been on disk.
+    pub(crate) image: Image,
+    /// The last record that shows this disk state.
+    pub(crate) at: Option<Stamp>,
+    /// Later writes, in order. Any prefix of them may have reached the disk.
+    pub(crate) pending: VecDeque<Pending>,
+    /// Whether the trace fully determines the contents of this disk.
+    pub(crate) known: bool,
+}
+
+/// Entries that were overwritten during the current step.
+#[derive(Clone, Debug)]
+pub(crate) struct ReplacedEntries {
+    pub(crate) at: Stamp,
+    pub(crate) from: Index,
+    pub(crate) slots: Vec<Slot>,
+}
+
+/// A server's copy of an entry from a given term, and when the server first stored it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EntryCopy {
+    pub(crate) index: Index,
+    pub(crate) since: Moment,
+}
+
+/// An AppendConfirm whose message has not been sent.
+#[derive(Clone, Copy, Debug)]
+struct Confirm {
+    to: Server,
+    term: Term,
+    index: Index,
+    /// The term of the entry at `index`, if known.
+    entry_term: Option<Term>,
+}
+
+/// What a server has learned from a term's leader through accepted messages.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LeaderUpdates {
+    pub(crate) term: Term,
+    /// The index up to which the log matches the leader's.
+    pub(crate) match_index: Index,
+    /// The highest leaderCommit.
+    pub(crate) commit: Index,
+}
+
+/// One server's log and disk.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replica {
+    /// Everything written so far, whether or not it is on disk.
+    pub(crate) written: Image,
+    /// Entries that were overwritten during the current step.
+    pub(crate) replaced: Option<ReplacedEntries>,
+    /// The index of the snapshot written during the current step, and whether the log contained the snapshot's last
+    /// entry.
+    pub(crate) snapshot_fits: Option<(Index, bool)>,
+    /// The disk as the previous incarnation left it.
+    pub(crate) old_disk: Option<Box<OldDisk>>,
+    /// What is known to be on disk. Used only with real disks.
+    disk: Image,
+    disk_at: Option<Stamp>,
+    /// Whether the trace so far fully determines the contents of the disk.
+    known: bool,
+    real: bool,
+    pending: VecDeque<Pending>,
+    copies: SortedMap<Term, VecDeque<EntryCopy>>,
+    confirms: VecDeque<Confirm>,
+    /// What this incarnation has learned from its last leader.
+    pub(crate) from_leader: LeaderUpdates,
+    /// The term of the last entry covered by the most recently sent acknowledgement.
+    pub(crate) confirmed_term: Option<Term>,
+}
+
+impl Replica {
+    /// Returns what is known to be on disk.
+    pub(crate) fn durable(&self) -> &Image {
+        if self.real { &self.disk } else { &self.written }
+    }
+
+    /// Whether the trace fully determines the contents of this incarnation's disk.
+    pub(crate) fn is_known(&self) -> bool {
+        self.known && self.durable().log.unknown_upto() == 0
+    }
+
+    /// Starts a new incarnation with this state. A later `Restored` record may provide more detail about its log.
+    pub(crate) fn begin_incarnation(&mut self, real: bool, state: Option<State>, at: Stamp, first: bool) {
+        let image = std::mem::take(&mut self.disk);
+        let pending = std::mem::take(&mut self.pending);
+        let old_disk = OldDisk { image, at: self.disk_at, pending, known: self.known };
+        self.old_disk = (!first).then(|| Box::new(old_disk));
+        self.written = state.map_or_else(Image::default, |state| Image {
+            vote: (state.term, state.voted_for),
+            log: Log::unknown(state.last_index, state.last_term),
+        });
+        (self.real, self.known, self.disk_at) = (real, state.is_some(), Some(at));
+        self.disk = if real { self.written.clone() } else { Image::default() };
+        self.replaced = None;
+        self.confirms.clear();
+        self.from_leader = LeaderUpdates::default();
+    }
+
+    /// Sets the contents of the disk from a `Restored` record.
+    pub(crate) fn restore(&mut self, image: Image, now: Moment) {
+        let base = image.log.base();
+        let entries = last_of_each_term(base, image.log.after(base), |slot| slot.term);
+        let found: Vec<(Index, Term)> = [image.log.snapshot].into_iter().chain(entries).collect();
+        for (index, term) in found {
+            self.note_entry(term, index, now);
+        }
+        self.disk = if self.real { image.clone() } else { Image::default() };
+        (self.written, self.known, self.disk_at) = (image, true, Some(now.at));
+    }
+
+    /// Adds a write that was handed to storage.
+    pub(crate) fn write(&mut self, write: Write, now: Moment) {
+        if let Write::Snapshot { index, term } = write {
+            self.snapshot_fits = Some((index, self.term_before_step(index) == Some(term)));
+        }
+        let slots = self.written.apply(&write);
+        if let Write::Entries { from, .. } = write
+            && !slots.is_empty()
+        {
+            self.replaced = Some(ReplacedEntries { at: now.at, from, slots });
+        }
+        if self.real {
+            self.pending.push_back(Pending { write, at: now.at, after: self.written.summary() });
+        } else {
+            self.mark_durable(&write, now);
+        }
+    }
+
+    /// Returns the term that was at an index before the current step overwrote any entries.
+    fn term_before_step(&self, index: Index) -> Option<Term> {
+        let replaced = self.replaced.as_ref().and_then(|replaced| {
+            let offset = usize::try_from(index.checked_sub(replaced.from)?).ok()?;
+            replaced.slots.get(offset).map(|slot| slot.term)
+        });
+        replaced.or_else(|| self.written.log.term_at(index))
+    }
+
+    /// Begins a new step.
+    pub(crate) fn begin_step(&mut self) {
+        (self.replaced, self.snapshot_fits) = (None, None);
+    }
+
+    /// Updates the disk from a `Durable` record by applying the longest prefix of the pending writes that is consistent
+    /// with the record.
+    pub(crate) fn synced(&mut self, vote: TermAndVote, last: (Index, Term), snapshot: Index, now: Moment) {
+        let said = Summary { vote, last: (last.0, Some(last.1)), snapshot };
+        let count = |fits: &dyn Fn(&Summary) -> bool| {
+            let found = self.pending.iter().rposition(|one| fits(&one.after));
+            found.map(|index| index + 1).or_else(|| fits(&self.disk.summary()).then_some(0))
+        };
+        let exactly = count(&|after| after.vote == vote && after.has_same_log(&said));
+        self.disk_at = Some(now.at);
+        let Some(count) = exactly.or_else(|| count(&|after| after.has_same_log(&said))) else {
+            self.pending.clear();
+            self.disk = Image { vote, log: Log::unknown(last.0, last.1) };
+            self.known = false;
+            return;
+        };
+        for _ in 0..count {
+            if let Some(Pending { write, .. }) = self.pending.pop_front() {
+                self.disk.apply(&write);
+                self.mark_durable(&write, now);
+            }
+        }
+        self.disk.vote = vote;
+    }
+
+    /// Returns the first write that matches `wanted` and is not yet known to be durable.
+    pub(crate) fn pending_write(&self, wanted: impl Fn(&Write) -> bool) -> Option<Stamp> {
+        self.pending.iter().find(|one| wanted(&one.write)).map(|one| one.at)
+    }
+
+    /// Marks a write as durable, so that its entries now count towards commits.
+    fn mark_durable(&mut self, write: &Write, now: Moment) {
+        match write {
+            Write::Entries { from, slots } => {
+                for (index, term) in last_of_each_term(from.saturating_sub(1), slots, |slot| slot.term) {
+                    self.note_entry(term, index, now);
+                }
+            }
+            Write::Snapshot { index, term } => self.note_entry(*term, *index, now),
+            Write::Vote(_) | Write::Compact { .. } => {}
+        }
+    }
+
+    /// Records that the server now has an entry with this term at this index.
+    pub(crate) fn note_entry(&mut self, term: Term, index: Index, now: Moment) {
+        if index == 0 {
+            return;
+        }
+        let copies = self.copies.get_or_default(term);
+        if copies.back().is_none_or(|last| last.index < index) {
+            copies.push_back(EntryCopy { index, since: now });
+        }
+    }
+
+    /// Returns the server's first copy of an entry from this term, at or after this index.
+    pub(crate) fn first_copy(&self, term: Term, index: Index) -> Option<EntryCopy> {
+        self.copies.get(&term)?.iter().find(|copy| copy.index >= index).copied()
+    }
+
+    /// Forgets entries that a leader of this term has committed, because their replicas never need to be counted again.
+    pub(crate) fn forget_copies(&mut self, term: Term, committed: Index) {
+        if let Some(copies) = self.copies.get_mut(&term) {
+            while copies.front().is_some_and(|first| first.index < committed) {
+                copies.pop_front();
+            }
+        }
+    }
+
+    /// Records that the server acknowledged its log up to `index`. The request carried this leaderCommit and gave
+    /// `named` as the term of the entry at `index`. The reply is sent later.
+    pub(crate) fn confirm(
+        &mut self,
+        to: Server,
+        (term, commit): (Term, Index),
+        (index, named): (Index, Option<Term>),
+    ) {
+        if self.from_leader.term != term {
+            self.from_leader = LeaderUpdates { term, ..LeaderUpdates::default() };
+        }
+        self.from_leader.match_index = self.from_leader.match_index.max(index);
+        self.from_leader.commit = self.from_leader.commit.max(commit);
+        if index > 0 {
+            let entry_term = named.or_else(|| self.written.log.term_at(index));
+            self.confirms.push_back(Confirm { to, term, index, entry_term });
+            if self.confirms.len() > MAX_UNSENT_CONFIRMS {
+                self.confirms.pop_front();
+            }
+        }
+    }
+
+    /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server were discarded.
+    pub(crate) fn note_confirmation_sent(&mut self, to: Server, term: Term, index: Index) {
+        let found = self.confirms.iter().position(|one| (one.to, one.term, one.index) == (to, term, index));
+        self.confirmed_term = found.and_then(|place| self.confirms[place].entry_term);
+        let mut place = 0;
+        self.confirms.retain(|one| {
+            place += 1;
+            one.to != to || found.is_none_or(|found| place > found + 1)
+        });
+    }
+}

@@ -1,0 +1,120 @@
+//! One server as of its last record, and its current step.
+
+use tracecheck_schema::{EntryId, Event, Index, Kind, Record, Server, Stamp, State, Term};
+
+/// The cause of a server's current step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Trigger {
+    /// A cause not identified in the trace: a start, a completed write or a client's proposal.
+    #[default]
+    Other,
+    /// An election timeout.
+    Timeout,
+    /// A message.
+    Message { kind: Kind, from: Server, term: Term, cause: Option<Stamp> },
+}
+
+/// The current step of a server. All records of a step have the same state.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Step {
+    pub(crate) trigger: Trigger,
+    /// The state before the step, and the record that it came from; `None` if this incarnation has no such record.
+    pub(crate) before: Option<(State, Stamp)>,
+    /// Whether a sync has completed since `before`. A sync can change the state without leaving a record of the change.
+    pub(crate) synced: bool,
+}
+
+/// What is known to be on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DiskState {
+    pub(crate) term: Term,
+    pub(crate) voted_for: Option<Server>,
+    pub(crate) last_index: Index,
+    /// The record that shows this disk state.
+    pub(crate) at: Stamp,
+}
+
+/// One server as of its last record. All fields refer to its current incarnation.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ServerView {
+    /// The most recently recorded state.
+    pub(crate) state: Option<(State, Stamp)>,
+    pub(crate) step: Step,
+    /// The contents of the disk after the restore or the last sync.
+    pub(crate) disk: Option<DiskState>,
+    /// The vote that the server restored.
+    pub(crate) restored_vote: Option<(Term, Server)>,
+    /// The highest term in a message from a leader since the last election timeout.
+    pub(crate) last_leader_contact: Option<(Term, Stamp)>,
+    /// The last election timeout.
+    pub(crate) timeout: Option<Stamp>,
+    /// The reply to a vote request or AppendEntries that was recorded in the current step.
+    pub(crate) answered: Option<Stamp>,
+    /// The last index that was delivered to the service, as an entry or in a snapshot.
+    pub(crate) applied: Index,
+    synced: bool,
+}
+
+impl ServerView {
+    /// Updates the view from the next record. Returns whether the record begins a step.
+    #[inline]
+    pub(super) fn observe(&mut self, record: &Record) -> bool {
+        let begins_step = self.begin_step(record);
+        let at = record.at;
+        self.answered = self.answered.filter(|_| !begins_step);
+        match record.event {
+            Event::ServerStart { .. } => {
+                self.disk = record.state.map(|state| {
+                    let State { term, voted_for, last_index, .. } = state;
+                    DiskState { term, voted_for, last_index, at }
+                });
+                self.restored_vote = record.state.and_then(|state| Some((state.term, state.voted_for?)));
+            }
+            Event::Restored { term, voted_for, snap_index, ref entries, .. } => {
+                let last_index = entries.last().map_or(snap_index, |EntryId(index, _, _)| *index);
+                self.disk = Some(DiskState { term, voted_for, last_index, at });
+                self.restored_vote = voted_for.map(|to| (term, to));
+            }
+            Event::Durable { term, voted_for, last_index, .. } => {
+                self.disk = Some(DiskState { term, voted_for, last_index, at });
+                self.synced = true;
+            }
+            Event::VoteConfirm { .. } | Event::AppendConfirm { .. } => self.answered = Some(at),
+            Event::CoordFail { .. } => (self.timeout, self.last_leader_contact) = (Some(at), None),
+            Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. }
+                if self.last_leader_contact.is_none_or(|(heard, _)| heard <= term) =>
+            {
+                self.last_leader_contact = Some((term, at));
+            }
+            Event::Apply { index, .. }
+            | Event::SnapshotInstalled { index, .. }
+            | Event::SnapshotTaken { index, .. } => self.applied = self.applied.max(index),
+            _ => {}
+        }
+        begins_step
+    }
+
+    /// A step begins with a message, a timeout, a start or a snapshot from the service, or, failing that, with a state
+    /// change.
+    fn begin_step(&mut self, record: &Record) -> bool {
+        let trigger = match record.event {
+            Event::Recv { kind, from, term, .. } => {
+                Some(Trigger::Message { kind, from, term, cause: record.cause })
+            }
+            Event::CoordFail { .. } => Some(Trigger::Timeout),
+            Event::ServerStart { .. } | Event::SnapshotTaken { .. } => Some(Trigger::Other),
+            _ => match (record.state, self.state) {
+                (Some(new), Some((old, _))) if new != old => Some(Trigger::Other),
+                _ => None,
+            },
+        };
+        if let Some(trigger) = trigger {
+            self.step = Step { trigger, before: self.state, synced: self.synced };
+        }
+        if let Some(state) = record.state {
+            self.state = Some((state, record.at));
+            self.synced = false;
+        }
+        trigger.is_some()
+    }
+}

@@ -1,0 +1,219 @@
+//! Judges one run: passes each record to the rules that need it, and turns their reports into verdicts.
+
+use crate::context::Context;
+use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
+use crate::rules::{UnknownRule, rules};
+use crate::verdict::{Verdict, Verdicts, Violation};
+use crate::wording::pluralize;
+use raftlab_types::sorted::SortedMap;
+use std::cell::RefCell;
+use std::rc::Rc;
+use tracecheck_schema::{Action, GroupId, Header, Record};
+
+/// The judge of one run.
+///
+/// ```
+/// # use tracecheck::{End, Judge, schema::{Header, Record}};
+/// # fn run(header: Header, records: Vec<Record>) {
+/// let mut judge = Judge::new(&header);
+/// for record in &records {
+///     if let Some(violation) = judge.observe(record) {
+///         println!("{violation}");
+///     }
+/// }
+/// let verdicts = judge.finish(End::Complete);
+/// # }
+/// ```
+pub struct Judge {
+    cx: Context,
+    /// The enabled rules, in catalogue order.
+    active: Vec<ActiveRule>,
+    /// For each action, the indexes in `active` of the rules that need it.
+    rules_by_action: Vec<Vec<u8>>,
+}
+
+struct ActiveRule {
+    info: &'static RuleInfo,
+    scope: Scope,
+    rule: Box<dyn Rule>,
+    /// The rule's state for each group, if its scope is a cluster.
+    groups: SortedMap<GroupId, Box<dyn Rule>>,
+    tally: Tally,
+}
+
+impl ActiveRule {
+    fn new(info: &'static RuleInfo) -> ActiveRule {
+        let (scope, rule) = (Scope::of(info.id), (info.make)());
+        ActiveRule { info, scope, rule, groups: SortedMap::default(), tally: Tally::default() }
+    }
+
+    fn observe(&mut self, cx: &Context, record: &Record) {
+        let rule = match (cx.group, self.scope) {
+            (None, _) | (_, Scope::Run) => &mut self.rule,
+            (Some(group), Scope::Cluster) => self.groups.get_or_insert_with(group, self.info.make),
+            (Some(_), Scope::Unsharded) => return,
+        };
+        rule.observe(cx, record, &mut self.tally);
+    }
+
+    fn finish(&mut self, cx: &mut Context, end: End) {
+        let groups = self.groups.iter_mut().map(|(group, rule)| (Some(*group), rule));
+        for (group, rule) in std::iter::once((None, &mut self.rule)).chain(groups) {
+            if self.tally.failure.is_none() {
+                cx.select(group);
+                rule.finish(cx, end, &mut self.tally);
+            }
+        }
+    }
+
+    fn violation(&self) -> Option<Violation> {
+        self.tally.failure.as_ref().map(|failure| Violation::new(self.info, failure))
+    }
+}
+
+impl Judge {
+    /// Creates a judge with all rules.
+    pub fn new(header: &Header) -> Judge {
+        Judge::from_rules(header, rules().iter())
+    }
+
+    /// Creates a judge with only these rules.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for the first unknown ID.
+    pub fn with_rules(header: &Header, ids: &[&str]) -> Result<Judge, UnknownRule> {
+        if let Some(id) = ids.iter().find(|id| crate::rule(id).is_none()) {
+            return Err(UnknownRule { id: (*id).to_owned() });
+        }
+        Ok(Judge::from_rules(header, rules().iter().filter(|info| ids.contains(&info.id))))
+    }
+
+    /// Removes one rule. An unknown ID has no effect.
+    pub fn without(mut self, id: &str) -> Judge {
+        self.active.retain(|active| active.info.id != id);
+        self.rules_by_action = index_by_action(&self.active);
+        self
+    }
+
+    /// Stops checking the events that code records only for the trace (K1 to K3), except for the rules in `required`.
+    /// Recorded responses are still checked, because other rules rely on them.
+    pub fn without_bookkeeping(mut self, required: &[&str]) -> Judge {
+        if let Some(active) =
+            self.active.iter_mut().find(|active| active.info.id == "K3" && !required.contains(&"K3"))
+        {
+            active.rule = crate::rules::handling::results_only();
+        }
+        ["K1", "K2"].into_iter().filter(|id| !required.contains(id)).fold(self, Judge::without)
+    }
+
+    fn from_rules(header: &Header, infos: impl Iterator<Item = &'static RuleInfo>) -> Judge {
+        let active: Vec<ActiveRule> = infos.map(ActiveRule::new).collect();
+        Judge { cx: Context::new(header), rules_by_action: index_by_action(&active), active }
+    }
+
+    /// Accepts causes that come after their effects, which is possible in a file.
+    pub(crate) fn with_late_causes(mut self) -> Judge {
+        self.cx.causes_may_follow = true;
+        self
+    }
+
+    /// Accepts traces of processes that were killed before they wrote their last records.
+    pub(crate) fn with_lost_tails(mut self) -> Judge {
+        self.cx.lost_tails = true;
+        self
+    }
+
+    /// Judges the next record. Returns the violation that this record completes, if any. If there are several, returns
+    /// the first in catalogue order; [`Judge::finish`] returns all of them.
+    pub fn observe(&mut self, record: &Record) -> Option<Violation> {
+        let in_sequence = self.cx.observe(record);
+        let mut first = None;
+        for &place in &self.rules_by_action[record.event.action() as usize] {
+            let active = &mut self.active[usize::from(place)];
+            if active.tally.failure.is_some() || !(in_sequence || active.rule.sees_repeats()) {
+                continue;
+            }
+            active.observe(&self.cx, record);
+            if active.tally.failure.is_some() && first.is_none() {
+                first = Some(usize::from(place));
+            }
+        }
+        self.active[first?].violation()
+    }
+
+    /// Works like [`Judge::observe`], but keeps the first violation in `first`, and returns whether this record completes
+    /// one. The test harness is not optimised, so it leaves this work for every record to this crate.
+    #[doc(hidden)]
+    pub fn observe_shared(
+        judge: &Rc<RefCell<Judge>>,
+        record: &Record,
+        first: &Rc<RefCell<Option<Violation>>>,
+    ) -> bool {
+        let Some(violation) = judge.borrow_mut().observe(record) else { return false };
+        first.borrow_mut().get_or_insert(violation);
+        true
+    }
+
+    /// Returns how the run ended according to `RunEnd`. Without that record, the trace is truncated.
+    pub fn end(&self) -> End {
+        match self.cx.run_end {
+            Some(run_end) if run_end.completed => End::Complete,
+            Some(_) => End::Stopped,
+            None => End::Truncated,
+        }
+    }
+
+    /// Ends the run and returns the verdicts.
+    pub fn finish(mut self, end: End) -> Verdicts {
+        let mut verdicts = Vec::with_capacity(self.active.len());
+        for mut active in self.active.drain(..) {
+            active.finish(&mut self.cx, end);
+            verdicts.push((active.info, verdict(&self.cx, end, &active)));
+        }
+        Verdicts(verdicts)
+    }
+}
+
+/// Fail takes precedence over unknown, and unknown over pass. A truncated trace can prove a violation, but never a
+/// pass.
+fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
+    let tally = &active.tally;
+    let met = || match tally.met {
+        1 => "1 obligation was met".to_owned(),
+        met => format!("{} were met", pluralize(met, "obligation")),
+    };
+    if let Some(violation) = active.violation() {
+        Verdict::Fail(violation)
+    } else if end == End::Truncated {
+        Verdict::Unknown(format!("the trace ends without RunEnd; {} up to that point", met()))
+    } else if let Some(why) = &tally.unknown {
+        Verdict::Unknown(why.clone())
+    } else if let Some(missing) = cx.gap().filter(|_| !active.rule.sees_repeats()) {
+        Verdict::Unknown(format!("the trace is incomplete ({missing}); {} in the remaining records", met()))
+    } else if tally.met == 0 {
+        Verdict::Vacuous
+    } else {
+        Verdict::Pass(tally.met)
+    }
+}
+
+fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
+    // `Action::ALL` is in discriminant order, and `observe` uses the discriminants as indexes.
+    let mut rows = vec![Vec::new(); Action::ALL.len()];
+    for (index, active) in active.iter().enumerate() {
+        let index = u8::try_from(index).expect("there are fewer than 256 rules");
+        let actions = match active.info.wants {
+            Wants::Everything => Action::ALL,
+            Wants::Only(actions) => actions,
+        };
+        for action in actions {
+            let row = &mut rows[*action as usize];
+            // Output printed by student code never affects a verdict.
+            if *action != Action::Printed && row.last() != Some(&index) {
+                row.push(index);
+            }
+        }
+    }
+    rows
+}

@@ -1,0 +1,31 @@
+//! The judge: checks which Raft rules held in a run, and which were violated.
+//!
+//! The rules are in `src/rules`, with one module per topic. They receive each record together with the `Context`, which
+//! holds the history so far.
+//!
+//! Use it through the crate `tracecheck`, whose paths are stable. This crate holds the code that sees every record of
+//! every simulated run, and is therefore optimised in every student's first build. Code that only reads or displays
+//! traces belongs in `tracecheck`.
+
+mod context;
+mod deprecated;
+mod judge;
+mod offline;
+mod quorum;
+mod rule;
+mod rules;
+mod verdict;
+
+pub mod cells;
+pub mod linear;
+pub mod order;
+pub mod placement;
+pub mod sequence;
+pub mod wording;
+
+pub use context::{is_from_real_cluster, op_of, shards};
+pub use judge::Judge;
+pub use offline::{LocatedViolation, Offline};
+pub use rule::{End, RuleInfo, Witness};
+pub use rules::{UnknownRule, rule, rules};
+pub use verdict::{Overall, Verdict, Verdicts, Violation};

@@ -1,0 +1,63 @@
+//! Breadth-first search: visits all configurations at one return before moving on to the next, skipping dominated
+//! configurations.
+
+use super::Outcome;
+use super::configuration::{Configuration, VisitedSet};
+use super::moves::{Arrival, Moves, advance, apply, start};
+use super::timeline::Timeline;
+use raftlab_types::sorted::SortedMap;
+
+/// The configurations at one return.
+struct Level<const W: usize> {
+    seen: VisitedSet<W>,
+    queue: Vec<Configuration<W>>,
+}
+
+pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
+    let first = match advance(timeline, start::<W>(timeline), drop) {
+        Arrival::Goal => return Outcome::Found(None),
+        Arrival::At(first) => first,
+    };
+    let mut moves = Moves::new(timeline);
+    let mut candidates = Vec::new();
+    let mut levels: SortedMap<u32, Level<W>> = SortedMap::default();
+    add(&mut levels, timeline.closed, first);
+    let mut furthest = first.level;
+    while let Some((number, mut level)) = levels.pop_first() {
+        furthest = number;
+        let mut next = 0;
+        while let Some(at) = level.queue.get(next).copied() {
+            next += 1;
+            if level.seen.is_dominated(&at) {
+                continue;
+            }
+            moves.candidates(timeline, &at, &mut candidates);
+            let Some(left) = steps.checked_sub(1 + candidates.len() as u64) else {
+                *steps = 0;
+                return Outcome::OutOfSteps;
+            };
+            *steps = left;
+            for step in &candidates {
+                let Some(to) = apply(timeline, &at, *step, drop) else { continue };
+                match advance(timeline, to, drop) {
+                    Arrival::Goal => return Outcome::Found(None),
+                    Arrival::At(to) if to.level == number => {
+                        if level.seen.insert(&to) {
+                            level.queue.push(to);
+                        }
+                    }
+                    Arrival::At(to) => add(&mut levels, timeline.closed, to),
+                }
+            }
+        }
+    }
+    Outcome::NoOrder(None, timeline.returning(furthest))
+}
+
+fn add<const W: usize>(levels: &mut SortedMap<u32, Level<W>>, closed: u32, at: Configuration<W>) {
+    let level =
+        levels.get_or_insert_with(at.level, || Level { seen: VisitedSet::new(closed), queue: Vec::new() });
+    if level.seen.insert(&at) {
+        level.queue.push(at);
+    }
+}

@@ -1,0 +1,90 @@
+//! Depth-first search: tries the returning operation first, and backtracks from dead ends.
+
+use super::Outcome;
+use super::configuration::{Configuration, VisitedSet};
+use super::moves::{Arrival, Moves, advance, apply, start};
+use super::timeline::Timeline;
+
+/// A configuration and its predecessor.
+struct Node<const W: usize> {
+    at: Configuration<W>,
+    parent: u32,
+    step: u32,
+}
+
+const ROOT: u32 = u32::MAX;
+
+pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u64) -> Outcome {
+    let first = match advance(timeline, start::<W>(timeline), drop) {
+        Arrival::Goal => return Outcome::Found(Some(replay::<W>(timeline, &[]))),
+        Arrival::At(first) => first,
+    };
+    let mut seen = VisitedSet::new(timeline.closed);
+    seen.insert(&first);
+    let mut moves = Moves::new(timeline);
+    let (mut candidates, mut stack) = (Vec::new(), vec![0_u32]);
+    let mut nodes = vec![Node { at: first, parent: ROOT, step: ROOT }];
+    let mut furthest = 0;
+    while let Some(here) = stack.pop() {
+        let at = nodes[here as usize].at;
+        if at.level > nodes[furthest as usize].at.level {
+            furthest = here;
+        }
+        moves.candidates(timeline, &at, &mut candidates);
+        let Some(left) = steps.checked_sub(1 + candidates.len() as u64) else {
+            *steps = 0;
+            return Outcome::OutOfSteps;
+        };
+        *steps = left;
+        for step in candidates.iter().rev() {
+            let Some(to) = apply(timeline, &at, *step, drop) else { continue };
+            match advance(timeline, to, drop) {
+                Arrival::Goal => {
+                    let mut way = path_to(&nodes, here);
+                    way.push(*step);
+                    return Outcome::Found(Some(replay::<W>(timeline, &way)));
+                }
+                Arrival::At(to) => {
+                    if seen.insert(&to) {
+                        let place = nodes.len() as u32;
+                        nodes.push(Node { at: to, parent: here, step: *step });
+                        stack.push(place);
+                    }
+                }
+            }
+        }
+    }
+    let way = path_to(&nodes, furthest);
+    let stuck = timeline.returning(nodes[furthest as usize].at.level);
+    Outcome::NoOrder(Some(replay::<W>(timeline, &way)), stuck)
+}
+
+/// Returns the steps that were chosen on the path to a node.
+fn path_to<const W: usize>(nodes: &[Node<W>], mut node: u32) -> Vec<u32> {
+    let mut way = Vec::new();
+    while let Some(Node { parent, step, .. }) = nodes.get(node as usize).filter(|node| node.step != ROOT) {
+        way.push(*step);
+        node = *parent;
+    }
+    way.reverse();
+    way
+}
+
+/// Replays the path and records every step that took effect, including reads. After the last observation, the remaining
+/// steps take effect in invocation order.
+fn replay<const W: usize>(timeline: &mut Timeline<'_>, way: &[u32]) -> Vec<u32> {
+    let mut order = Vec::new();
+    let mut arrival = advance(timeline, start::<W>(timeline), |step| order.push(step));
+    for step in way {
+        let Arrival::At(at) = arrival else { break };
+        let Some(to) = apply(timeline, &at, *step, |step| order.push(step)) else { break };
+        arrival = advance(timeline, to, |step| order.push(step));
+    }
+    if matches!(arrival, Arrival::Goal) {
+        let mut done = vec![false; timeline.problem.steps.len()];
+        order.iter().for_each(|step| done[*step as usize] = true);
+        let left = (0..).zip(&timeline.problem.steps).filter(|(_, step)| step.returns());
+        order.extend(left.map(|(index, _)| index).filter(|index| !done[*index as usize]));
+    }
+    order
+}

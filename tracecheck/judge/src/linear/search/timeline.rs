@@ -1,0 +1,140 @@
+//! One key's operations in real time: when each returns, and which others are pending at that point.
+
+use super::upcoming::Upcoming;
+use crate::linear::model::Problem;
+use crate::linear::step::{Effect, Step};
+use raftlab_types::sorted::sort_indexes;
+use rustc_hash::FxHashMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// A problem divided into *levels*, one per return. Steps are identified by their indexes in the problem.
+pub(super) struct Timeline<'a> {
+    pub(super) problem: Problem<'a>,
+    /// The steps that return, in return order: one per level.
+    pub(super) order: Vec<u32>,
+    /// Each step's bit in a mask. Steps that return use the lowest free slot; the rest get permanent slots above them.
+    pub(super) slots: Vec<u32>,
+    /// The number of slots for steps that return.
+    pub(super) closed: u32,
+    /// The steps that are pending at each level and eventually return, in return order.
+    pending: Vec<u32>,
+    /// The start of each level in `pending`.
+    starts: Vec<usize>,
+    /// The steps that never return, in invocation order.
+    open: Vec<u32>,
+    /// For each level, the number of steps in `open` that were invoked before its return.
+    open_counts: Vec<u32>,
+    /// The class of each step. Steps with equal effects have the same class.
+    pub(super) classes: Vec<u32>,
+    pub(super) class_count: usize,
+    pub(super) upcoming: Upcoming,
+}
+
+impl<'a> Timeline<'a> {
+    pub(super) fn new(problem: Problem<'a>) -> Timeline<'a> {
+        let steps = &problem.steps;
+        let (mut order, open): (Vec<u32>, Vec<u32>) =
+            (0..steps.len() as u32).partition(|step| steps[*step as usize].returns());
+        sort_indexes(&mut order, &|left, right| {
+            steps[left as usize].returned.cmp(&steps[right as usize].returned)
+        });
+        let (mut slots, closed) = assign_slots(steps, &order);
+        for (slot, step) in (closed..).zip(&open) {
+            slots[*step as usize] = slot;
+        }
+        let (pending, starts) = pending(steps, &order);
+        let invoked_before = |step: &u32| {
+            let time = steps[*step as usize].returned;
+            open.partition_point(|other| steps[*other as usize].invoked < time) as u32
+        };
+        let open_counts = order.iter().map(invoked_before).collect();
+        let mut known: FxHashMap<Effect, u32> = FxHashMap::default();
+        let mut class = |step: &Step| {
+            let next = known.len() as u32;
+            *known.entry(step.effect).or_insert(next)
+        };
+        let classes = steps.iter().map(&mut class).collect();
+        let (class_count, upcoming) = (known.len(), Upcoming::new(&problem));
+        Timeline {
+            problem,
+            order,
+            slots,
+            closed,
+            pending,
+            starts,
+            open,
+            open_counts,
+            classes,
+            class_count,
+            upcoming,
+        }
+    }
+
+    /// Returns the number of bits in a mask.
+    pub(super) fn width(&self) -> usize {
+        self.closed as usize + self.open.len()
+    }
+
+    pub(super) fn step(&self, step: u32) -> &Step {
+        &self.problem.steps[step as usize]
+    }
+
+    /// Returns the history index of the operation that returns at a level.
+    pub(super) fn returning(&self, level: u32) -> u32 {
+        self.step(self.order[level as usize]).index
+    }
+
+    /// Returns the time of a level's return.
+    pub(super) fn time(&self, level: u32) -> u32 {
+        self.step(self.order[level as usize]).returned
+    }
+
+    /// Returns the pending steps that eventually return, starting with the one that returns at this level.
+    pub(super) fn pending(&self, level: u32) -> &[u32] {
+        &self.pending[self.starts[level as usize]..self.starts[level as usize + 1]]
+    }
+
+    /// Returns the steps that never return and were invoked before this level.
+    pub(super) fn open(&self, level: u32) -> &[u32] {
+        &self.open[..self.open_counts[level as usize] as usize]
+    }
+}
+
+/// Assigns each returning step the lowest slot that is free at its invocation. Also returns the number of slots.
+fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
+    let mut slots = vec![0; steps.len()];
+    let (mut free, mut used, mut returned) = (BinaryHeap::new(), 0, 0);
+    for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.returns()) {
+        while steps[order[returned] as usize].returned < step.invoked {
+            free.push(Reverse(slots[order[returned] as usize]));
+            returned += 1;
+        }
+        slots[index] = free.pop().map_or(used, |Reverse(slot)| slot);
+        used = used.max(slots[index] + 1);
+    }
+    (slots, used)
+}
+
+/// Returns the steps that are pending at each level and eventually return, in return order, along with the start offset
+/// of each level.
+fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
+    let closed: Vec<u32> =
+        (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();
+    let returned = |step: u32| steps[step as usize].returned;
+    let (mut pending, mut starts) = (Vec::with_capacity(steps.len() * 2), vec![0]);
+    let (mut now, mut invoked): (Vec<u32>, usize) = (Vec::new(), 0);
+    for step in order {
+        while closed.get(invoked).is_some_and(|next| steps[*next as usize].invoked < returned(*step)) {
+            let new = closed[invoked];
+            let place = now.partition_point(|other| returned(*other) < returned(new));
+            now.insert(place, new);
+            invoked += 1;
+        }
+        pending.extend_from_slice(&now);
+        starts.push(pending.len());
+        // The first element is the step that returns at this level.
+        now.remove(0);
+    }
+    (pending, starts)
+}

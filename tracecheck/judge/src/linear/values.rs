@@ -1,0 +1,279 @@
+//! The relevant values of one key: those that were observed, and those that can become an observed value by appending.
+//!
+//! Each has a [`Symbol`]. Values that were not observed and that no append turns into an observed value are all
+//! `UNOBSERVABLE`. With appends, the prefixes of observed values matter as well. A prefix is represented by its length
+//! and the range of observed values, in sorted order, that start with it, so strings are never concatenated.
+
+use super::history::History;
+use super::step::{Effect, NEVER, Step, Symbol, UNOBSERVABLE};
+use raftlab_types::sorted::sort_indexes;
+use rustc_hash::FxHashMap;
+
+/// The maximum total length of observed values to search for appended strings.
+const MAX_SEARCHED_BYTES: usize = 1 << 20;
+
+/// A prefix of one or more observed values.
+#[derive(Clone, Copy, Debug)]
+struct Prefix {
+    /// The range of the observed values with this prefix, by position.
+    from: u32,
+    to: u32,
+    length: usize,
+    /// The last return of an operation that observes one of these values.
+    until: u32,
+}
+
+/// The values of one key.
+#[derive(Debug)]
+pub(crate) struct Values<'a> {
+    history: &'a History,
+    /// The initial value; `None` for a value that no operation observes.
+    first: Option<u32>,
+    has_appends: bool,
+    /// The numbers of the observed values in the history, sorted by their text. Position `p` has the symbol `p + 1`.
+    observed: Vec<u32>,
+    positions: FxHashMap<u32, u32>,
+    /// Indexed by symbol. The first is `UNOBSERVABLE`.
+    prefixes: Vec<Prefix>,
+    /// The symbols of prefixes, by length and first observed value.
+    symbols: FxHashMap<(usize, u32), Symbol>,
+    /// The results of appends, keyed by previous value and appended string.
+    appended: FxHashMap<(Symbol, u32), Symbol>,
+    /// The last return of an operation that observes the value, by position.
+    until: Vec<u32>,
+    /// The appended strings. Each has one number, even if it is appended several times.
+    appends: FxHashMap<&'a str, u32>,
+    /// The lengths of the appended strings, in ascending order.
+    append_lengths: Vec<usize>,
+    /// The results computed so far, by symbol.
+    before_append: FxHashMap<Symbol, BeforeAppend>,
+}
+
+/// What a value was before its last append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BeforeAppend {
+    /// The value does not end with any appended string.
+    Never,
+    /// The value was formed by appending the given string to the given value.
+    By(u32, Symbol),
+    /// There are several possibilities.
+    Ambiguous,
+}
+
+impl<'a> Values<'a> {
+    pub(crate) fn new(
+        history: &'a History,
+        first: Option<u32>,
+        observed: impl Iterator<Item = u32>,
+        has_appends: bool,
+    ) -> Values<'a> {
+        let mut observed: Vec<u32> = observed.collect();
+        observed.sort_unstable();
+        observed.dedup();
+        if has_appends {
+            sort_indexes(&mut observed, &|left, right| history.value(left).cmp(history.value(right)));
+        }
+        let positions = (0..).zip(&observed).map(|(position, number)| (*number, position)).collect();
+        let mut values = Values {
+            history,
+            first,
+            has_appends,
+            until: vec![0; observed.len()],
+            observed,
+            positions,
+            prefixes: vec![Prefix { from: 0, to: 0, length: 0, until: NEVER }],
+            symbols: FxHashMap::default(),
+            appended: FxHashMap::default(),
+            appends: FxHashMap::default(),
+            append_lengths: Vec::new(),
+            before_append: FxHashMap::default(),
+        };
+        for position in 0..values.len() {
+            let text = values.text(position);
+            let range =
+                if has_appends { values.range(0, values.len(), 0, text) } else { (position, position + 1) };
+            values.prefix_symbol(range, text.len());
+        }
+        values
+    }
+
+    /// Returns the number of observed values.
+    pub(crate) fn len(&self) -> u32 {
+        self.observed.len() as u32
+    }
+
+    /// Returns the position of a value among the observed ones, if it was observed.
+    pub(crate) fn position(&self, symbol: Symbol) -> Option<u32> {
+        (1..=self.len()).contains(&symbol).then(|| symbol - 1)
+    }
+
+    /// Returns the observed value at a position.
+    pub(crate) fn text(&self, position: u32) -> &'a str {
+        self.history.value(self.observed[position as usize])
+    }
+
+    /// Returns the string with this number in the history.
+    pub(crate) fn text_of(&self, number: u32) -> &'a str {
+        self.history.value(number)
+    }
+
+    /// Returns the range of the observed values that start with this one, by position.
+    pub(crate) fn extensions(&self, symbol: Symbol) -> (u32, u32) {
+        let found = &self.prefixes[symbol as usize];
+        (found.from, found.to)
+    }
+
+    /// Returns the last return of an operation that observes a value with this prefix. After that, the value is
+    /// equivalent to `UNOBSERVABLE`.
+    pub(crate) fn observed_until(&self, symbol: Symbol) -> u32 {
+        self.prefixes[symbol as usize].until
+    }
+
+    /// Returns the symbol of a value in the history.
+    pub(crate) fn symbol(&self, number: u32) -> Symbol {
+        if let Some(position) = self.positions.get(&number) {
+            return position + 1;
+        }
+        if !self.has_appends {
+            return UNOBSERVABLE;
+        }
+        let text = self.history.value(number);
+        let (from, to) = self.range(0, self.len(), 0, text);
+        if from == to {
+            return UNOBSERVABLE;
+        }
+        *self.symbols.get(&(text.len(), from)).unwrap_or(&UNOBSERVABLE)
+    }
+
+    /// Assigns a symbol to a value that may be written, if it can matter.
+    pub(crate) fn add_written(&mut self, number: u32) {
+        if self.has_appends && !self.positions.contains_key(&number) {
+            let text = self.history.value(number);
+            let range = self.range(0, self.len(), 0, text);
+            self.prefix_symbol(range, text.len());
+        }
+    }
+
+    /// Returns the initial value.
+    pub(crate) fn initial(&self) -> Symbol {
+        self.first.map_or(UNOBSERVABLE, |number| self.symbol(number))
+    }
+
+    /// Returns the value after an append.
+    pub(crate) fn append(&mut self, symbol: Symbol, number: u32) -> Symbol {
+        if symbol == UNOBSERVABLE {
+            return UNOBSERVABLE;
+        }
+        if let Some(known) = self.appended.get(&(symbol, number)) {
+            return *known;
+        }
+        let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
+        let text = self.history.value(number);
+        let range = self.range(from, to, length, text);
+        let result = self.prefix_symbol(range, length + text.len());
+        self.appended.insert((symbol, number), result);
+        result
+    }
+
+    /// Collects the appended strings, and the last time at which each value is observed. Must be called once, before
+    /// any search.
+    pub(crate) fn prepare(&mut self, steps: &[Step]) {
+        for step in steps {
+            if let Effect::Append(number) = step.effect {
+                let text = self.history.value(number);
+                self.appends.entry(text).or_insert(number);
+                self.append_lengths.push(text.len());
+            }
+            if let Effect::Read(symbol) | Effect::ReadOther(symbol) | Effect::Swap(symbol, _) = step.effect
+                && let Some(position) = self.position(symbol)
+            {
+                let until = &mut self.until[position as usize];
+                *until = step.returned.max(*until);
+            }
+        }
+        self.append_lengths.sort_unstable();
+        self.append_lengths.dedup();
+        for symbol in 1..self.prefixes.len() {
+            let Prefix { from, to, .. } = self.prefixes[symbol];
+            self.prefixes[symbol].until = self.last_observation(from, to);
+        }
+    }
+
+    pub(crate) fn before_append(&mut self, symbol: Symbol) -> BeforeAppend {
+        if let Some(known) = self.before_append.get(&symbol) {
+            return *known;
+        }
+        let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
+        let mut found = BeforeAppend::Never;
+        if from < to {
+            let text = self.text(from).get(..length).unwrap_or("");
+            let ends = self.append_lengths.iter().filter_map(|size| {
+                let begin = length.checked_sub(*size)?;
+                Some((begin, *self.appends.get(text.get(begin..)?)?))
+            });
+            let ends: Vec<(usize, u32)> = ends.collect();
+            found = match ends[..] {
+                [] => BeforeAppend::Never,
+                [(begin, number)] => {
+                    let range = self.range(0, self.len(), 0, &text[..begin]);
+                    BeforeAppend::By(number, self.prefix_symbol(range, begin))
+                }
+                _ => BeforeAppend::Ambiguous,
+            };
+        }
+        self.before_append.insert(symbol, found);
+        found
+    }
+
+    /// For each appended string, returns the last time that a value containing it is observed, or `None` if the values
+    /// are too long to search.
+    pub(crate) fn appended_until(&self) -> Option<FxHashMap<u32, u32>> {
+        let size: usize = (0..self.len()).map(|position| self.text(position).len()).sum();
+        if size * self.append_lengths.len() > MAX_SEARCHED_BYTES {
+            return None;
+        }
+        let mut until: FxHashMap<u32, u32> = self.appends.values().map(|number| (*number, 0)).collect();
+        for (position, last) in (0..).zip(&self.until) {
+            let text = self.text(position);
+            for (begin, length) in
+                (0..text.len()).flat_map(|begin| self.append_lengths.iter().map(move |size| (begin, size)))
+            {
+                let part = text.get(begin..begin + length);
+                if let Some(until) = part.and_then(|part| until.get_mut(self.appends.get(part)?)) {
+                    *until = (*until).max(*last);
+                }
+            }
+        }
+        Some(until)
+    }
+
+    /// Returns the last return of an operation that observes one of these values.
+    fn last_observation(&self, from: u32, to: u32) -> u32 {
+        self.until[from as usize..to as usize].iter().copied().max().unwrap_or(0)
+    }
+
+    /// Returns the subrange of the observed values `from..to` that continue with `text` after their common prefix of
+    /// `length` bytes.
+    fn range(&self, from: u32, to: u32, length: usize, text: &str) -> (u32, u32) {
+        let part = &self.observed[from as usize..to as usize];
+        let rest = |number: &u32| &self.history.value(*number).as_bytes()[length..];
+        let begin = part.partition_point(|number| rest(number) < text.as_bytes());
+        let count = part[begin..].partition_point(|number| rest(number).starts_with(text.as_bytes()));
+        (from + begin as u32, from + (begin + count) as u32)
+    }
+
+    /// Returns the symbol of the common prefix of these observed values.
+    fn prefix_symbol(&mut self, (from, to): (u32, u32), length: usize) -> Symbol {
+        if from == to {
+            return UNOBSERVABLE;
+        }
+        if let Some(symbol) = self.symbols.get(&(length, from)) {
+            return *symbol;
+        }
+        let symbol = self.prefixes.len() as u32;
+        let until = self.last_observation(from, to);
+        self.prefixes.push(Prefix { from, to, length, until });
+        self.symbols.insert((length, from), symbol);
+        symbol
+    }
+}

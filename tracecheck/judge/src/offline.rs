@@ -1,0 +1,98 @@
+//! Judges a trace from a file, in which causes may come after their effects.
+
+use crate::judge::Judge;
+use crate::rule::{End, RuleInfo, Wants, Witness};
+use crate::sequence::Sequencer;
+use crate::verdict::{Verdict, Verdicts, Violation};
+use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
+
+/// Judges records in file order. Each has a line number, or another number that identifies its location.
+pub struct Offline {
+    judge: Judge,
+    sequencer: Sequencer<u64>,
+    found: Vec<LocatedViolation>,
+    /// The reason for the failure, if the trace says that the run failed.
+    failed: Option<Violation>,
+}
+
+/// The pseudo-rule that is reported when the trace itself says that the run failed.
+static SCENARIO: RuleInfo = RuleInfo {
+    id: "run",
+    lab: "1",
+    sentence: "The run passes: the conditions of its scenario are met, and no code aborts it.",
+    source: "the scenario",
+    explanation: "",
+    example: "",
+    wants: Wants::Only(&[Action::RunFailed]),
+    make: || unreachable!("the trace itself contains the result"),
+};
+
+/// A violation, and the line of the record that completes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocatedViolation {
+    /// The line number, starting at 1.
+    pub line: u64,
+    /// The violation.
+    pub violation: Violation,
+}
+
+impl Offline {
+    /// Creates a judge with all rules for a file with this header.
+    pub fn new(header: &Header) -> Offline {
+        Offline::from_judge(Judge::new(header).with_late_causes())
+    }
+
+    /// Creates a judge for the per-process files of one run. A process may have been killed before it wrote its last
+    /// records; any verdict that depends on those records is unknown.
+    pub fn merging(header: &Header) -> Offline {
+        Offline::from_judge(Judge::new(header).with_late_causes().with_lost_tails())
+    }
+
+    fn from_judge(judge: Judge) -> Offline {
+        Offline { judge, sequencer: Sequencer::new(), found: Vec::new(), failed: None }
+    }
+
+    /// Adds the record read from this line.
+    pub fn push(&mut self, line: u64, record: Record) {
+        if let Event::RunFailed { why } = &record.event {
+            self.failed = Some(scenario_violation(why, record.at));
+        }
+        let Offline { judge, sequencer, found, .. } = self;
+        sequencer.push(line, record, |line, record| observe(judge, found, line, &record));
+    }
+
+    /// Returns the verdicts, and each violation with the line of the record that completes it. `cut` means that the
+    /// file ends in the middle of a line, in which case the trace counts as truncated even if it has a RunEnd.
+    pub fn finish(mut self, cut: bool) -> (Verdicts, Vec<LocatedViolation>) {
+        let Offline { judge, sequencer, found, .. } = &mut self;
+        sequencer.finish(|line, record| observe(judge, found, line, &record));
+        let end = if cut { End::Truncated } else { self.judge.end() };
+        let mut verdicts = self.judge.finish(end);
+        // A rule violation is more informative than the scenario's failure message.
+        if let Some(failed) = self.failed.filter(|_| verdicts.failed().next().is_none()) {
+            verdicts.0.insert(0, (&SCENARIO, Verdict::Fail(failed)));
+        }
+        (verdicts, self.found)
+    }
+}
+
+fn scenario_violation(why: &Failed, at: Stamp) -> Violation {
+    let witnesses = why.witnesses.iter().map(|(at, note)| Witness { at: *at, note: note.clone() });
+    let mut witnesses: Vec<Witness> = witnesses.collect();
+    if witnesses.is_empty() {
+        witnesses.push(Witness { at, note: "the preceding events may show the cause".to_owned() });
+    }
+    Violation {
+        rule: &SCENARIO,
+        sentence: why.sentence.clone(),
+        witnesses,
+        expected: why.expected.clone(),
+        loses_data: false,
+    }
+}
+
+fn observe(judge: &mut Judge, found: &mut Vec<LocatedViolation>, line: u64, record: &Record) {
+    if let Some(violation) = judge.observe(record) {
+        found.push(LocatedViolation { line, violation });
+    }
+}

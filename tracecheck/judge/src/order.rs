@@ -1,0 +1,364 @@
+//! The happened-before order of records, computed with vector clocks (Lamport 1978; Mattern 1989).
+//!
+//! A node's records, across all its incarnations, form a chain. Each record happened after its predecessor in the chain
+//! and after its cause. Timestamps and the interleaving of different nodes' lines do not matter.
+//!
+//! Positions in a chain also count missing records. A clock is stored only when it changes, which happens when a cause
+//! adds information about another node.
+
+use raftlab_types::sorted::{SortedMap, sort_short};
+use tracecheck_schema::{Node, Server, Stamp};
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "former names")]
+pub use crate::deprecated::Oddity;
+
+/// An error in a record's stamp. Rule T1 reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StampError {
+    /// Records are missing after sequence number `after`, or at the start of the incarnation if `after` is 0.
+    Gap {
+        /// The last sequence number before the gap.
+        after: u64,
+    },
+    /// Incarnations are missing after incarnation `after`, or at the start if `after` is 0.
+    MissingIncarnation {
+        /// The last incarnation before the gap.
+        after: u32,
+    },
+    /// The stamp is a duplicate, or is lower than an earlier stamp.
+    Repeated,
+}
+
+/// The position of a new record in the order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Admission {
+    /// Its position in its node's chain, starting at 1.
+    pub position: u64,
+    /// Whether it is the first record of its incarnation.
+    pub opens: bool,
+    /// The error in its stamp, if any.
+    pub oddity: Option<StampError>,
+    /// Its cause, if the cause has not been admitted yet.
+    pub missing: Option<Stamp>,
+}
+
+/// The causal order of the records admitted so far.
+#[derive(Clone, Debug, Default)]
+pub struct Order {
+    slots: Slots,
+    chains: Vec<Chain>,
+}
+
+/// Assigns a slot to each node: its index in `chains` and in clocks.
+#[derive(Clone, Debug, Default)]
+struct Slots {
+    run: Option<usize>,
+    net: Option<usize>,
+    servers: Vec<Option<usize>>,
+    clients: SortedMap<u32, usize>,
+}
+
+impl Slots {
+    fn get(&self, node: Node) -> Option<usize> {
+        match node {
+            Node::Run => self.run,
+            Node::Net => self.net,
+            Node::Server(Server(number)) => self.servers.get(usize::from(number)).copied().flatten(),
+            Node::Client(number) => self.clients.get(&number).copied(),
+        }
+    }
+
+    fn set(&mut self, node: Node, slot: usize) {
+        match node {
+            Node::Run => self.run = Some(slot),
+            Node::Net => self.net = Some(slot),
+            Node::Server(Server(number)) => {
+                let number = usize::from(number);
+                if self.servers.len() <= number {
+                    self.servers.resize(number + 1, None);
+                }
+                self.servers[number] = Some(slot);
+            }
+            Node::Client(number) => {
+                self.clients.insert(number, slot);
+            }
+        }
+    }
+}
+
+/// One incarnation in its node's chain.
+#[derive(Clone, Copy, Debug)]
+struct Incarnation {
+    number: u32,
+    /// The number of positions in the chain before this incarnation.
+    base: u64,
+    /// The highest sequence number seen in this incarnation.
+    last: u64,
+}
+
+/// All records of one node.
+#[derive(Clone, Debug)]
+struct Chain {
+    node: Node,
+    /// Sorted by incarnation number. The last one is the current incarnation.
+    incarnations: Vec<Incarnation>,
+    /// Missing records: (incarnation, first, last).
+    gaps: Vec<(u32, u64, u64)>,
+    /// The current clock, by slot. The node's own entry is always the position and is not stored.
+    now: Vec<u64>,
+    /// For each clock change: the position, and the offset of the new clock in `clocks`.
+    changes: Vec<(u64, usize)>,
+    clocks: Vec<u64>,
+}
+
+impl Chain {
+    fn new(node: Node) -> Chain {
+        Chain {
+            node,
+            incarnations: Vec::new(),
+            gaps: Vec::new(),
+            now: Vec::new(),
+            changes: Vec::new(),
+            clocks: Vec::new(),
+        }
+    }
+
+    /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if any.
+    fn add(&mut self, at: Stamp) -> (bool, Option<StampError>) {
+        let running = self.incarnations.last().copied();
+        let after = running.map_or(0, |incarnation| incarnation.number);
+        if let Some(running) = self.incarnations.last_mut()
+            && running.number >= at.inc
+        {
+            if running.number > at.inc || at.seq <= running.last {
+                return (false, Some(StampError::Repeated));
+            }
+            let after = std::mem::replace(&mut running.last, at.seq);
+            return (false, self.note_gap(at, after));
+        }
+        let base = running.map_or(0, |old| old.base.saturating_add(old.last));
+        self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
+        let gap = self.note_gap(at, 0);
+        let skipped = at.inc != after.saturating_add(1);
+        (true, if skipped { Some(StampError::MissingIncarnation { after }) } else { gap })
+    }
+
+    fn note_gap(&mut self, at: Stamp, after: u64) -> Option<StampError> {
+        if at.seq == after.saturating_add(1) {
+            return None;
+        }
+        if at.seq == 0 {
+            return Some(StampError::Repeated);
+        }
+        self.gaps.push((at.inc, after + 1, at.seq - 1));
+        Some(StampError::Gap { after })
+    }
+
+    fn position(&self, at: Stamp) -> Option<u64> {
+        let found = match self.incarnations.last() {
+            Some(last) if last.number == at.inc => *last,
+            _ => {
+                let index = self.incarnations.binary_search_by_key(&at.inc, |one| one.number).ok()?;
+                self.incarnations[index]
+            }
+        };
+        let missing =
+            || self.gaps.iter().any(|&(inc, first, last)| inc == at.inc && (first..=last).contains(&at.seq));
+        let known = at.seq >= 1 && at.seq <= found.last && (self.gaps.is_empty() || !missing());
+        known.then(|| found.base.saturating_add(at.seq))
+    }
+
+    /// Returns the clock at a position, by slot, without the node's own entry.
+    fn clock_at(&self, position: u64) -> &[u64] {
+        let upto = partition_point_near_end(self.changes.len(), |index| self.changes[index].0 <= position);
+        upto.checked_sub(1).map_or(&[], |index| self.clock_after(index))
+    }
+
+    /// Returns the clock after the change with this index.
+    fn clock_after(&self, index: usize) -> &[u64] {
+        let end = self.changes.get(index + 1).map_or(self.clocks.len(), |&(_, next)| next);
+        &self.clocks[self.changes[index].1..end]
+    }
+
+    /// Returns the first position at which the clock's entry for another node reaches `count`.
+    fn first_reaching(&self, slot: usize, count: u64) -> Option<u64> {
+        let (mut low, mut high) = (0, self.changes.len());
+        // The entries of a clock never decrease, so a binary search works.
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if self.clock_after(middle).get(slot).is_some_and(|seen| *seen >= count) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        self.changes.get(low).map(|(position, _)| *position)
+    }
+}
+
+/// Returns how many of the indexes below `len` satisfy `is_before`, which must hold for a prefix of them. Most lookups are
+/// for recent records, so the search starts at the end.
+pub(crate) fn partition_point_near_end(len: usize, is_before: impl Fn(usize) -> bool) -> usize {
+    let (mut low, mut high, mut step) = (0, len, 1);
+    while low < high {
+        let probe = high.saturating_sub(step).max(low + (high - low) / 2);
+        if is_before(probe) {
+            low = probe + 1;
+        } else {
+            (high, step) = (probe, step * 2);
+        }
+    }
+    low
+}
+
+/// Raises one entry of a clock to `count`. Returns `false` if it was already that high.
+fn raise(clock: &mut Vec<u64>, slot: usize, count: u64) -> bool {
+    if clock.len() <= slot {
+        clock.resize(slot + 1, 0);
+    }
+    let rose = clock[slot] < count;
+    if rose {
+        clock[slot] = count;
+    }
+    rose
+}
+
+impl Order {
+    /// Creates an empty order.
+    pub fn new() -> Order {
+        Order::default()
+    }
+
+    /// Adds the next record. Each node's records must arrive in order, and causes must arrive before their effects. A
+    /// cause that has not arrived is reported as missing and does not affect the order.
+    pub fn admit(&mut self, at: Stamp, cause: Option<Stamp>) -> Admission {
+        let missing = cause.filter(|cause| !self.contains(*cause));
+        let to = match self.slots.get(at.node) {
+            Some(slot) => slot,
+            None => {
+                let slot = self.chains.len();
+                self.slots.set(at.node, slot);
+                self.chains.push(Chain::new(at.node));
+                slot
+            }
+        };
+        let (opens, oddity) = self.chains[to].add(at);
+        let position = self.chains[to].position(at).unwrap_or(at.seq);
+        let admission = Admission { position, opens, oddity, missing };
+        if let (Some(cause), None) = (cause, missing)
+            && oddity != Some(StampError::Repeated)
+        {
+            self.merge(to, position, cause);
+        }
+        admission
+    }
+
+    /// Merges the clock of `cause` into the clock of chain `to` at this position.
+    fn merge(&mut self, to: usize, position: u64, cause: Stamp) {
+        let Some(from) = self.slots.get(cause.node).filter(|from| *from != to) else { return };
+        let Some(seen) = self.chains[from].position(cause) else { return };
+        let mut now = std::mem::take(&mut self.chains[to].now);
+        if raise(&mut now, from, seen) {
+            for (slot, &count) in self.chains[from].clock_at(seen).iter().enumerate() {
+                if slot != to && slot != from {
+                    raise(&mut now, slot, count);
+                }
+            }
+            let chain = &mut self.chains[to];
+            chain.changes.push((position, chain.clocks.len()));
+            chain.clocks.extend_from_slice(&now);
+        }
+        self.chains[to].now = now;
+    }
+
+    /// Whether the record was admitted.
+    pub fn contains(&self, at: Stamp) -> bool {
+        self.position(at).is_some()
+    }
+
+    /// Returns a record's position in its node's chain, starting at 1, or `None` if it was not admitted.
+    pub fn position(&self, at: Stamp) -> Option<u64> {
+        self.chains.get(self.slots.get(at.node)?)?.position(at)
+    }
+
+    /// Returns the stamp of the node's last record, or `None` before its first record.
+    pub fn last(&self, node: Node) -> Option<Stamp> {
+        let running = self.chains.get(self.slots.get(node)?)?.incarnations.last()?;
+        Some(Stamp { node, inc: running.number, seq: running.last })
+    }
+
+    /// Returns how many incarnations of the node were seen.
+    pub fn incarnations(&self, node: Node) -> usize {
+        self.slots
+            .get(node)
+            .and_then(|slot| self.chains.get(slot))
+            .map_or(0, |chain| chain.incarnations.len())
+    }
+
+    /// Returns all nodes that were seen, sorted.
+    pub fn nodes(&self) -> Vec<Node> {
+        let mut nodes: Vec<Node> = self.chains.iter().map(|chain| chain.node).collect();
+        sort_short(&mut nodes);
+        nodes
+    }
+
+    /// Whether `a` happened before `b`. Returns `false` if they are the same record or if `b` was not admitted.
+    pub fn happens_before(&self, a: Stamp, b: Stamp) -> bool {
+        let (Some(first), Some(second)) = (self.position(a), self.position(b)) else { return false };
+        if a.node == b.node {
+            return first < second;
+        }
+        let (Some(from), Some(to)) = (self.slots.get(a.node), self.slots.get(b.node)) else { return false };
+        self.chains[to].clock_at(second).get(from).is_some_and(|seen| *seen >= first)
+    }
+
+    /// Returns how many records of `node` happened before the record `at`, including `at` itself.
+    pub fn seen(&self, at: Stamp, node: Node) -> u64 {
+        let (Some(place), Some(slot)) = (self.position(at), self.slots.get(at.node)) else { return 0 };
+        if at.node == node {
+            return place;
+        }
+        let clock = self.chains[slot].clock_at(place);
+        self.slots.get(node).and_then(|other| clock.get(other)).copied().unwrap_or(0)
+    }
+
+    /// Returns the position of the first record of `node` that is `at` or happened after it, or `None` if there is none
+    /// yet.
+    pub fn first_after(&self, at: Stamp, node: Node) -> Option<u64> {
+        let place = self.position(at)?;
+        if at.node == node {
+            return Some(place);
+        }
+        let from = self.slots.get(at.node)?;
+        self.chains.get(self.slots.get(node)?)?.first_reaching(from, place)
+    }
+
+    /// Returns a record's vector clock, or `None` if the record was not admitted. For each node, the clock counts the
+    /// records that happened before this record, including this record itself. Sorted by node; zero entries are
+    /// omitted.
+    pub fn clock(&self, at: Stamp) -> Option<Vec<(Node, u64)>> {
+        let slot = self.slots.get(at.node)?;
+        let position = self.chains[slot].position(at)?;
+        let others = self.chains[slot].clock_at(position).iter().enumerate();
+        let mut clock: Vec<(Node, u64)> = others
+            .filter(|(other, count)| *other != slot && **count > 0)
+            .map(|(other, count)| (self.chains[other].node, *count))
+            .collect();
+        clock.push((at.node, position));
+        clock.sort_unstable();
+        Some(clock)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_search_from_the_end_finds_every_partition_point() {
+        for len in 0..70 {
+            for point in 0..=len {
+                assert_eq!(super::partition_point_near_end(len, |index| index < point), point, "{len}");
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! How a client starts and stops (K1, K2).
+
+use crate::context::Context;
+use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, Event, KvKind, Node, Record, Stamp};
+
+/// The events that clients record.
+const CLIENT_EVENTS: Wants = Wants::Only(&[
+    Action::KvslibStart,
+    Action::KvslibStop,
+    Action::Invoke,
+    Action::Return,
+    Action::Unavailable,
+    Action::Available,
+    Action::KvSend,
+    Action::KvRecv,
+    Action::ControllerCrash,
+]);
+
+/// Reports a node that recorded another client's start or stop.
+fn wrong_client_failure(record: &Record, client: u32) -> Failure {
+    let (node, action) = (record.at.node, record.event.action().name());
+    let failure = Failure::new(
+        format!("{node} recorded the {action} event of client {client}."),
+        format!("Only c{client} should record its own {action}."),
+    );
+    failure.shown_by(record.at, "another client's event")
+}
+
+pub(crate) const K1: RuleInfo = RuleInfo {
+    id: "K1",
+    lab: "1",
+    sentence: "A client records KvslibStart exactly once, before all its other events.",
+    source: "course design, ktrace",
+    explanation: "\
+A client records its start before it does anything else. From then on, its number identifies it: servers use the
+number to remember which of its operations they have executed. If two clients had the same number, or one
+started twice, servers would mistake the first operation of the second client for a duplicate.
+Common bugs: recording KvslibStart with the first operation, after its request has been sent, or once per
+server.",
+    example: include_str!("examples/K1.jsonl"),
+    wants: CLIENT_EVENTS,
+    make: || Box::new(ClientStarts::default()),
+};
+
+#[derive(Default)]
+struct ClientStarts {
+    /// The first record of each client.
+    first: SortedMap<Node, Stamp>,
+}
+
+impl Rule for ClientStarts {
+    fn observe(&mut self, _: &Context, record: &Record, tally: &mut Tally) {
+        let (node, at) = (record.at.node, record.at);
+        let starts = match record.event {
+            Event::KvslibStart { client_id } if node != Node::Client(client_id) => {
+                return tally.fail(wrong_client_failure(record, client_id));
+            }
+            Event::KvslibStart { .. } => true,
+            _ => false,
+        };
+        if !matches!(node, Node::Client(_)) {
+            return;
+        }
+        let first = *self.first.get_or_insert_with(node, || at);
+        match (starts, first == at) {
+            (true, true) => tally.met(),
+            (false, false) => {}
+            _ if first.seq > 1 || first.inc > 1 => {
+                tally.unknown(|| {
+                    format!("the first records of {node} are missing, possibly including its KvslibStart")
+                });
+            }
+            (true, false) => {
+                let failure = Failure::new(
+                    format!("{node} recorded KvslibStart twice."),
+                    format!("{node} should have recorded it only once. A new client needs a new number."),
+                );
+                tally.fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
+            }
+            (false, true) => {
+                let action = record.event.action().name();
+                let failure = Failure::new(
+                    format!("The first record of {node} is {action}, not KvslibStart."),
+                    format!("{node} should have recorded KvslibStart first."),
+                );
+                tally.fail(failure.shown_by(at, "its first record"));
+            }
+        }
+    }
+}
+
+pub(crate) const K2: RuleInfo = RuleInfo {
+    id: "K2",
+    lab: "1",
+    sentence: "A client records KvslibStop at most once, after all its other events except late responses, \
+        and exactly once if the run completes.",
+    source: "course design, ktrace",
+    explanation: "\
+When a client stops, all its operations have returned, and it sends nothing more. Any request that one of its
+tasks sends later is pointless: nothing waits for the response, and no later Return reports the outcome.
+A late response to an earlier request is caused by the network and is legal.
+Common bugs: a background retry that outlives its operation; returning from stop while the last operation
+is still running; not recording KvslibStop if the client was never used.",
+    example: include_str!("examples/K2.jsonl"),
+    wants: CLIENT_EVENTS,
+    make: || Box::new(ClientStops::default()),
+};
+
+#[derive(Default)]
+struct ClientStops {
+    /// Each client's last record and its KvslibStop.
+    clients: SortedMap<Node, (Stamp, Option<Stamp>)>,
+}
+
+impl Rule for ClientStops {
+    fn observe(&mut self, _: &Context, record: &Record, tally: &mut Tally) {
+        let (node, at) = (record.at.node, record.at);
+        let stops = match record.event {
+            Event::KvslibStop { client_id } if node != Node::Client(client_id) => {
+                return tally.fail(wrong_client_failure(record, client_id));
+            }
+            Event::KvslibStop { .. } | Event::ControllerCrash {} => true,
+            Event::KvRecv { kind: KvKind::Reply, .. } => return,
+            _ => false,
+        };
+        if !matches!(node, Node::Client(_)) {
+            return;
+        }
+        let (last, stopped) = self.clients.get_or_insert_with(node, || (at, None));
+        *last = at;
+        let Some(first) = *stopped else {
+            if stops {
+                *stopped = Some(at);
+                tally.met();
+            }
+            return;
+        };
+        let action = record.event.action().name();
+        let sentence = match stops {
+            true => format!("{node} recorded KvslibStop twice."),
+            false => format!("{node} recorded {action} after KvslibStop."),
+        };
+        let expected = format!("{node} should have recorded KvslibStop last, after finishing all its work.");
+        let failure = Failure::new(sentence, expected).shown_by(first, "stopped");
+        tally.fail(failure.shown_by(at, "recorded after the stop"));
+    }
+
+    fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
+        if end != End::Complete {
+            return;
+        }
+        for (node, (last, _)) in self.clients.iter().filter(|(_, (_, stopped))| stopped.is_none()) {
+            if cx.lost_tails && cx.missing_from(*node).is_none() {
+                return tally.unknown(|| format!("the last records of {node} may not have been written"));
+            }
+            let failure = Failure::new(
+                format!("The run completed, but {node} did not record KvslibStop."),
+                format!("{node} should have recorded KvslibStop when it was stopped."),
+            );
+            let failure = failure.shown_by(*last, "its last record");
+            tally.fail_unless_missing(cx.missing_from(*node), "its KvslibStop", failure);
+        }
+    }
+}

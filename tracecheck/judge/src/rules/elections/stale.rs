@@ -1,0 +1,159 @@
+//! Messages from an older term have no effect (E9).
+
+use crate::context::{Context, Step};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::wording::{join_and, message_name, role_name, server_or_none, timer_name};
+use raftlab_types::sorted::SortedMap;
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+use tracecheck_schema::{Action, Event, Kind, Record, Role, Server, Stamp, State, Term};
+
+pub(crate) const E9: RuleInfo = RuleInfo {
+    id: "E9",
+    lab: "2A",
+    sentence: "A message from an older term does not change any state or reset any timer.",
+    source: "Raft §5.1 (a request with a stale term number is rejected); Figure 2, Receiver implementation 1",
+    explanation: "\
+A message with an older term comes from a server that has missed a newer term, such as a deposed leader or a
+defeated candidate, or it is a delayed reply. A request is rejected, with the newer term in the reply; a reply
+is ignored. If an old message resets the election timer, a deposed leader can prevent its former followers from
+starting an election.
+A reply to a request from the current term is not stale, whatever term it contains: a voter that hears from a live
+leader refuses its vote without adopting the candidate's term.
+Common bugs: resetting the timer before checking the term; counting a late vote or a late acknowledgement from
+an earlier term; stepping down because of an old message.",
+    example: include_str!("../examples/E9.jsonl"),
+    wants: Wants::Only(&[Action::Recv, Action::Send]),
+    make: || Box::new(IgnoresStaleMessages::default()),
+};
+
+#[derive(Default)]
+struct IgnoresStaleMessages {
+    /// The terms of unanswered vote requests, keyed by voter, incarnation and candidate. Replies are sent in the order
+    /// the requests arrived.
+    requests: SortedMap<(Server, u32, Server), VecDeque<Term>>,
+    /// Replies that carry the voter's own, lower term, mapped to the term of the request that they answer.
+    answers: FxHashMap<Stamp, Term>,
+}
+
+impl IgnoresStaleMessages {
+    /// Matches a vote reply with its request.
+    fn match_vote_reply(&mut self, record: &Record) {
+        let Some(voter) = record.server() else { return };
+        match record.event {
+            Event::Recv { kind: Kind::VoteRequest, from, term, .. } => {
+                self.requests.get_or_default((voter, record.at.inc, from)).push_back(term);
+            }
+            Event::Send { kind: Kind::VoteReply, to, term, .. } => {
+                let requests = self.requests.get_mut(&(voter, record.at.inc, to));
+                let asked = requests.and_then(VecDeque::pop_front);
+                if let Some(asked) = asked.filter(|asked| *asked > term) {
+                    self.answers.insert(record.at, asked);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Rule for IgnoresStaleMessages {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        self.match_vote_reply(record);
+        let Some(server) = cx.judged(record) else { return };
+        let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
+        // A granted pre-vote carries the term that the candidate wants to campaign in, which no server has entered yet.
+        if *kind == Kind::PreVoteReply {
+            return;
+        }
+        let about = record.cause.and_then(|cause| self.answers.get(&cause));
+        let term = about.filter(|_| *kind == Kind::VoteReply).unwrap_or(term);
+        let step = cx.step(server);
+        let (Some((before, at)), Some(after)) = (step.before, record.state) else {
+            return tally.unknown(|| match record.state {
+                None => stateless(record),
+                Some(_) => format!("no record before {} shows the state of {server}", record.at),
+            });
+        };
+        if *term >= before.term {
+            return;
+        }
+        let mut done = describe_changes(&step, &before, &after);
+        // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time; it loses no data.
+        let role = if after.role == Role::Leader { after.role } else { before.role };
+        let weighty = State { leader_id: before.leader_id, role, ..after };
+        let loses_data = !describe_changes(&step, &before, &weighty).is_empty();
+        let timers: Vec<String> = armed.iter().map(|one| timer_name(*one).to_owned()).collect();
+        if !timers.is_empty() {
+            done.push(format!("reset its {}", join_and(&timers)));
+        }
+        if done.is_empty() {
+            return tally.met();
+        }
+        let sentence = format!(
+            "{server} received {} with stale term {term} while it was in term {}, and {}.",
+            message_name(*kind),
+            before.term,
+            join_and(&done)
+        );
+        let expected = if kind.is_reply() {
+            format!("{server} should have ignored it.")
+        } else {
+            format!(
+                "{server} should have rejected it, with its own term {} in the reply, and done nothing \
+                 else.",
+                before.term
+            )
+        };
+        let failure = Failure::new(sentence, expected)
+            .with_data_loss(loses_data)
+            .shown_by(at, format!("{server} is in term {}", before.term))
+            .shown_by(record.at, format!("a message with term {term}"));
+        // Only the sender's records show which request a vote reply answers.
+        let of_sender = || cx.missing_from(*from).filter(|_| *kind == Kind::VoteReply);
+        let missing = cx.missing_from(server).or_else(of_sender);
+        tally.fail_unless_missing(missing, format_args!("the reason for the change at {server}"), failure);
+    }
+}
+
+/// Lists what a step changed in the state, as clauses without a subject.
+fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
+    let mut done = Vec::new();
+    let mut note = |changed: bool, text: &dyn Fn() -> String| {
+        if changed {
+            done.push(text());
+        }
+    };
+    note(before.term != after.term, &|| format!("changed its term to {}", after.term));
+    note(before.role != after.role, &|| {
+        format!("changed its role from {} to {}", role_name(before.role), role_name(after.role))
+    });
+    note(before.voted_for != after.voted_for, &|| {
+        format!(
+            "changed its vote from {} to {}",
+            server_or_none(before.voted_for),
+            server_or_none(after.voted_for)
+        )
+    });
+    // A new role or term implies a new leader, so that change is not listed separately.
+    let same_place = (before.term, before.role) == (after.term, after.role);
+    note(before.leader_id != after.leader_id && same_place, &|| {
+        format!(
+            "changed its leader from {} to {}",
+            server_or_none(before.leader_id),
+            server_or_none(after.leader_id)
+        )
+    });
+    // A leader may advance its commit index when its own write completes, but no record shows its state at that point.
+    let own_write = step.synced && before.role == Role::Leader && after.commit_index > before.commit_index;
+    note(before.commit_index != after.commit_index && !own_write, &|| {
+        format!("moved its commit index from {} to {}", before.commit_index, after.commit_index)
+    });
+    // A leader may append its own entries at any time, for example the second step of a membership change.
+    let own_entry = [before.role, after.role] == [Role::Leader; 2]
+        && after.last_term == before.term
+        && after.last_index > before.last_index;
+    note((before.last_index, before.last_term) != (after.last_index, after.last_term) && !own_entry, &|| {
+        format!("changed its last log index from {} to {}", before.last_index, after.last_index)
+    });
+    done
+}

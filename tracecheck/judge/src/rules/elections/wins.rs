@@ -1,0 +1,244 @@
+//! A candidate needs a quorum to win (E4), then becomes the leader (E5), and a term has one leader (E6).
+
+use crate::context::{Context, PerServer};
+use crate::quorum::{ServerSet, Shortfall};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::wording::{candidate_name, join_and, message_name};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term};
+
+pub(crate) const E4: RuleInfo = RuleInfo {
+    id: "E4",
+    lab: "2A",
+    sentence: "A candidate wins an election only after it has received votes for that term from a quorum of \
+        distinct voters.",
+    source: "Raft §5.2 (a candidate wins with votes from a majority of the servers in the full cluster)",
+    explanation: "\
+A candidate wins when a majority of all voters, not just those that replied, has voted for it in this term. Every
+server counts once, however often its reply arrives, and the candidate's own vote counts too. Only votes that
+have reached the candidate count, not those still in transit.
+Common bugs: counting replies instead of servers, so that a retry counts twice; counting late votes from an
+earlier term; treating half of the servers as a majority (2 of 4); counting refusals as votes.",
+    example: include_str!("../examples/E4.jsonl"),
+    wants: Wants::Only(&[Action::ProposalAccepted]),
+    make: || Box::new(WinsWithQuorum),
+};
+
+struct WinsWithQuorum;
+
+impl Rule for WinsWithQuorum {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let Event::ProposalAccepted { term, .. } = record.event else { return };
+        let mut granted = ServerSet::default();
+        let mut heard = Vec::new();
+        let mut notes = Vec::new();
+        for vote in cx.votes(term, server) {
+            let voter = cx.members.is_voter(server, vote.voter);
+            let note = if !cx.order.happens_before(vote.at, record.at) {
+                format!("a vote that {server} had not received yet")
+            } else if !voter {
+                "not a voter, so this vote does not count".to_owned()
+            } else {
+                granted.insert(vote.voter);
+                heard.push(vote.voter);
+                format!("vote {} for {}", heard.len(), candidate_name(vote.voter, server))
+            };
+            notes.push((vote.at, note));
+        }
+        let Some(short) = cx.members.shortfall(server, &granted) else {
+            return tally.met();
+        };
+        let Shortfall { have, need, .. } = short;
+        let name = |voter: &Server| if *voter == server { "its own".to_owned() } else { voter.to_string() };
+        let heard: Vec<String> = heard.iter().filter(|voter| short.counts(**voter)).map(name).collect();
+        let whose = if heard.is_empty() { String::new() } else { format!(" ({})", join_and(&heard)) };
+        let votes = short.format_count("vote", "votes");
+        let wait =
+            if need - have == 1 { "one more vote".to_owned() } else { format!("{} more votes", need - have) };
+        let failure = Failure::new(
+            format!(
+                "{server} declared itself the winner of term {term} with {votes}{whose}, but needed {need}."
+            ),
+            format!("{server} should have waited for {wait}."),
+        );
+        let failure = failure.shown_by_all(notes).shown_by(record.at, "declares itself the winner");
+        tally.fail_unless_missing(cx.missing(), format_args!("votes for {server}"), failure);
+    }
+}
+
+pub(crate) const E5: RuleInfo = RuleInfo {
+    id: "E5",
+    lab: "2A",
+    sentence: "A candidate that wins an election becomes the leader in the same step, unless it crashes or \
+        the run ends.",
+    source: "Raft §5.2; Figure 2, Rules for Servers (if votes received from majority: become leader)",
+    explanation: "\
+The step that counts the deciding vote also makes the server the leader. There is nothing to wait for in
+between, and while the winner delays, the other servers' election timers keep running.
+A common bug is to count the vote but not become the leader until the next timer fires.",
+    example: include_str!("../examples/E5.jsonl"),
+    wants: Wants::Only(&[
+        Action::ProposalAccepted,
+        Action::CoordElected,
+        Action::Recv,
+        Action::CoordFail,
+        Action::Proposal,
+        Action::Crash,
+    ]),
+    make: || Box::new(BecomesLeader::default()),
+};
+
+#[derive(Default)]
+struct BecomesLeader {
+    pending: PerServer<Option<(Term, Stamp)>>,
+}
+
+impl Rule for BecomesLeader {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        if let Event::Crash { server_id } = record.event {
+            *self.pending.get_mut(server_id) = None;
+            return;
+        }
+        let Some(server) = cx.judged(record) else { return };
+        let pending = self.pending.get_mut(server);
+        let before = pending.filter(|(_, at)| at.inc == record.at.inc);
+        let then = match record.event {
+            Event::ProposalAccepted { term, .. } => {
+                *pending = Some((term, record.at));
+                return;
+            }
+            Event::CoordElected { term, .. } => {
+                if before.is_some_and(|(won, _)| won == term) {
+                    *pending = None;
+                    tally.met();
+                }
+                return;
+            }
+            // Most records belong to servers that have not just won.
+            _ if before.is_none() => {
+                *pending = None;
+                return;
+            }
+            Event::Recv { kind, from, .. } => format!("handled {} from {from}", message_name(kind)),
+            Event::CoordFail { .. } => "had an election timeout".to_owned(),
+            _ => "became a candidate again".to_owned(),
+        };
+        *pending = None;
+        let Some((term, at)) = before else { return };
+        let failure = Failure::new(
+            format!(
+                "{server} won the election for term {term}, but did not become the leader; instead, it {then}."
+            ),
+            format!(
+                "{server} should have become the leader in the same step that counted the deciding vote."
+            ),
+        )
+        .shown_by(at, "wins the election")
+        .shown_by(record.at, "the next step");
+        tally.fail_unless_missing(cx.missing_from(server), "the CoordElected", failure);
+    }
+}
+
+pub(crate) const E6: RuleInfo = RuleInfo {
+    id: "E6",
+    lab: "2A",
+    sentence: "Election Safety: a term has at most one leader, and no other server sends AppendEntries in that term.",
+    source: "Raft Figure 3 (Election Safety), §5.2",
+    explanation: "\
+Two leaders in one term could append different entries at the same index, and other servers would accept both.
+This cannot happen if each server votes once per term (E3) and a win takes a majority (E4), so if this rule is
+violated, first look for a violation of E3 or E4 in the same run.
+A leader of an older term that has not heard of the new term yet is legal, because its term is different.
+A leader that steps down must stop sending heartbeats at once; otherwise they prevent the other servers from
+electing a new leader.",
+    example: include_str!("../examples/E6.jsonl"),
+    wants: Wants::Only(&[Action::CoordElected, Action::AppendEntry, Action::CoordFail]),
+    make: || Box::new(OneLeader::default()),
+};
+
+#[derive(Default)]
+struct OneLeader {
+    elected: SortedMap<Term, (Server, Stamp)>,
+    /// The election timeout that ended a term's leadership on the leader itself.
+    own_timeouts: SortedMap<(Server, Term), Stamp>,
+}
+
+/// Checks that an AppendEntries was sent by the leader. The sender may step down in the same step.
+fn check_sender_is_leader(
+    cx: &Context,
+    server: Server,
+    to: Server,
+    term: Term,
+    own_timeout: Option<Stamp>,
+    record: &Record,
+    tally: &mut Tally,
+) {
+    let before = cx.step(server).before.map(|(state, _)| state);
+    let leads = |state: Option<State>| state.is_none_or(|state| state.role == Role::Leader);
+    if !cx.is_judged(server) || leads(record.state) || leads(before) {
+        return;
+    }
+    if let Some(timeout) = own_timeout {
+        let failure = Failure::new(
+            format!(
+                "{server}'s election timer fired while it was the leader of term {term}. It gave up its leadership, \
+                 and then sent {to} an AppendEntries RPC."
+            ),
+            format!("{server} should have stopped its election timer when it became the leader."),
+        );
+        let failure = failure.shown_by(timeout, "the leader's own timer");
+        return tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
+    }
+    let failure = Failure::new(
+        format!("{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the leader."),
+        format!(
+            "{server} should have sent nothing: only the leader sends AppendEntries, heartbeats included."
+        ),
+    );
+    tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
+}
+
+impl Rule for OneLeader {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = record.server() else { return };
+        let term = match record.event {
+            Event::CoordElected { term, .. } => term,
+            Event::AppendEntry { to, term, .. } => {
+                let own_timeout = self.own_timeouts.get(&(server, term)).copied();
+                return check_sender_is_leader(cx, server, to, term, own_timeout, record, tally);
+            }
+            Event::CoordFail { .. } => {
+                let campaigns = record.state.is_some_and(|state| state.role != Role::Follower);
+                let led = cx.step(server).before.filter(|(state, _)| campaigns && state.role == Role::Leader);
+                if let Some((state, _)) = led {
+                    self.own_timeouts.insert((server, state.term), record.at);
+                }
+                return;
+            }
+            _ => return,
+        };
+        let &mut (first, at) = self.elected.get_or_insert_with(term, || (server, record.at));
+        if !cx.is_judged(server) {
+            return;
+        }
+        if at == record.at {
+            return tally.met();
+        }
+        let failure = if first == server {
+            Failure::new(
+                format!("{server} was elected twice in term {term}."),
+                format!("{server} should have started a new term for the second election."),
+            )
+        } else {
+            Failure::new(
+                format!("Term {term} has two leaders: {first} was elected first, then {server}."),
+                format!(
+                    "{server} should have lost the election: servers that voted for {first} in term {term} \
+                     must not vote again."
+                ),
+            )
+        };
+        tally.fail(failure.shown_by(at, "elected first").shown_by(record.at, "elected second"));
+    }
+}

@@ -1,0 +1,166 @@
+//! Operations that were reported as failed but took effect (for K6).
+//!
+//! A client or server that does not know an operation's outcome must report it as unknown. If several nodes reported a
+//! failure, the message blames one that could not have known the outcome.
+
+use crate::context::{Context, is_client, op_of};
+use crate::rule::Failure;
+use crate::wording::ellipsize;
+use raftlab_types::sorted::sort_short;
+use rustc_hash::FxHashMap;
+use tracecheck_schema::{Event, Index, KvCall, KvKind, KvOutcome, Node, Op, Record, Role, Stamp};
+
+/// The writes that have been invoked but have not succeeded yet. The map is never iterated.
+#[derive(Default)]
+pub(super) struct FailedWrites {
+    open: FxHashMap<Op, Write>,
+    /// The number of records seen.
+    now: u64,
+}
+
+/// The position of a record in the input, and its stamp.
+type Moment = (u64, Stamp);
+
+/// What is known about one write.
+struct Write {
+    call: KvCall,
+    /// The first execution that had an effect.
+    executed: Option<(Index, Moment)>,
+    /// The requests for this write, from the client and from forwarding servers.
+    requests: Vec<SentRequest>,
+    /// The servers that were the coordinator when a request for this write arrived.
+    coordinated: Vec<Node>,
+    /// The outcomes other than success that nodes reported.
+    reports: Vec<OutcomeReport>,
+}
+
+struct SentRequest {
+    from: Node,
+    to: Node,
+    at: Moment,
+    answered: bool,
+    /// Whether the response was that the outcome is unknown.
+    unknown: bool,
+}
+
+struct OutcomeReport {
+    who: Node,
+    at: Moment,
+    /// Whether the node reported "failed" rather than "unknown".
+    failed: bool,
+    /// Whether the node was the coordinator when it reported the outcome or when a request arrived.
+    was_coordinator: bool,
+}
+
+impl FailedWrites {
+    /// Processes a record. Flags an operation as soon as it has both taken effect and been reported as failed.
+    pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
+        self.now += 1;
+        let (who, at) = (record.at.node, (self.now, record.at));
+        let op = op_of(&record.event)?;
+        if let Event::Invoke { call, .. } = &record.event {
+            if !call.is_get() {
+                let call = KvCall::clone(call);
+                self.open.insert(
+                    op,
+                    Write { call, executed: None, requests: vec![], coordinated: vec![], reports: vec![] },
+                );
+            }
+            return None;
+        }
+        let write = self.open.get_mut(&op)?;
+        let state = who.server().and_then(|server| cx.server(server)?.state);
+        if state.is_some_and(|(state, _)| state.role == Role::Leader) {
+            write.coordinated.push(who);
+        }
+        let asked = &mut write.requests;
+        match &record.event {
+            Event::Return { outcome, .. } if *outcome != (KvOutcome::Failed {}) => {
+                self.open.remove(&op);
+                return None;
+            }
+            Event::Return { .. } | Event::PutResult { .. } => {
+                let coordinated = write.coordinated.contains(&who);
+                let outcome = match &record.event {
+                    Event::PutResult { outcome, .. } => outcome,
+                    _ => &KvOutcome::Failed {},
+                };
+                let failed = *outcome == (KvOutcome::Failed {});
+                write.reports.extend((!outcome.is_ok()).then_some(OutcomeReport {
+                    who,
+                    at,
+                    failed,
+                    was_coordinator: coordinated,
+                }));
+            }
+            Event::Executed { index, outcome, .. } => {
+                if outcome.is_ok() && *outcome != (KvOutcome::Swapped { swapped: false }) {
+                    write.executed.get_or_insert((*index, at));
+                }
+            }
+            Event::KvSend { kind: KvKind::Request | KvKind::Forward, to, .. } => {
+                asked.push(SentRequest { from: who, to: *to, at, answered: false, unknown: false });
+            }
+            Event::KvSend { to, .. } => {
+                let last = write.reports.iter().rfind(|said| said.who == who);
+                let open = asked.iter_mut().find(|one| (one.from, one.to) == (*to, who) && !one.answered);
+                if let (Some(one), Some(said)) = (open, last) {
+                    one.unknown = !said.failed;
+                }
+            }
+            Event::KvRecv { kind: KvKind::Reply | KvKind::ForwardReply, from, .. } => {
+                if let Some(one) =
+                    asked.iter_mut().find(|one| (one.from, one.to) == (who, *from) && !one.answered)
+                {
+                    one.answered = true;
+                }
+            }
+            _ => return None,
+        }
+        write.judge(op)
+    }
+}
+
+impl Write {
+    fn judge(&self, op: Op) -> Option<Failure> {
+        let (index, executed) = self.executed?;
+        let returned = self.reports.iter().find(|one| is_client(one.who, op))?;
+        // Check the client first: regardless of what the servers reported, the client must not report a failure if any
+        // server may have accepted the operation.
+        let failed = || std::iter::once(returned).chain(self.reports.iter().filter(|one| one.failed));
+        let unsure = failed().find_map(|one| Some((one, Some(self.unresolved_request(one)?))));
+        let proposed = || failed().find(|one| one.was_coordinator).map(|one| (one, None));
+        // A node may report a failure if every server that it contacted reported a failure.
+        let server = || failed().find(|one| one.who.server().is_some()).map(|one| (one, None));
+        let (said, asked) = unsure.or_else(proposed).or_else(server).unwrap_or((returned, None));
+        let why = match asked {
+            Some(SentRequest { to, answered: true, .. }) => {
+                format!("{to} had responded that the outcome is unknown")
+            }
+            Some(SentRequest { to, .. }) => format!("it had sent a request to {to} and received no response"),
+            None if said.was_coordinator => {
+                "it had proposed the operation, and the entry could still be committed later".to_owned()
+            }
+            None => "a server had accepted the operation".to_owned(),
+        };
+        let (who, call) = (said.who, ellipsize(&self.call.to_string(), 60));
+        let executor = if executed.1.node == who { "it".to_owned() } else { executed.1.node.to_string() };
+        let failure = Failure::new(
+            format!(
+                "{who} reported that {op} (`{call}`) failed without effect, but {executor} executed it as \
+                 entry {index}."
+            ),
+            format!("{who} should have reported that the outcome is unknown: {why}."),
+        );
+        let mut shown = vec![(said.at, "\"failed\""), (executed, "executed nevertheless")];
+        shown.extend(asked.map(|asked| (asked.at, "the request")));
+        sort_short(&mut shown);
+        Some(failure.shown_by_all(shown.into_iter().map(|((_, at), note)| (at, note))))
+    }
+
+    /// Returns a request whose outcome the sender could not have known when it reported the failure.
+    fn unresolved_request(&self, said: &OutcomeReport) -> Option<&SentRequest> {
+        let mut asked = self.requests.iter().filter(|one| one.from == said.who && one.at < said.at);
+        asked.find(|one| !one.answered || one.unknown)
+    }
+}

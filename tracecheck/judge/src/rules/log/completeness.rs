@@ -1,0 +1,187 @@
+//! Leader Completeness: a leader has all committed entries (L6).
+
+use crate::context::{Commit, Context, EntryLookup, PerServer};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Term};
+
+pub(crate) const L6: RuleInfo = RuleInfo {
+    id: "L6",
+    lab: "2B",
+    sentence: "Leader Completeness: a new leader has every entry committed by a leader of an earlier term, even if \
+        that commit is recorded later.",
+    source: "Raft Figure 3 (Leader Completeness), §5.4.3",
+    explanation: "\
+A new leader makes all logs match its own. If it does not have a committed entry, that entry is lost, even though a
+client was told that it succeeded.
+Raft prevents this: the entry is on a majority, and the winner has votes from a majority. At least one server is
+in both, and it refuses to vote for a candidate whose log is less up to date (E7). This also covers an entry
+that an old leader commits after the election, because the replicas existed before the votes.
+If this rule is violated, first look for a violation of E7, L3, D1 or L9 in the same run.",
+    example: include_str!("../examples/L6.jsonl"),
+    wants: Wants::Only(&[
+        Action::ServerStart,
+        Action::Restored,
+        Action::LogWrite,
+        Action::CoordElected,
+        Action::CoordCommit,
+    ]),
+    make: || Box::new(LeaderCompleteness::default()),
+};
+
+#[derive(Default)]
+struct LeaderCompleteness {
+    servers: PerServer<CheckedPrefix>,
+    elected: SortedMap<Term, Vec<ElectedLeader>>,
+}
+
+/// The part of a server's log that need not be compared again.
+#[derive(Default)]
+struct CheckedPrefix {
+    /// Up to this index, the log has everything that has been committed so far.
+    checked: Index,
+    /// The highest `kept` among the elections that the server won.
+    kept: Index,
+}
+
+/// A server that won an election.
+struct ElectedLeader {
+    server: Server,
+    at: Stamp,
+    /// Its last log index at the time of the election.
+    last: Index,
+    /// Its log has not changed up to this index since the election.
+    kept: Index,
+}
+
+impl LeaderCompleteness {
+    /// Records that the log changed from this index onwards.
+    fn note_log_change(&mut self, server: Server, from: Index) {
+        let left = from.saturating_sub(1);
+        let CheckedPrefix { checked, kept } = self.servers.get_mut(server);
+        *checked = left.min(*checked);
+        if *kept > left {
+            *kept = left;
+            for elected in self
+                .elected
+                .iter_mut()
+                .flat_map(|(_, leaders)| leaders)
+                .filter(|elected| elected.server == server)
+            {
+                elected.kept = elected.kept.min(left);
+            }
+        }
+    }
+
+    fn judge_election(&mut self, cx: &Context, server: Server, term: Term, at: Stamp, tally: &mut Tally) {
+        let Some(log) = cx.log(server) else { return };
+        let last = log.last();
+        let compared = self.servers.get_mut(server);
+        let start = compared.checked.max(log.snapshot.0).saturating_add(1);
+        let mut clear = true;
+        for commit in cx.commits.starting_at(start) {
+            if commit.term >= term {
+                clear = false;
+                continue;
+            }
+            match log.at(commit.index).holds(commit.entry_term, commit.operation) {
+                Some(true) => {}
+                Some(false) => return report_missing_entry(cx, (server, term, at), commit, false, tally),
+                None => {
+                    return tally.unknown(|| {
+                        format!("the trace does not show what {server} had at index {}", commit.index)
+                    });
+                }
+            }
+        }
+        if clear {
+            compared.checked = cx.commits.last();
+        }
+        compared.kept = last;
+        self.elected.get_or_default(term).push(ElectedLeader { server, at, last, kept: last });
+        // Before the first commit there is nothing to compare.
+        if cx.commits.last() > 0 {
+            tally.met();
+        }
+    }
+
+    /// Finds servers that were elected in a later term without the entry that has just been committed.
+    fn judge_late_commit(&self, cx: &Context, commit: &Commit, tally: &mut Tally) {
+        for &(term, ref elected) in self.elected.range(commit.term.saturating_add(1)..) {
+            for ElectedLeader { server, at, last, kept } in elected {
+                if !cx.is_judged(*server) || (commit.index > *kept && commit.index <= *last) {
+                    continue;
+                }
+                let Some(log) = cx.log(*server) else { continue };
+                let has = commit.index <= *last;
+                match log.at(commit.index).holds(commit.entry_term, commit.operation) {
+                    Some(true) if has => tally.met(),
+                    None => tally.unknown(|| {
+                        format!("the trace does not show what {server} had at index {}", commit.index)
+                    }),
+                    _ => return report_missing_entry(cx, (*server, term, *at), commit, true, tally),
+                }
+            }
+        }
+    }
+}
+
+/// Reports a server that was elected without a committed entry. `late` means that the commit was recorded after the
+/// election.
+fn report_missing_entry(
+    cx: &Context,
+    (server, term, elected): (Server, Term, Stamp),
+    commit: &Commit,
+    late: bool,
+    tally: &mut Tally,
+) {
+    let Commit { index, entry_term, .. } = *commit;
+    let has = match cx.log(server).map_or(EntryLookup::Beyond, |log| log.at(index)) {
+        EntryLookup::Entry(slot) if slot.term != entry_term => {
+            format!("its entry {index} has term {}", slot.term)
+        }
+        EntryLookup::Beyond => format!("its log has no entry {index}"),
+        _ => "it has a different operation there".to_owned(),
+    };
+    let failure = Failure::new(
+        format!(
+            "{server} was elected leader of term {term} without entry {index} of term {entry_term}, which \
+             {} committed in term {}: {has}.",
+            commit.server, commit.term
+        ),
+        format!(
+            "Servers that have entry {index} should have refused to vote for {server}. If too few servers \
+             had it, {} should not have committed it.",
+            commit.server
+        ),
+    );
+    let committed = (commit.at, format!("commits entry {index} of term {entry_term}"));
+    let elected = (elected, "elected without it".to_owned());
+    let (first, last) = if late { (elected, committed) } else { (committed, elected) };
+    let failure = failure.shown_by(first.0, first.1).shown_by(last.0, last.1);
+    tally.fail_unless_missing(cx.missing_from(server), format_args!("a write by {server}"), failure);
+}
+
+impl Rule for LeaderCompleteness {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = record.server() else { return };
+        match &record.event {
+            // The log is compared again after a restart. L9 judges whether it was restored correctly.
+            Event::ServerStart { .. } => self.servers.get_mut(server).checked = 0,
+            Event::Restored { entries, snap_index, .. } => {
+                let last = entries.last().map_or(*snap_index, |EntryId(index, _, _)| *index);
+                self.note_log_change(server, last.saturating_add(1));
+            }
+            Event::LogWrite { from, .. } if *from > 0 => self.note_log_change(server, *from),
+            Event::CoordElected { term, .. } if cx.is_judged(server) => {
+                self.judge_election(cx, server, *term, record.at, tally);
+            }
+            Event::CoordCommit { term, index, entry_term, operation } => {
+                let (term, index, entry_term, operation) = (*term, *index, *entry_term, *operation);
+                let commit = Commit { at: record.at, server, term, index, entry_term, operation };
+                self.judge_late_commit(cx, &commit, tally);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,430 @@
+//! Membership changes use a joint configuration or change one server at a time (M1), never overlap (M2), and take
+//! effect as soon as they are in the log (M3). A learner is promoted only after it has caught up (M4).
+
+use crate::context::{Context, EntryLookup, Log, PerServer};
+use crate::quorum::{Configuration, ServerSet};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::wording::join_and;
+use raftlab_types::sorted::SortedMap;
+use std::collections::VecDeque;
+use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term};
+
+pub(crate) const M1: RuleInfo = RuleInfo {
+    id: "M1",
+    lab: "4A",
+    sentence: "The set of voters changes either through a joint configuration or by one server at a time.",
+    source: "Raft §6 (joint consensus); thesis §4.1 (safety of single-server changes)",
+    explanation: "\
+Servers learn of a new configuration at different times. If a cluster changes from three voters to five in one
+step, there can be two disjoint majorities, and so two leaders in one term, or two entries
+committed at one index. A joint configuration needs majorities of both sets, so any two quorums overlap.
+The same is true if the sets differ by only one server.
+Common bugs: appending the new set of voters directly; a joint configuration without the old voters.",
+    example: include_str!("examples/M1.jsonl"),
+    wants: Wants::Only(&[Action::ConfigEntry]),
+    make: || Box::new(SafeTransitions),
+};
+
+struct SafeTransitions;
+
+/// A configuration that a judged leader is appending, and the one before it.
+struct AppendedConfiguration<'a> {
+    leader: Server,
+    state: State,
+    /// The leader's log without the new entry.
+    log: &'a Log,
+    index: Index,
+    new: Configuration,
+    /// The index of the previous configuration's entry; 0 for the initial configuration.
+    before: Index,
+    old: &'a Configuration,
+}
+
+fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<AppendedConfiguration<'a>> {
+    let leader = cx.judged(record)?;
+    let Event::ConfigEntry { index, entry_term, ref voters, ref voters_outgoing, ref learners } =
+        record.event
+    else {
+        return None;
+    };
+    // Followers merely copy these entries, and a server that is starting up merely reads them.
+    let state = record.state.filter(|state| state.role == Role::Leader)?;
+    // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
+    let log = cx.log(leader)?;
+    match log.at(index) {
+        EntryLookup::Entry(slot) if slot.term == entry_term && !cx.members.replaced_entry() => return None,
+        EntryLookup::Covered | EntryLookup::Unknown => return None,
+        EntryLookup::Entry(_) | EntryLookup::Beyond => {}
+    }
+    let new = Configuration::from_sets(voters, voters_outgoing, learners);
+    let (before, old) = cx.members.configuration_of(leader);
+    Some(AppendedConfiguration { leader, state, log, index, new, before, old })
+}
+
+fn format_servers(servers: &ServerSet) -> String {
+    let names: Vec<String> = servers.servers().map(|server| server.to_string()).collect();
+    if names.is_empty() { "none".to_owned() } else { join_and(&names) }
+}
+
+impl Rule for SafeTransitions {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(AppendedConfiguration { leader: server, index, new, old, .. }) =
+            appended_configuration(cx, record)
+        else {
+            return;
+        };
+        let allowed = match (old.is_joint(), new.is_joint()) {
+            (false, true) => new.outgoing == old.voters,
+            // Switching to either set is safe: a majority of either set overlaps every joint quorum.
+            (true, false) => new.voters == old.voters || new.voters == old.outgoing,
+            (true, true) => new == *old,
+            (false, false) => new.voters.count_differences(&old.voters) <= 1,
+        };
+        if allowed {
+            return tally.met();
+        }
+        let (from, to) = (format_servers(&old.voters), format_servers(&new.voters));
+        let failure = if new.is_joint() {
+            Failure::new(
+                format!(
+                    "{server} appended a joint configuration with the old voters {}, but the voters were \
+                     {from}.",
+                    format_servers(&new.outgoing)
+                ),
+                format!("The joint configuration should have {from} as its old voters."),
+            )
+        } else {
+            Failure::new(
+                format!("{server} replaced the voters {from} with {to} in a single step."),
+                "It should have used a joint configuration first, which needs majorities of both sets.",
+            )
+        };
+        let failure = failure.shown_by(record.at, format!("entry {index}: the voters are {to}"));
+        tally.fail_unless_missing(cx.missing_from(server), "a configuration", failure);
+    }
+}
+
+pub(crate) const M2: RuleInfo = RuleInfo {
+    id: "M2",
+    lab: "4A",
+    sentence: "A leader changes the configuration only after both the previous change and an entry from its own \
+        term are committed.",
+    source: "Thesis §4.1 and its 2015 erratum: a leader first commits an entry from its own term",
+    explanation: "\
+Two overlapping changes can lead to disjoint majorities, even if each change is safe by itself. A
+new leader does not know whether the latest change in its log is committed, or whether another leader has
+started a change that it does not have. Once an entry from its own term is committed, it does know: a majority has
+its log, and no server without that entry can win an election.
+Common bugs: comparing the last change with the lastApplied of an earlier term; checking only the first of the
+two conditions, as the thesis originally did.",
+    example: include_str!("examples/M2.jsonl"),
+    wants: Wants::Only(&[Action::ConfigEntry]),
+    make: || Box::new(OneChangeAtATime),
+};
+
+struct OneChangeAtATime;
+
+impl Rule for OneChangeAtATime {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(AppendedConfiguration { leader: server, state, index, before, .. }) =
+            appended_configuration(cx, record)
+        else {
+            return;
+        };
+        let (committed, term) = (state.commit_index, state.term);
+        let own = cx.log(server).and_then(|log| log.term_at(committed));
+        let failure = if before > committed {
+            Failure::new(
+                format!(
+                    "{server} changed the configuration before the previous change, entry {before}, was \
+                     committed."
+                ),
+                format!("{server} should have waited until entry {before} was committed."),
+            )
+        } else if own.is_some_and(|own| own < term) {
+            Failure::new(
+                format!(
+                    "{server} changed the configuration before it had committed an entry from its current term \
+                     {term}."
+                ),
+                format!("{server} should have waited until its first entry of term {term} was committed."),
+            )
+        } else {
+            return tally.met();
+        };
+        let note = format!("entry {index} changes the configuration; the commit index is {committed}");
+        tally.fail_unless_missing(
+            cx.missing_from(server),
+            "a configuration",
+            failure.shown_by(record.at, note),
+        );
+    }
+}
+
+pub(crate) const M3: RuleInfo = RuleInfo {
+    id: "M3",
+    lab: "4A",
+    sentence: "A server uses a configuration from the moment the entry is in its log, and stops using it \
+        when the entry is removed.",
+    source: "Raft §6 (a server always uses the latest configuration in its log, regardless of whether it is committed)",
+    explanation: "\
+If servers used a configuration only once it was committed, they could not count the votes and replicas that the
+commit needs. And a server that continues to use a configuration whose entry another leader has removed counts
+different majorities than all other servers.
+Common bugs: applying configurations when they are committed, like commands; not reverting to the previous
+configuration when its entry is replaced.",
+    example: include_str!("examples/M3.jsonl"),
+    wants: Wants::Only(&[
+        Action::ServerStart,
+        Action::ConfigChange,
+        Action::Recv,
+        Action::CoordFail,
+        Action::TimerFired,
+    ]),
+    make: || Box::new(UsesLatestConfiguration::default()),
+};
+
+#[derive(Default)]
+struct UsesLatestConfiguration {
+    servers: PerServer<ReportedConfiguration>,
+}
+
+/// What a server has reported in its current incarnation.
+#[derive(Default)]
+struct ReportedConfiguration {
+    /// The configuration that it uses, and the record that shows it; `None` for the initial configuration.
+    last: Option<(Configuration, Stamp)>,
+    /// The index of the configuration that it last used correctly; 0 for the initial one.
+    index: u64,
+    /// Whether it has completed a step. Until then, it is not required to report anything.
+    stepped: bool,
+}
+
+impl Rule for UsesLatestConfiguration {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Some(server) = cx.judged(record) else { return };
+        let reported = self.servers.get_mut(server);
+        if cx.now.opens {
+            *reported = ReportedConfiguration::default();
+        }
+        let says = match &record.event {
+            Event::ServerStart { .. } => return,
+            Event::ConfigChange { voters, voters_outgoing, learners } => {
+                reported.last =
+                    Some((Configuration::from_sets(voters, voters_outgoing, learners), record.at));
+                true
+            }
+            // A new step is starting, so the configuration written by the previous step must be in use by now.
+            _ if !std::mem::replace(&mut reported.stepped, true) => return,
+            _ => false,
+        };
+        if !cx.members.ever_changed() {
+            return;
+        }
+        let (index, latest) = cx.members.configuration_of(server);
+        let counts = reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
+        if counts == latest {
+            reported.index = index;
+            if says {
+                tally.met();
+            }
+            return;
+        }
+        // If the voters are the same, the configurations differ in some other way.
+        let is_other = counts.voters != latest.voters;
+        let shown = |one: &Configuration| match (is_other, one.is_joint()) {
+            (true, _) => format_servers(&one.voters),
+            (false, false) => {
+                format!("{} (learners: {})", format_servers(&one.voters), format_servers(&one.learners))
+            }
+            (false, true) => {
+                format!(
+                    "{} (old voters: {}; learners: {})",
+                    format_servers(&one.voters),
+                    format_servers(&one.outgoing),
+                    format_servers(&one.learners)
+                )
+            }
+        };
+        let stands = if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
+        let expected = match reported.last {
+            Some(_) if !says && index < reported.index => format!(
+                "Entry {} has been removed from its log, so {server} should have returned to the previous configuration.",
+                reported.index
+            ),
+            _ => format!(
+                "{server} should have used the latest configuration in its log, whether committed or not."
+            ),
+        };
+        let failure = Failure::new(
+            format!(
+                "{server} uses a configuration with the voters {}, but the latest one in its log is \
+                 {stands}, with the voters {}.",
+                shown(counts),
+                shown(latest)
+            ),
+            expected,
+        );
+        let failure = failure.shown_by_all(
+            reported.last.iter().filter(|_| !says).map(|(_, at)| (*at, "the configuration in use")),
+        );
+        let note = if says { "the configuration it is now using" } else { "the next step" };
+        tally.fail_unless_missing(
+            cx.missing_from(server),
+            "a configuration",
+            failure.shown_by(record.at, note),
+        );
+    }
+}
+
+pub(crate) const M4: RuleInfo = RuleInfo {
+    id: "M4",
+    lab: "4A",
+    sentence: "A learner becomes a voter only when it has every entry that was committed before it became a \
+        learner.",
+    source: "Raft §6 (new servers join as non-voting members); thesis §4.2.1",
+    explanation: "\
+A voter with an empty log counts towards every majority but cannot acknowledge anything. Until it has caught up, it
+may be impossible to commit entries, even though all the old voters are running.
+It does not matter when the learner received the entries, or from which leader: a server that becomes a learner
+for the second time may already have all of them.
+Common bugs: promoting after a fixed time; requiring only a certain fraction of the leader's log, which means
+little if the log has ten million entries.",
+    example: include_str!("examples/M4.jsonl"),
+    wants: Wants::Only(&[
+        Action::ConfigEntry,
+        Action::AppendConfirm,
+        Action::SnapshotInstalled,
+        Action::Restored,
+        Action::Send,
+    ]),
+    make: || Box::new(LearnersCatchUp::default()),
+};
+
+/// The maximum number of acknowledgements retained per server. Each one reaches the leader within a few messages.
+const MAX_ACKS_PER_SERVER: usize = 1024;
+
+#[derive(Default)]
+struct LearnersCatchUp {
+    servers: PerServer<VecDeque<LogEnd>>,
+    /// For each configuration entry, the leader's commit index when it appended the entry.
+    committed: SortedMap<(Index, Term), Index>,
+}
+
+/// The end of a server's log at some point.
+#[derive(Clone, Copy)]
+struct LogEnd {
+    index: Index,
+    /// Its term, if the trace shows it.
+    term: Option<Term>,
+    /// The position of the record that shows it, among the records of its node.
+    position: u64,
+    at: Stamp,
+}
+
+impl LogEnd {
+    /// Whether the server had this leader's entries up to `index`. `now` is the server's current log.
+    fn matches_leader(&self, leader: &Log, now: Option<&Log>, index: Index) -> bool {
+        let same = match leader.at(self.index) {
+            EntryLookup::Entry(slot) => self.term.is_none_or(|term| term == slot.term),
+            EntryLookup::Covered | EntryLookup::Unknown => true,
+            EntryLookup::Beyond => false,
+        };
+        // The two logs may match up to `index` and differ after it.
+        same || now.is_some_and(|now| match now.at(index) {
+            EntryLookup::Entry(slot) => leader.term_at(index).is_none_or(|term| term == slot.term),
+            EntryLookup::Covered | EntryLookup::Unknown => true,
+            EntryLookup::Beyond => false,
+        })
+    }
+}
+
+impl LearnersCatchUp {
+    /// Records the end of a server's log, if this record reveals it.
+    fn note_log_end(&mut self, cx: &Context, server: Server, record: &Record) {
+        let index = match record.event {
+            Event::AppendConfirm { match_index: index, .. } | Event::SnapshotInstalled { index, .. } => index,
+            Event::Restored { snap_index, ref entries, .. } => {
+                entries.last().map_or(snap_index, |EntryId(index, ..)| *index)
+            }
+            // This may be the only record that a scripted server writes.
+            Event::Send { kind: Kind::AppendReply, match_index: Some(index), .. }
+                if !cx.is_judged(server) =>
+            {
+                index
+            }
+            _ => return,
+        };
+        let term = cx.log(server).and_then(|log| log.term_at(index));
+        let has = self.servers.get_mut(server);
+        if index == 0 || has.back().is_some_and(|last| (last.index, last.term) == (index, term)) {
+            return;
+        }
+        if has.len() == MAX_ACKS_PER_SERVER {
+            has.pop_front();
+        }
+        has.push_back(LogEnd { index, term, position: cx.now.position, at: record.at });
+    }
+}
+
+impl Rule for LearnersCatchUp {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        if let Some(server) = record.server() {
+            self.note_log_end(cx, server, record);
+        }
+        let Some(AppendedConfiguration { leader, state, log, index, new, old, .. }) =
+            appended_configuration(cx, record)
+        else {
+            return;
+        };
+        self.committed.insert((index, state.term), state.commit_index.min(index.saturating_sub(1)));
+        for promoted in new.voters.servers().filter(|server| old.learners.contains(*server)) {
+            let since = cx.members.learner_since(log, promoted);
+            let Some(&before) = since.and_then(|since| self.committed.get(&since)) else {
+                // A scripted server may have added the learner, in which case the commit index at that time is unknown.
+                if let Some(missing) = cx.missing() {
+                    tally.unknown(|| {
+                        format!(
+                            "the trace is incomplete ({missing}); the missing records may show when \
+                            {promoted} became a learner"
+                        )
+                    });
+                }
+                continue;
+            };
+            let heard = cx.order.seen(record.at, promoted.into());
+            let has = self.servers.get_mut(promoted);
+            if has.len() == MAX_ACKS_PER_SERVER && has.front().is_some_and(|first| first.position > heard) {
+                continue;
+            }
+            let now = cx.log(promoted);
+            let known =
+                has.iter().filter(|has| has.position <= heard && has.matches_leader(log, now, before));
+            let known = known.max_by_key(|has| has.index);
+            let upto = known.map_or(0, |has| has.index);
+            if upto >= before {
+                tally.met();
+                continue;
+            }
+            let has = if upto == 0 {
+                "none of the leader's entries".to_owned()
+            } else {
+                format!("entries up to {upto}")
+            };
+            let failure = Failure::new(
+                format!(
+                    "{leader} promoted {promoted} to voter when {promoted} was known to have {has}, even though \
+                     entry {before} had been committed before it became a learner."
+                ),
+                format!("{leader} should have waited until {promoted} had entry {before}."),
+            );
+            let failure = failure.shown_by_all(known.map(|known| (known.at, format!("has {has}"))));
+            let failure = failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
+            tally.fail_unless_missing(
+                cx.missing(),
+                format_args!("an acknowledgement from {promoted}"),
+                failure,
+            );
+        }
+    }
+}

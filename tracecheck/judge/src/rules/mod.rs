@@ -1,0 +1,117 @@
+//! The rule catalogue, with one module per topic.
+//!
+//! Every rule has an example that violates it and no other rule.
+
+mod answers;
+mod clients;
+mod durability;
+mod elections;
+mod execution;
+mod failed_writes;
+pub(crate) mod handling;
+mod identity;
+mod integrity;
+mod linearizability;
+mod log;
+mod members;
+mod reads;
+mod replay;
+mod restarts;
+mod servers;
+mod shards;
+mod snapshots;
+mod system;
+
+use crate::rule::RuleInfo;
+
+static CATALOGUE: [RuleInfo; 48] = [
+    integrity::T1,
+    integrity::T2,
+    integrity::T3,
+    servers::S1,
+    servers::S2,
+    servers::S3,
+    system::C1,
+    system::C2,
+    elections::terms::E1,
+    elections::votes::E2,
+    elections::votes::E3,
+    elections::wins::E4,
+    elections::wins::E5,
+    elections::wins::E6,
+    elections::grants::E7,
+    elections::terms::E8,
+    elections::stale::E9,
+    elections::grants::E10,
+    durability::D1,
+    log::append::L1,
+    log::confirms::L2,
+    log::commits::L3,
+    log::commits::L4,
+    log::matching::L5,
+    log::completeness::L6,
+    log::matching::L7,
+    log::applying::L8,
+    restarts::L9,
+    snapshots::L10,
+    log::append::L11,
+    snapshots::L12,
+    members::M1,
+    members::M2,
+    members::M3,
+    members::M4,
+    clients::K1,
+    clients::K2,
+    handling::K3,
+    answers::K4,
+    execution::K5,
+    linearizability::K6,
+    identity::K7,
+    shards::serving::G1,
+    shards::data::G2,
+    shards::deletion::G3,
+    shards::layouts::G4,
+    shards::replicas::G5,
+    shards::serving::G6,
+];
+
+/// Returns every rule, in the order they are judged and displayed.
+pub fn rules() -> &'static [RuleInfo] {
+    &CATALOGUE
+}
+
+/// Returns the rule with this ID.
+pub fn rule(id: &str) -> Option<&'static RuleInfo> {
+    rules().iter().find(|info| info.id == id)
+}
+
+/// An unknown rule ID.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown rule `{id}`{}", self.hint())]
+pub struct UnknownRule {
+    /// The ID that was given.
+    pub id: String,
+}
+
+impl UnknownRule {
+    /// Returns the IDs of the most similar rules, best first.
+    pub fn nearest(&self) -> Vec<&'static str> {
+        let asked = self.id.to_ascii_uppercase();
+        let mut near = Vec::new();
+        for distance in 0..=1 {
+            let ids = rules().iter().map(|info| info.id);
+            near.extend(ids.filter(|id| strsim::damerau_levenshtein(&asked, id) == distance));
+        }
+        near.truncate(4);
+        near
+    }
+
+    fn hint(&self) -> String {
+        let near = self.nearest();
+        if near.is_empty() {
+            "; run `tracecheck rules` to list all rules".to_owned()
+        } else {
+            format!("; did you mean {}?", near.join(", "))
+        }
+    }
+}

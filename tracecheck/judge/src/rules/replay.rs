@@ -1,0 +1,202 @@
+//! Replays the operations in the log to determine the correct results.
+//!
+//! The operations come from the servers' `Executed` records. They are replayed in index order, without gaps, and each
+//! takes effect at most once. The results in these records are not used.
+
+mod repeated_writes;
+
+use crate::context::Context;
+use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
+use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
+use tracecheck_schema::{Index, KvCall, KvOutcome, Op, Stamp, state_digest};
+
+/// The correct result of an entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ExpectedOutcome {
+    /// Exactly this result.
+    Exactly(KvOutcome),
+    /// Either result: a retried get may return the first result or read the key again.
+    Either(KvOutcome, KvOutcome),
+    /// Any result: the client has sent a later operation and is no longer waiting for this one.
+    Any,
+}
+
+impl ExpectedOutcome {
+    pub(super) fn accepts(&self, outcome: &KvOutcome) -> bool {
+        match self {
+            ExpectedOutcome::Exactly(one) => outcome == one,
+            ExpectedOutcome::Either(one, other) => outcome == one || outcome == other,
+            ExpectedOutcome::Any => true,
+        }
+    }
+}
+
+/// An entry as it was first executed.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) operation: u64,
+    pub(super) op: Op,
+    pub(super) call: KvCall,
+    /// The record of the first execution.
+    pub(super) at: Stamp,
+    pub(super) answer: ExpectedOutcome,
+    /// The index of the first entry with the same operation. For an entry that takes effect, this is its own index.
+    pub(super) first: Index,
+}
+
+/// A client's last operation.
+#[derive(Clone, Debug)]
+struct Session {
+    op_id: u64,
+    answer: KvOutcome,
+    index: Index,
+}
+
+/// The replayed service.
+#[derive(Debug, Default)]
+pub(super) struct Replay {
+    /// The last replayed index.
+    upto: Index,
+    keys: BTreeMap<String, String>,
+    /// Digests of every key/value pair that has ever existed.
+    seen_pairs: FxHashSet<u64>,
+    sessions: FxHashMap<u32, Session>,
+    entries: BTreeMap<Index, Entry>,
+    /// The index of the most recently requested digest, and the state at that index.
+    checkpoint: (Index, BTreeMap<String, String>),
+    /// The digests that have been computed, by index.
+    digests: FxHashMap<Index, u64>,
+}
+
+/// Applies a call to a map and returns the result. A key with an empty value is not stored.
+pub(super) fn perform(keys: &mut BTreeMap<String, String>, call: &KvCall) -> KvOutcome {
+    let done = || KvOutcome::Done {};
+    match call {
+        KvCall::Get { key } => KvOutcome::Value { value: keys.get(key).cloned().unwrap_or_default() },
+        KvCall::Put { key, value } => {
+            set(keys, key, value);
+            done()
+        }
+        KvCall::Append { key, value } => {
+            if !value.is_empty() {
+                keys.entry(key.clone()).or_default().push_str(value);
+            }
+            done()
+        }
+        KvCall::Delete { key } => {
+            keys.remove(key);
+            done()
+        }
+        KvCall::Cas { key, from, to } => {
+            let swapped = keys.get(key).map_or("", String::as_str) == from;
+            if swapped {
+                set(keys, key, to);
+            }
+            KvOutcome::Swapped { swapped }
+        }
+    }
+}
+
+fn pair_digest(key: &str, value: &str) -> u64 {
+    let mut digest = FxHasher::default();
+    (key, value).hash(&mut digest);
+    digest.finish()
+}
+
+fn set(keys: &mut BTreeMap<String, String>, key: &str, value: &str) {
+    if value.is_empty() {
+        keys.remove(key);
+    } else if let Some(held) = keys.get_mut(key) {
+        value.clone_into(held);
+    } else {
+        keys.insert(key.to_owned(), value.to_owned());
+    }
+}
+
+impl Replay {
+    /// Returns the last replayed index.
+    pub(super) fn upto(&self) -> Index {
+        self.upto
+    }
+
+    /// Returns the entry at an index, if it was replayed.
+    pub(super) fn entry(&self, index: Index) -> Option<&Entry> {
+        self.entries.get(&index)
+    }
+
+    /// Returns the index of an operation's first entry, and the record of its execution.
+    pub(super) fn first_execution(&self, op: Op) -> Option<(Index, Stamp)> {
+        let mut entries = self.entries.iter();
+        entries.find(|(_, entry)| entry.op == op).map(|(index, entry)| (*index, entry.at))
+    }
+
+    /// Returns the value of a key after the last replayed entry.
+    pub(super) fn value(&self, key: &str) -> &str {
+        self.keys.get(key).map_or("", String::as_str)
+    }
+
+    /// Whether a key has ever had this value.
+    pub(super) fn has_held(&self, key: &str, value: &str) -> bool {
+        value.is_empty() || self.seen_pairs.contains(&pair_digest(key, value))
+    }
+
+    /// Whether everything up to an index was replayed. Skips leaders' no-ops, which no service executes.
+    pub(super) fn catch_up_to(&mut self, cx: &Context, index: Index) -> bool {
+        while self.upto < index
+            && cx.commits.at(self.upto + 1).next().is_some_and(|commit| commit.operation == 0)
+        {
+            self.upto += 1;
+        }
+        self.upto >= index
+    }
+
+    /// Skips the entry at an index, which does not affect the replayed state.
+    pub(super) fn skip(&mut self, cx: &Context, index: Index) {
+        if self.catch_up_to(cx, index.saturating_sub(1)) {
+            self.upto = self.upto.max(index);
+        }
+    }
+
+    /// Replays the next entry. `index` must follow the last replayed index.
+    pub(super) fn replay_entry(&mut self, index: Index, operation: u64, op: Op, call: &KvCall, at: Stamp) {
+        let (answer, first) = match self.sessions.get(&op.client_id) {
+            Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
+            Some(session) if session.op_id == op.op_id && call.is_get() => (
+                ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),
+                session.index,
+            ),
+            Some(session) if session.op_id == op.op_id => {
+                (ExpectedOutcome::Exactly(session.answer.clone()), session.index)
+            }
+            _ => {
+                let answer = perform(&mut self.keys, call);
+                self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
+                let session = Session { op_id: op.op_id, answer: answer.clone(), index };
+                self.sessions.insert(op.client_id, session);
+                (ExpectedOutcome::Exactly(answer), index)
+            }
+        };
+        self.upto = index;
+        self.entries.insert(index, Entry { operation, op, call: call.clone(), at, answer, first });
+    }
+
+    /// Returns the digest of the keys and values after the entry at `index`, which must have been replayed.
+    pub(super) fn digest(&mut self, index: Index) -> u64 {
+        if let Some(digest) = self.digests.get(&index) {
+            return *digest;
+        }
+        if self.checkpoint.0 > index {
+            self.checkpoint = (0, BTreeMap::new());
+        }
+        let (from, keys) = (self.checkpoint.0.saturating_add(1), &mut self.checkpoint.1);
+        if from <= index {
+            let effective = self.entries.range(from..=index).filter(|(index, entry)| entry.first == **index);
+            effective.for_each(|(_, entry)| drop(perform(keys, &entry.call)));
+        }
+        self.checkpoint.0 = index;
+        let digest = state_digest(&self.checkpoint.1);
+        self.digests.insert(index, digest);
+        digest
+    }
+}

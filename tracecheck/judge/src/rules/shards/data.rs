@@ -1,0 +1,201 @@
+//! A shard's data survives its moves (G2). The judge executes every write on a copy of its own, and compares.
+
+use super::super::replay::perform;
+use super::{describe_operation, if_outdated, occasion, report};
+use crate::context::Context;
+use crate::context::shards::{EntryKind, Execution, Transition};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
+use crate::wording::contrast;
+use rustc_hash::FxHashMap;
+use std::collections::BTreeMap;
+use tracecheck_schema::{
+    Action, GroupId, KvCall, KvOutcome, Op, Record, SHARDS, ShardStatus, Stamp, shard_of, state_digest,
+};
+
+pub(crate) const G2: RuleInfo = RuleInfo {
+    id: "G2",
+    lab: "6A",
+    sentence: "The group that serves a shard has every write that any group executed on it, exactly once. Some \
+        group holds this data at all times.",
+    source: "Raft §8; course design, lab 6",
+    explanation: "\
+The new owner continues where the old one stopped, so it needs the shard's keys and its sessions: a client whose
+response was lost retries at the new owner, which must recognize the write.
+The old owner keeps its copy until the new owner has one. A copy in a message or in a controller's memory does not
+count, because it can be lost at any moment.
+Common bugs: moving the keys without the sessions; a repeated install command that overwrites newer writes;
+deleting the shard before it has been installed; an outdated delete command that destroys a frozen shard.",
+    example: include_str!("../examples/G2.jsonl"),
+    wants: Wants::Only(&[Action::ShardState, Action::ShardsRestored]),
+    make: || Box::new(ShardData::default()),
+};
+
+#[derive(Default)]
+struct ShardData {
+    models: [Model; SHARDS],
+}
+
+/// The correct contents of a shard.
+#[derive(Default)]
+struct Model {
+    keys: BTreeMap<String, String>,
+    /// The writes that changed the keys, oldest first.
+    writes: Vec<Write>,
+    /// The number of each client's last write.
+    sessions: FxHashMap<u32, u64>,
+}
+
+struct Write {
+    /// The digest of the keys before the write.
+    before: u64,
+    what: String,
+    group: GroupId,
+    at: Stamp,
+}
+
+/// An operation that a group executed on a shard that it serves.
+struct Operation<'a> {
+    change: &'a Transition,
+    op: Op,
+    call: &'a KvCall,
+    outcome: &'a KvOutcome,
+    at: Stamp,
+}
+
+impl Model {
+    /// Judges a write that had already been executed.
+    fn check_retry(&self, this: &Operation<'_>, earlier: &Execution) -> Option<Failure> {
+        let Transition { group, shard, after, .. } = *this.change;
+        let is_awaited = self.sessions.get(&this.op.client_id) == Some(&this.op.op_id);
+        let has_effect = after.digest != state_digest(&self.keys);
+        if !has_effect && (!is_awaited || *this.outcome == earlier.outcome) {
+            return None;
+        }
+        let (given, first) = contrast(this.outcome, &earlier.outcome);
+        let result =
+            if has_effect { String::new() } else { format!(" and returned {given} instead of {first}") };
+        let what = describe_operation(this.op, this.call);
+        let failure = if earlier.group == group {
+            Failure::new(
+                format!("{group} executed {what} a second time{result}."),
+                format!("{group} should have recognized the retry from the sessions of shard {shard}."),
+            )
+        } else {
+            Failure::new(
+                format!(
+                    "{group} executed {what} again{result}; {} had executed it before shard {shard} moved.",
+                    earlier.group
+                ),
+                format!(
+                    "The shard's sessions should have moved with its keys, so that {group} recognizes the retry."
+                ),
+            )
+        };
+        Some(failure.shown_by(earlier.at, "the first execution").shown_by(this.at, "the second execution"))
+    }
+
+    /// Executes a new operation, and compares the result and the keys with the group's.
+    fn execute(&mut self, this: &Operation<'_>) -> Option<Failure> {
+        let Transition { group, shard, after, .. } = *this.change;
+        let before = state_digest(&self.keys);
+        let last = self.sessions.entry(this.op.client_id).or_default();
+        // A group may refuse any write, and may ignore one whose client has moved on.
+        let may_skip = *this.outcome == (KvOutcome::Failed {}) || *last > this.op.op_id;
+        if may_skip && after.digest == before {
+            return None;
+        }
+        if !this.call.is_get() {
+            *last = this.op.op_id.max(*last);
+        }
+        let right = perform(&mut self.keys, this.call);
+        let (what, digest) = (describe_operation(this.op, this.call), state_digest(&self.keys));
+        if digest != before {
+            self.writes.push(Write { before, what: what.clone(), group, at: this.at });
+        }
+        let (given, wanted) = contrast(this.outcome, &right);
+        let failure = if *this.outcome != right {
+            Failure::new(
+                format!("{group} executed {what} on shard {shard} and returned {given}."),
+                format!("{group} should have returned {wanted}."),
+            )
+        } else if after.digest != digest {
+            Failure::new(
+                format!("{group} executed {what}, but shard {shard} does not contain the result."),
+                format!("{group} should execute each write on the state machine of the key's shard."),
+            )
+        } else {
+            return None;
+        };
+        Some(failure.shown_by(this.at, "executed"))
+    }
+
+    /// Judges a shard that changed for any reason other than an operation on it.
+    fn check_move(&self, cx: &Context, record: &Record, change: &Transition) -> Option<Failure> {
+        let Transition { group, shard, before, after } = *change;
+        let (digest, when) = (state_digest(&self.keys), occasion(cx, record));
+        if after.status == ShardStatus::Serving && after.digest != digest {
+            let replaces = change.statuses().0 == ShardStatus::Serving;
+            let verb = if replaces { "overwrote" } else { "began to serve" };
+            let lost = self.writes.iter().rfind(|write| write.before == after.digest);
+            let flaw = match lost {
+                Some(write) => format!("lacks {}, which {} had executed", write.what, write.group),
+                None => "does not match the writes that were executed on it".to_owned(),
+            };
+            let expected = if replaces {
+                format!(
+                    "{group} should install a shard only once per configuration, and ignore repeated commands."
+                )
+            } else {
+                "The copy should contain the whole shard, as of the moment when its owner stopped executing writes."
+                    .to_owned()
+            };
+            let failure = Failure::new(
+                format!("{group} {verb} shard {shard} {when}, with data that {flaw}."),
+                expected,
+            );
+            let lost = lost.map(|write| (write.at, "this write is lost"));
+            return Some(failure.shown_by_all(lost).shown_by(record.at, "the wrong data"));
+        }
+        let was_held = before?.holding.status != ShardStatus::Absent;
+        if !was_held || cx.shards.holders(shard).any(|(_, held)| held.holding.digest == digest) {
+            return None;
+        }
+        let expected = if_outdated(cx, record).unwrap_or_else(|| {
+            format!(
+                "{group} should keep the shard until the new owner has confirmed its installation: a copy in a message or \
+                 in a controller can be lost."
+            )
+        });
+        let failure =
+            Failure::new(format!("{group} deleted the only copy of shard {shard} {when}."), expected);
+        Some(failure.shown_by(record.at, "no group holds the shard"))
+    }
+}
+
+impl Rule for ShardData {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        for change in &cx.shards.transitions {
+            let model = &mut self.models[change.shard];
+            let wrong = match cx.shards.entry(record).map(|entry| &entry.kind) {
+                Some(EntryKind::Operation { op, call, outcome, earlier })
+                    if shard_of(call.key()) == change.shard =>
+                {
+                    if change.statuses().0 != ShardStatus::Serving {
+                        // G1 judges this.
+                        continue;
+                    }
+                    let this = Operation { change, op: *op, call, outcome, at: record.at };
+                    match earlier {
+                        Some(earlier) if *outcome != (KvOutcome::Failed {}) => {
+                            model.check_retry(&this, earlier)
+                        }
+                        _ => model.execute(&this),
+                    }
+                }
+                _ if change.statuses() == (ShardStatus::Absent, ShardStatus::Absent) => continue,
+                _ => model.check_move(cx, record, change),
+            };
+            report(cx, wrong, tally);
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The system as a whole: when clients may start (C1), and which server may report failures (C2).
+
+use crate::context::{Context, PerServer};
+use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
+use crate::wording::role_name;
+use raftlab_types::sorted::SortedMap;
+use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp};
+
+pub(crate) const C1: RuleInfo = RuleInfo {
+    id: "C1",
+    lab: "3A",
+    sentence: "The run's controller records SystemReady once, after every server has reported that it has \
+        joined and one has reported a coordinator. No client operation is invoked before that.",
+    source: "course design, ctrace",
+    explanation: "\
+Clients start when every server has joined and there is a coordinator. The controller knows this because the
+servers reported it, so every ServerJoined, and a CoordElected, happened before SystemReady. This order follows
+from messages, not from a clock.
+Whether clients find a working system is then not a matter of timing, and everything after this point tests the
+service.
+Common bugs: recording SystemReady after a fixed time; counting servers that have started instead of servers
+that have joined; reporting that a server has joined before it has.",
+    example: include_str!("examples/C1.jsonl"),
+    wants: Wants::Only(&[
+        Action::ServerStart,
+        Action::ServerJoined,
+        Action::CoordElected,
+        Action::Told,
+        Action::SystemReady,
+        Action::Invoke,
+    ]),
+    make: || Box::new(Readiness::default()),
+};
+
+#[derive(Default)]
+struct Readiness {
+    started: PerServer<bool>,
+    joined: PerServer<Option<Stamp>>,
+    /// The first CoordElected of each server.
+    elected: SortedMap<Server, Stamp>,
+    /// The record in which each server first reported to the controller that it had joined.
+    join_reports: PerServer<Option<Stamp>>,
+    ready: Option<Stamp>,
+    /// The first Invoke before SystemReady.
+    early_invoke: Option<Stamp>,
+}
+
+impl Readiness {
+    /// Reports a server if the controller could not have known that it had joined.
+    fn check_all_joined(&self, cx: &Context) -> Option<Failure> {
+        let expected =
+            "The controller should have waited until every server had reported that it had joined.";
+        let counts = |server: &Server| {
+            let started = self.started.get(*server).is_some_and(|started| *started);
+            cx.is_judged(*server) && (started || cx.members.is_voter(*server, *server))
+        };
+        for server in cx.all_servers.iter().copied().filter(counts) {
+            let joined = self.joined.get(server).copied().flatten();
+            let Some(told) = self.join_reports.get(server).copied().flatten() else {
+                let sentence = format!(
+                    "The controller recorded SystemReady, but {server} had not reported that it had joined."
+                );
+                let failure = Failure::new(sentence, expected);
+                return Some(failure.shown_by_all(joined.map(|at| (at, "not reported to the controller"))));
+            };
+            if joined.is_none_or(|joined| !cx.order.happens_before(joined, told)) {
+                let sentence = format!(
+                    "The controller recorded SystemReady, but {server} had reported joining before it actually \
+                     joined."
+                );
+                return Some(Failure::new(sentence, expected).shown_by(told, "the report"));
+            }
+        }
+        None
+    }
+
+    /// Checks the SystemReady record at `at`.
+    fn check_ready(&self, cx: &Context, at: Stamp) -> Option<Failure> {
+        if at.node != Node::Run {
+            let sentence = format!("{} recorded SystemReady.", at.node);
+            return Some(Failure::new(sentence, "Only the run's controller should record SystemReady."));
+        }
+        if let Some(first) = self.ready {
+            let expected = "The controller should have recorded it only once.";
+            return Some(
+                Failure::new("The controller recorded SystemReady twice.", expected).shown_by(first, "first"),
+            );
+        }
+        // If several processes wrote the trace, their records are ordered only by messages.
+        if let Some(early) =
+            self.early_invoke.filter(|early| !cx.lost_tails || cx.order.happens_before(*early, at))
+        {
+            let sentence = format!("An operation was invoked on {} before SystemReady.", early.node);
+            let expected = "No operation should be invoked before SystemReady.";
+            return Some(Failure::new(sentence, expected).shown_by(early, "the operation is invoked"));
+        }
+        if let Some(failure) = self.check_all_joined(cx) {
+            return Some(failure);
+        }
+        if cx.has_scripted() || self.elected.values().any(|elected| cx.order.happens_before(*elected, at)) {
+            return None;
+        }
+        let first = self.elected.values().next().copied();
+        let sentence = match first {
+            None => "The controller recorded SystemReady, but no coordinator had been elected.",
+            Some(_) => {
+                "The controller recorded SystemReady before it could know that a coordinator had \
+                been elected."
+            }
+        };
+        let expected = "The controller should have waited until a server reported a coordinator.";
+        let shown_by = first.map(|at| (at, "elected, but not reported to the controller"));
+        Some(Failure::new(sentence, expected).shown_by_all(shown_by))
+    }
+}
+
+impl Rule for Readiness {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let at = record.at;
+        match (&record.event, record.server()) {
+            (Event::ServerStart { .. }, Some(server)) => *self.started.get_mut(server) = true,
+            (Event::ServerJoined { .. }, Some(server)) => {
+                self.joined.get_mut(server).get_or_insert(at);
+            }
+            (Event::CoordElected { .. }, Some(server)) => {
+                self.elected.get_or_insert_with(server, || at);
+            }
+            (Event::Told { from, joined: true, .. }, _) if at.node == Node::Run => {
+                self.join_reports.get_mut(*from).get_or_insert(at);
+            }
+            (Event::Invoke { .. }, _) if self.ready.is_none() => {
+                self.early_invoke.get_or_insert(at);
+            }
+            (Event::SystemReady {}, _) => {
+                let wrong = self.check_ready(cx, at);
+                self.ready.get_or_insert(at);
+                let Some(failure) = wrong else { return tally.met() };
+                let failure = failure.shown_by(at, "SystemReady is recorded");
+                tally.fail_unless_missing(cx.missing(), "a report to the controller", failure);
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(crate) const C2: RuleInfo = RuleInfo {
+    id: "C2",
+    lab: "3A",
+    sentence: "Only the current coordinator records ServerFail.",
+    source: "course design, ctrace",
+    explanation: "\
+Only the coordinator decides that a server has failed, because it alone sends messages to all servers and
+notices missing replies. A follower hears only from the coordinator.
+A client that cannot reach a server records Unavailable, which does not mean that the server has failed.
+A common bug is a coordinator that has been deposed but continues to declare servers failed because they no
+longer reply to it.",
+    example: include_str!("examples/C2.jsonl"),
+    wants: Wants::Only(&[Action::ServerFail]),
+    make: || Box::new(ReportsFailures),
+};
+
+struct ReportsFailures;
+
+impl Rule for ReportsFailures {
+    fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
+        let Event::ServerFail { server_id } = record.event else { return };
+        let (node, at) = (record.at.node, record.at);
+        if record.server().is_some_and(|server| !cx.is_judged(server)) {
+            return;
+        }
+        let own = match (record.server(), record.state) {
+            (None, _) => "not a server".to_owned(),
+            (Some(_), None) => return tally.unknown(|| stateless(record)),
+            (Some(_), Some(state)) if state.role == Role::Leader => return tally.met(),
+            (Some(_), Some(state)) => format!("a {} in term {}", role_name(state.role), state.term),
+        };
+        let failure = Failure::new(
+            format!("{node} declared that {server_id} had failed, but {node} was {own}."),
+            format!("{node} should have left this decision to the coordinator."),
+        );
+        tally.fail(failure.shown_by(at, format!("declares that {server_id} has failed")));
+    }
+}

@@ -1,0 +1,95 @@
+//! Helpers for wording sentences about messages, timers, roles, logs and lists.
+
+pub use crate::cells::ellipsize;
+use tracecheck_schema::{Kind, KvOutcome, Role, Server, State, Timer};
+
+/// Returns the name of a message, with its article.
+pub fn message_name(kind: Kind) -> &'static str {
+    kind.phrase()
+}
+
+/// Returns a timer's name.
+pub fn timer_name(timer: Timer) -> &'static str {
+    timer.phrase()
+}
+
+/// Returns a role's name.
+pub fn role_name(role: Role) -> &'static str {
+    match role {
+        Role::Follower => "follower",
+        Role::PreCandidate => "pre-candidate",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+    }
+}
+
+/// Returns the object of "votes for": `itself`, or the name of the other server.
+pub fn candidate_name(voter: Server, candidate: Server) -> String {
+    if voter == candidate { "itself".to_owned() } else { candidate.to_string() }
+}
+
+/// Returns the name of a server, or `none`.
+pub fn server_or_none(server: Option<Server>) -> String {
+    server.map_or_else(|| "none".to_owned(), |server| server.to_string())
+}
+
+/// Describes how a log ends, as a clause whose subject is the log.
+pub fn describe_log_end(state: &State) -> String {
+    match state.last_index {
+        0 => "is empty".to_owned(),
+        index => format!("ends with entry {index} of term {}", state.last_term),
+    }
+}
+
+/// Formats a count: `1 vote` or `2 votes`.
+pub fn pluralize(number: u64, noun: &str) -> String {
+    if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
+}
+
+/// Joins parts with "and": `a`, `a and b`, or `a, b and c`.
+pub fn join_and(parts: &[String]) -> String {
+    join_with(parts, "and")
+}
+
+/// Joins parts with "or": `a`, `a or b`, or `a, b or c`.
+pub fn join_or(parts: &[String]) -> String {
+    join_with(parts, "or")
+}
+
+fn join_with(parts: &[String], last_word: &str) -> String {
+    match parts {
+        [] => String::new(),
+        [one] => one.clone(),
+        [most @ .., last] => format!("{} {last_word} {last}", most.join(", ")),
+    }
+}
+
+/// Escapes control characters so that text from a file is safe to print on a terminal.
+pub fn escape_control(text: &str) -> String {
+    let escaped = |letter: char| match letter {
+        '"' | '\'' | '\\' => letter.to_string(),
+        other => other.escape_debug().to_string(),
+    };
+    text.chars().map(escaped).collect()
+}
+
+/// Formats two outcomes for comparison. Long values are reduced to the part around the first difference.
+pub fn contrast(one: &KvOutcome, other: &KvOutcome) -> (String, String) {
+    /// The number of characters shown before the first difference, and the number shown from that point on.
+    const DIFF_CONTEXT_CHARS: (usize, usize) = (12, 48);
+    let (KvOutcome::Value { value: first }, KvOutcome::Value { value: second }) = (one, other) else {
+        return (one.to_string(), other.to_string());
+    };
+    if first.chars().count().max(second.chars().count()) <= DIFF_CONTEXT_CHARS.0 + DIFF_CONTEXT_CHARS.1 {
+        return (one.to_string(), other.to_string());
+    }
+    let same = first.chars().zip(second.chars()).take_while(|(one, other)| one == other).count();
+    let begin = same.saturating_sub(DIFF_CONTEXT_CHARS.0);
+    let part = |value: &str| {
+        let part: String = value.chars().skip(begin).take(same - begin + DIFF_CONTEXT_CHARS.1).collect();
+        let before = if begin > 0 { "… " } else { "" };
+        let after = if value.chars().count() > same + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
+        format!("{before}{part:?}{after}")
+    };
+    (part(first), part(second))
+}

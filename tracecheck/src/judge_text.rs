@@ -1,0 +1,23 @@
+//! Judges a trace that is in memory as text.
+
+use crate::read::{ReadError, Reader};
+use crate::{Offline, Verdicts};
+use tracecheck_schema::Header;
+
+/// Judges a complete in-memory trace in JSON Lines format.
+///
+/// # Errors
+///
+/// Returns an error if the text is not a trace. A trace with an incomplete last line is judged as truncated.
+pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
+    let (header, mut reader) = Reader::open(text.as_bytes())?;
+    let mut offline = Offline::new(&header);
+    while let Some(next) = reader.next_record() {
+        match next {
+            Ok((line, record)) => offline.push(line, record),
+            Err(error) if error.is_cut() => return Ok((header, offline.finish(true).0)),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok((header, offline.finish(false).0))
+}

@@ -1,0 +1,33 @@
+//! The tests of `tracecheck view`, most of which need a browser.
+
+#[allow(dead_code, unused_imports, reason = "shared with the other test program")]
+mod cases;
+#[allow(dead_code, unused_imports, reason = "shared with the other test program")]
+mod command;
+#[allow(dead_code, unused_imports, reason = "shared with the other test program")]
+mod script;
+mod view;
+
+fn main() -> std::process::ExitCode {
+    testkit::run(testkit::tests![
+        view::clients::operations_without_a_valid_order_are_shown_as_bars,
+        view::clients::a_valid_order_is_shown_for_the_selected_operation,
+        view::clients::histories_from_other_tools_can_be_shown,
+        view::command::the_page_is_written_next_to_the_trace,
+        view::command::unreadable_and_truncated_traces_produce_a_one_line_error,
+        view::command::the_trace_is_never_overwritten,
+        view::command::long_runs_are_trimmed_to_the_events_before_the_violation,
+        view::page::pages_open_at_the_violation_and_can_be_navigated,
+        view::page::filters_and_search_work,
+        view::page::every_example_opens_at_its_violation,
+        view::page::trace_contents_never_become_markup_or_code,
+        view::page::pages_support_themes_and_window_sizes,
+        view::page::omitted_events_are_reported,
+        view::page::the_table_shows_the_state_at_the_cursor,
+        view::page::lost_messages_end_in_a_cross,
+        view::shards::the_page_shows_the_groups_and_highlights_the_failing_shard,
+        view::shards::the_story_of_a_shard_lists_each_entry_once,
+        view::shiviz::every_record_is_in_the_log_with_a_correct_clock,
+        view::shiviz::the_expression_matches_every_record_in_a_browser,
+    ])
+}
