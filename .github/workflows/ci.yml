@@ -27,10 +27,14 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          # Tests read earlier releases.
+          fetch-depth: 0
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy
       - run: rustup default stable
       - uses: Swatinem/rust-cache@v2
-      - run: bash .ci/run
+      # The tests with network namespaces and small disks need root.
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/run
+      - run: sudo chown --recursive "$USER" . ~/.cargo
       - run: cargo labs doctor --build
 
   elsewhere:
@@ -45,6 +49,8 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          # Tests read earlier releases.
+          fetch-depth: 0
       - run: rustup toolchain install stable --profile minimal
       - run: rustup default stable
       - uses: Swatinem/rust-cache@v2

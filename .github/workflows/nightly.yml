@@ -21,7 +21,10 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          # Tests read earlier releases.
+          fetch-depth: 0
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy
       - run: rustup default stable
       - uses: Swatinem/rust-cache@v2
-      - run: bash .ci/nightly
+      # The tests with network namespaces and small disks need root.
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/nightly

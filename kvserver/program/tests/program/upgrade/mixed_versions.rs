@@ -26,7 +26,7 @@ use Version::{New, Old};
 
 impl Version {
     /// Returns the path of `kvserver` or `kv` in this version.
-    fn program(self, name: &str) -> PathBuf {
+    pub(super) fn program(self, name: &str) -> PathBuf {
         let folder = match self {
             Old => env::var_os("RAFTLAB_OLD_PROGRAMS").map(PathBuf::from).expect(
                 "RAFTLAB_OLD_PROGRAMS must name a directory with the released programs kvserver and kv, as \
@@ -46,6 +46,7 @@ impl Version {
 /// Three servers, each running either version. They are stopped at the end of the test.
 pub(super) struct MixedCluster {
     addresses: Vec<SocketAddr>,
+    tls: Option<PathBuf>,
     pub(super) servers: [Option<Program>; 3],
     /// Declared last, so that it is deleted after the servers have stopped.
     folder: tempfile::TempDir,
@@ -53,9 +54,14 @@ pub(super) struct MixedCluster {
 
 impl MixedCluster {
     pub(super) fn start(versions: [Version; 3]) -> MixedCluster {
+        MixedCluster::start_with_tls(versions, None)
+    }
+
+    /// Starts servers that use the certificates in this directory, if one is given.
+    pub(super) fn start_with_tls(versions: [Version; 3], tls: Option<PathBuf>) -> MixedCluster {
         let addresses = free_addresses(3).expect("three ports");
         let folder = tempfile::tempdir().expect("a temporary directory");
-        let mut three = MixedCluster { folder, addresses, servers: [const { None }; 3] };
+        let mut three = MixedCluster { folder, addresses, tls, servers: [const { None }; 3] };
         (1..).zip(versions).for_each(|(server, version)| three.run(server, version));
         three
     }
@@ -69,6 +75,11 @@ impl MixedCluster {
         command.args(["--api-listen", "off", "--storage-data"]).arg(self.folder.path());
         // This forces a stopped server to catch up by snapshot from a server running the other version.
         command.args(["--storage-snapshot-size", "4KiB", "--storage-trailing-entries", "5"]);
+        if let Some(tls) = &self.tls {
+            command.arg("--security-authority").arg(tls.join("ca.pem"));
+            command.arg("--security-certificate").arg(tls.join(format!("s{server}.pem")));
+            command.arg("--security-key").arg(tls.join(format!("s{server}-key.pem")));
+        }
         self.servers[server - 1] = Some(Program::start(&mut command));
     }
 
@@ -80,7 +91,7 @@ impl MixedCluster {
 
     pub(super) fn kv(&self, version: Version) -> Kv {
         let servers: Vec<String> = self.addresses.iter().map(SocketAddr::to_string).collect();
-        Kv { program: version.program("kv"), servers: servers.join(",") }
+        Kv { program: version.program("kv"), servers: servers.join(","), tls: self.tls.clone() }
     }
 
     /// Stops a server once it is safe to do so, and restarts it with a different version.
@@ -108,6 +119,7 @@ impl MixedCluster {
 pub(super) struct Kv {
     program: PathBuf,
     servers: String,
+    tls: Option<PathBuf>,
 }
 
 impl Kv {
@@ -116,11 +128,16 @@ impl Kv {
         if self.program == Old.program("kv") { "old" } else { "new" }
     }
 
-    /// Runs a command. Returns whether it succeeded, and its output.
-    pub(super) fn run(&self, command: &str) -> (bool, String) {
+    pub(super) fn command(&self, command: &str) -> Command {
         let mut kv = Command::new(&self.program);
         kv.args(["--servers", &self.servers, "--timeout", "20s"]).args(command.split(' '));
-        let output = kv.stdin(Stdio::null()).output().expect("kv starts");
+        kv.envs(self.tls.iter().map(|tls| ("KV_TLS", tls)));
+        kv
+    }
+
+    /// Runs a command. Returns whether it succeeded, and its output.
+    pub(super) fn run(&self, command: &str) -> (bool, String) {
+        let output = self.command(command).stdin(Stdio::null()).output().expect("kv starts");
         let said = [output.stdout, output.stderr].concat();
         (output.status.success(), String::from_utf8(said).expect("the output is text").trim().to_owned())
     }

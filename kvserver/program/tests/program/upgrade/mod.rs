@@ -1,8 +1,10 @@
-//! Compatibility of servers and clients across two versions: commit 780dd1a and the current one.
+//! Compatibility of servers and clients across two versions: a release and the current one.
 
 #[cfg(unix)]
 mod migration;
 #[cfg(unix)]
 mod mixed_versions;
 mod names;
+#[cfg(unix)]
+mod users;
 mod wire_format;
